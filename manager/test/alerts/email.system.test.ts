@@ -88,7 +88,7 @@ describe("email alerts", () => {
     assert.equal(mails.length, 1);
   });
 
-  it("lets no text add a header, a recipient or a command", async () => {
+  it("prevents injection of headers, recipients and commands", async () => {
     await send({}, { Title: "é\r\nBcc: e@example.test\nX-Added: 1\r\n\r\n.\r\nQUIT" });
     assert.deepEqual(
       mails.map(({ to }) => to.length),

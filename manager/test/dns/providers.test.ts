@@ -37,7 +37,7 @@ const APIS = [
 ];
 
 for (const { code, api, url, token, defaultTtl } of APIS)
-  describe(`the DNS provider ${code}, at a stand-in`, () => {
+  describe(`the DNS provider ${code}, against a fake API`, () => {
     let server: Server;
     let zone: Zone;
     let outage = 0;
@@ -96,7 +96,7 @@ for (const { code, api, url, token, defaultTtl } of APIS)
       assert.deepEqual([rowsOf(host), new Set(isEmpty)], [[`${C} 60`], new Set([false])]);
     });
 
-    it("says why it cannot", async () => {
+    it("reports the cause of a failure", async () => {
       await assert.rejects(provider().read(`www.${SHOP}`), /is a CNAME for shop\.example/);
       await assert.rejects(provider().read("other.example"), /no zone/);
       await assert.rejects(provider("wrong").read(SHOP), /status 40[13]: invalid token/);
@@ -155,7 +155,7 @@ describe("an admin's DNS program", () => {
 });
 
 describe("a response to a signed DNS message", () => {
-  it("is refused unless it is signed for that message", () => {
+  it("is rejected unless it is signed for that message", () => {
     const plain = packet.encode({ questions: [{ name: SHOP, type: "A" }] });
     const { request, verify } = sign(
       plain,

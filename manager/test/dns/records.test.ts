@@ -189,7 +189,7 @@ describe("published DNS records", () => {
     assert.equal(dnsDomainOf(httpSettings(cluster.view), SHOP), undefined);
   });
 
-  it("refuse what cannot work", () => {
+  it("reject invalid requests", () => {
     assert.throws(() => cluster.publish({ host: "myshop.example" }), /no provider/);
     assert.throws(() => cluster.publish({ host: "a b" }), /not a host name/);
     assert.throws(() => cluster.publish({ ttl: 10 }), /between 60s and 1h/);
@@ -235,7 +235,7 @@ describe("published DNS records", () => {
       assert.deepEqual(cluster.records, [C]);
     });
 
-    it("gives the address back if it is cancelled", async () => {
+    it("restores the address if it is cancelled", async () => {
       const id = start();
       assert.deepEqual(await cluster.after(3), [A, B]);
       cluster.request("cancelProcedure", id);

@@ -14,7 +14,7 @@ export const [A, B, C] = ["203.0.113.1", "203.0.113.2", "203.0.113.3"];
 export const SHOP = "shop.example";
 export const TOKEN = "very-secret-token";
 
-/** The nodes a, b and c, and one published name at a provider in memory. */
+/** A cluster of the nodes a, b and c, with one name published at an in-memory provider. */
 export class DnsCluster extends Cluster {
   records: string[] = [];
   ttl = 60;

@@ -13,13 +13,13 @@ const issued = (left: number) => AcmeCertificate.fromPartial({ directory, signed
 const refusal = new AcmeError({ type: "connection" });
 
 describe("the next order of a certificate", () => {
-  it("comes when the authority says, also if that is soon", () => {
+  it("follows the CA's Retry-After, even a short one", () => {
     const limited = new AcmeError({ type: "rateLimited" }, 429, NOW + 5_000);
     assert.equal(failureOf(limited, "", fresh, settings, NOW).retryAt, NOW + 5_000);
     assert.equal(failureOf(refusal, "", fresh, settings, NOW).retryAt, NOW + 15 * MINUTE);
   });
 
-  it("comes several times before a short-lived certificate ends", () => {
+  it("is retried several times before a short-lived certificate expires", () => {
     let [stored, now, attempts] = [issued(12 * HOUR), NOW, 0];
     for (; now < NOW + 12 * HOUR - 2 * MINUTE; attempts++) {
       stored = { ...stored, failure: failureOf(refusal, "", stored, settings, now) };
@@ -28,7 +28,7 @@ describe("the next order of a certificate", () => {
     assert.ok(attempts > 15 && attempts < 30 && now < NOW + 12 * HOUR, `${attempts} attempts`);
   });
 
-  it("is held back by a failing check for an hour, and not at all if it is a renewal", () => {
+  it("is delayed for an hour by a failing name check, unless it is a renewal", () => {
     assert.ok(mayAskAnyway(issued(HOUR), directory, NOW));
     assert.ok(!mayAskAnyway(fresh, directory, NOW));
     let [stored, now] = [fresh, NOW];
@@ -60,7 +60,7 @@ describe("the check of a name", () => {
     ]);
   };
 
-  it("follows no redirect to another port, path or an address, and none for ever", async () => {
+  it("does not follow redirects to another port, path or IP address, or endless ones", async () => {
     for (const to of [`http://a.example:2375${path}`, "http://a.example/admin", `http://192.0.2.9${path}`])
       assert.deepEqual(await check(to), ["none", 1]);
     assert.deepEqual(await check(`https://a.example${path}`), ["none", 11]);

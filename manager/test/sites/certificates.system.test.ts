@@ -5,7 +5,7 @@ import { parseCertificate } from "../../src/features/sites/secrets.ts";
 const DAY = 24 * 3_600_000;
 
 describe("short-lived certificates", () => {
-  it("are renewed after half of a life of under ten days", () => {
+  it("are renewed halfway through a lifetime of under ten days", () => {
     const selfSigned =
       "req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=a -addext subjectAltName=DNS:a.example";
     const daysUntilRenewal = [8, 12].map((days) => {

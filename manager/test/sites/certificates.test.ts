@@ -20,7 +20,7 @@ import { aServiceSpec } from "../support/specs.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
-/** Only its name counts: all requests go to a `Web` of the test. */
+/** Never contacted: all requests go to the test's fake `Web`. */
 const DIRECTORY = directoryOf(HttpSettings.fromPartial({}));
 
 /** A cluster with one route, and a context for its controllers on the simulation's clock. */
@@ -42,7 +42,7 @@ function cluster() {
   return { sim, context, woken, certificate: () => listRoutes(sim.view)[0]!.Certificate! };
 }
 
-/** What pebble cannot be: an authority whose limits are reached. */
+/** A fake CA that is rate limited, which pebble cannot simulate. */
 function busyAuthority(sim: Sim): Web & { orders: number } {
   const value = HttpSettings.fromPartial({ id: ONLY, acmeEmail: "a@shop.example", acmeDirectory: DIRECTORY });
   sim.apply(write([HTTP_SETTINGS.put(value)]));
@@ -73,7 +73,7 @@ function busyAuthority(sim: Sim): Web & { orders: number } {
 const noDns = () => assert.fail("no domain is ordered by DNS");
 
 describe("the certificates of routes", () => {
-  it("are signed by the cluster's CA, and again after two thirds of their life", async () => {
+  it("are signed by the cluster's CA, and renewed after two thirds of their lifetime", async () => {
     const { sim, context, certificate } = cluster();
     const controller = clusterCertificates();
     await controller.run(context);
@@ -86,7 +86,7 @@ describe("the certificates of routes", () => {
     assert.equal(Math.round((Date.parse(certificate().NotAfter) - sim.now) / DAY), 90);
   });
 
-  it("are not ordered again before the time that the authority names, also by a new leader", async () => {
+  it("are not reordered before the CA's Retry-After, even by a new leader", async () => {
     const { sim, context, woken, certificate } = cluster();
     await clusterCertificates().run(context);
     const web = busyAuthority(sim);

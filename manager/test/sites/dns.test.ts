@@ -9,7 +9,7 @@ describe("orders by DNS", () => {
   const domain = DnsDomain.fromPartial({ provider: "duckdns", environment: { DUCKDNS_TOKEN: "a+b/c" } });
   const failure = (stderr: string) => legoError({ code: 1, stdout: "", stderr }, domain) as Error;
 
-  it("take the provider of the longest domain that has the host", () => {
+  it("use the provider of the most specific matching domain", () => {
     const settings = HttpSettings.fromPartial({
       dnsDomains: [{ name: "a.example" }, { name: "b.a.example" }],
     });
@@ -20,7 +20,7 @@ describe("orders by DNS", () => {
     );
   });
 
-  it("report lego's last words without the credentials, and do not take them for a refusal", () => {
+  it("report lego's last log entry without credentials, and do not treat it as a CA rejection", () => {
     const error = failure(
       "2027/01/02 03:04:05 [INFO] begins\n2027/01/02 03:04:06 failed:\n\tGET /?token=a%2Bb%2Fc a+b/c\n",
     );
@@ -37,7 +37,7 @@ describe("orders by DNS", () => {
     assert.match(String(error), /duckdns: error="no \$TOKEN"$/);
   });
 
-  it("wait as long as others after a refusal by the authority", () => {
+  it("back off like other orders after a CA rejection", () => {
     for (const words of [
       "403 :: urn:ietf:params:acme:error:unauthorized :: No TXT record",
       "429 :: POST :: https://ca.test/new-order :: urn:ietf:params:acme:error:rateLimited :: too many",

@@ -51,7 +51,7 @@ class Site extends Cluster {
   }
 
   deploy(image: string, replicas = 2, mounts: object[] = []): void {
-    // nothing here answers the requests of a probation, and nodes without a proxy get none
+    // nothing here responds to probation probes, and nodes without a proxy get none
     this.setProxies(false);
     const labels = {
       "com.docker.stack.namespace": "shop",
@@ -99,7 +99,7 @@ class Site extends Cluster {
     return new FailureWatch({ open } as unknown as NodeConnector);
   }
 
-  /** So many good answers and errors in each ten seconds. */
+  /** Simulates the given numbers of successful and failed responses every ten seconds. */
   async visit(seconds: number, good: number, errors: number): Promise<void> {
     const context = {
       view: () => this.view,
@@ -173,7 +173,7 @@ describe("a site that fails", () => {
     assert.deepEqual(site.problems(), []);
   });
 
-  it("is a problem after a minute of mostly errors, with the way back, also under a new leader", async () => {
+  it("is a problem with rollback advice after a minute of mostly errors, even under a new leader", async () => {
     const site = new Site();
     await site.visit(10, 1_000, 0);
     await site.visit(60, 2, 8);
@@ -196,7 +196,7 @@ describe("a site that fails", () => {
     assert.deepEqual(site.problems(), []);
   });
 
-  it("ends with the version that has failed", async () => {
+  it("is resolved when the failing version is replaced", async () => {
     const site = new Site();
     await site.visit(90, 0, 10);
     assert.deepEqual(site.problems(), [ERRORS]);
@@ -206,7 +206,7 @@ describe("a site that fails", () => {
     assert.deepEqual(site.problems(), []);
   });
 
-  it("is none for a burst of errors, a minority of them, a restarted proxy, or a service without replicas", async () => {
+  it("is not reported for a burst or minority of errors, a restarted proxy, or a service without replicas", async () => {
     const site = new Site();
     await site.visit(40, 0, 500);
     await site.visit(120, 0, 0);
@@ -263,7 +263,7 @@ describe("a site that fails", () => {
     assert.ok(isDown());
   });
 
-  it("makes one alert with its service when the tasks fail, which has the way back", () => {
+  it("shares one alert, with rollback advice, with its service when the tasks fail", () => {
     const site = new Site();
     site.broken.set("web:2", TaskState.TASK_STATE_STARTING);
     for (const { id } of site.live(site.web.id)) site.fail(id);

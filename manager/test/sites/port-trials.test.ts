@@ -33,7 +33,7 @@ class Site extends ListeningCluster {
   }
 }
 
-describe("an update that only leads a route to another port", () => {
+describe("an update that only changes a route's port", () => {
   it('pauses with "continue" if the tasks do not listen there, as does each update until that is fixed', () => {
     const site = new Site("continue");
     const tasks = site.live("w");

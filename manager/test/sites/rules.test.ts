@@ -45,7 +45,7 @@ class Sites extends Cluster {
 describe("the rules of routes", () => {
   const guarded = { hosts: "a.example", "forward-auth": "http://auth/", allow: "10.0.0.0/8" };
 
-  it("shut out all visitors of a proxy that does not know them", () => {
+  it("deny all visitors on a proxy that does not support them", () => {
     const sites = new Sites();
     sites.add("shop_web", guarded);
     const { allow, rules } = sites.sent("a.example/");
@@ -54,7 +54,7 @@ describe("the rules of routes", () => {
     assert.equal(sites.sent("b.example/").rules, undefined);
   });
 
-  it("refuse the label http2 with either value beside 0.4.0, which would drop the service's routes", () => {
+  it("reject any http2 label while a node runs 0.4.0, which would drop the service's routes", () => {
     const sites = new Sites();
     const { status, description } = sites.view.node("w") ?? assert.fail();
     sites.setNode("w", status, { ...(description ?? assert.fail()), featureLevel: 3 });
@@ -63,7 +63,7 @@ describe("the rules of routes", () => {
     sites.add("a", { hosts: "a.example" });
   });
 
-  it("do not lead to a service of that name that another stack or an admin makes later", () => {
+  it("do not resolve to a same-named service that another stack or an admin creates later", () => {
     const sites = new Sites();
     const asked = () => sites.sent("a.example/").rules?.forwardAuth?.serviceId;
     sites.add("shop_web", guarded);
@@ -74,13 +74,13 @@ describe("the rules of routes", () => {
     assert.equal(asked(), sites.view.serviceByName("shop_auth")?.id);
   });
 
-  it("do not lead into the host's network", () => {
+  it("cannot call a service on the host network", () => {
     const sites = new Sites();
     sites.add("shop_auth", {}, { hostNetwork: true });
     assert.throws(() => sites.add("shop_web", guarded), /shop_auth is in the host's network/);
   });
 
-  it("refuse a redirect that comes back, unless another route takes it", () => {
+  it("reject a redirect loop, unless another route serves the target", () => {
     const add = (labels: Record<string, string>, name = "web") =>
       new Sites().add(name, { hosts: "a.example", ...labels });
     const back = { redirect: "https://b.example", "b.hosts": "b.example", "b.redirect": "http://a.example" };

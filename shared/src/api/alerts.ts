@@ -21,7 +21,7 @@ export interface AlertReceiver {
   Format: AlertFormat;
   /** Scheme, host and port of its URL; the rest is secret. */
   Origin: string;
-  /** Messages that it has not accepted yet. */
+  /** The number of undelivered messages. */
   Waiting: number;
   /** Why the last request failed; absent if it did not. */
   Error?: string;
@@ -48,14 +48,14 @@ export interface AlertList {
 
 /** The body of a request to a receiver of the format `json`. */
 export interface AlertMessage {
-  /** The same if the message is sent again. */
+  /** Stable across retries. */
   ID: string;
   /** The cluster's name. */
   Cluster: string;
   /** RFC 3339 */
   Time: string;
   Title: string;
-  /** All of the message for people, with the title. */
+  /** The full human-readable message, including the title. */
   Text: string;
   /** Empty in a test. */
   Alerts: Alert[];

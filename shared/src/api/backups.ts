@@ -9,15 +9,18 @@ export type ClusterVolumeState =
   | "missing"
   | "replaced";
 
-/** How a backup was made of one moment. `idle`: no container wrote to the volume. `base`: by the program of a database that has a continuous backup. */
+/**
+ * How a backup was made consistent. `idle`: no container wrote to the volume. `base`: a database's base backup, part of a
+ * continuous backup.
+ */
 export type BackupMethod = "snapshot" | "dump" | "pause" | "idle" | "state" | "base";
 
-/** How the backups of a volume, or of the cluster's state, have gone. Times are RFC 3339. */
+/** The backup status of a volume or of the cluster state. Times are RFC 3339. */
 export interface BackupResult {
-  /** Of the last one that succeeded. */
+  /** The time of the last successful backup. */
   At?: string;
   Method?: BackupMethod;
-  /** The bytes of its files, if they are known. */
+  /** The size of the backed-up files in bytes, if known. */
   Size?: number;
   /** Why the last attempt failed; empty if it did not. */
   Error: string;
@@ -27,18 +30,18 @@ export interface BackupResult {
   VerifyError: string;
   /** The WAL stream of a continuous backup, while it has a receiver and a base backup. */
   Stream?: {
-    /** That node's host name. */
+    /** The host name of the node that receives the WAL. */
     Receiver: string;
-    /** Commits wait for it. */
+    /** Whether commits wait for the receiver. */
     Synchronous: boolean;
-    /** The repository has what was committed until then. */
+    /** The repository contains all commits up to this time. */
     StoredUntil?: string;
   };
   /** Replaces `Stream` while a restore would miss commits: a base backup is missing, or no node receives the WAL. */
   StreamWaitsFor?: "base" | "log";
 }
 
-/** How many backups of each volume are kept: the newest, and one for each of so many days, weeks and months. */
+/** How many of the latest, daily, weekly and monthly backups are retained for each volume. */
 export interface Retention {
   Last: number;
   Daily: number;
@@ -48,12 +51,12 @@ export interface Retention {
 
 /** When backups are made, and how long they are kept. */
 export interface BackupSettings {
-  /** As in a crontab, or "off". */
+  /** A cron expression, or "off". */
   Schedule: string;
   VerifySchedule: string;
   TimeZone: string;
   Keep: Retention;
-  /** The retention is off: nothing is removed from the repository. */
+  /** Disables pruning: nothing is removed from the repository. */
   KeepAll?: boolean;
   /** The longest that a task is paused for a backup. */
   MaxPauseMs: number;
@@ -61,7 +64,7 @@ export interface BackupSettings {
 
 const Count = maybe(Type.Integer({ minimum: 0, maximum: 100_000 }));
 
-/** The settings that change. */
+/** A partial update of the backup settings. */
 export const SettingsChangeSchema = Type.Object({
   Schedule: maybe(Type.String()),
   VerifySchedule: maybe(Type.String()),
@@ -81,7 +84,7 @@ export type SettingsChange = Static<typeof SettingsChangeSchema>;
 
 /** A repository, with its credentials and settings. */
 export const InitBackupsSchema = Type.Object({
-  /** As restic names it. */
+  /** The repository location, in restic's syntax. */
   Repository: Type.String(),
   Password: Type.String(),
   /** The credentials of the storage, as restic reads them from its environment. */
@@ -93,36 +96,36 @@ export const InitBackupsSchema = Type.Object({
 });
 export type InitBackupsRequest = Static<typeof InitBackupsSchema>;
 
-/** A place that tasks write to, apart from their containers' own files. */
+/** A storage location that tasks write to, other than the container's writable layer. */
 export interface BackupPlace {
   /** A volume's name, the path of a folder or file on a node, or else the path in the container. */
   Name: string;
-  /** `copy`: of a file that was sent with the stack. */
+  /** `copy` is a copy of a file that was uploaded with the stack. */
   Kind: "volume" | "folder" | "anonymous" | "memory" | "copy";
   /** The host name; empty if it is not known. */
   Node: string;
   State?: ClusterVolumeState;
-  /** It is present, but its services cannot write because a disk has failed. */
+  /** The data is present, but its services cannot write because a disk has failed. */
   DiskFailed?: boolean;
   Services: string[];
-  /** Where it is mounted, if it is one mount. */
+  /** The mount path, if there is only one mount. */
   Target?: string;
   PerNode: boolean;
   Backup?: BackupResult;
   /** Why scheduled backups exclude it; empty if they include it. */
   NotBackedUp: string;
-  /** It is not backed up, and was not excluded on purpose. */
+  /** True if the location is neither backed up nor deliberately excluded. */
   Gap: boolean;
 }
 
-/** The response of `GET /creel/backups`. It has no credentials, and does not ask the repository. */
+/** The response of `GET /creel/backups`. It contains no credentials, and is built without contacting the repository. */
 export interface BackupStatus {
   /** Empty while backups are not set up. */
   Repository: string;
   Settings?: BackupSettings;
   NextRun?: string;
   NextVerify?: string;
-  /** Of the cluster's own state; those of volumes are in `GET /creel/volumes`. */
+  /** The backup status of the cluster state. For volumes, see `GET /creel/volumes`. */
   State: BackupResult;
   /** The cluster was restored as a recovery drill, and only reads the repository. */
   Rehearsal?: boolean;
@@ -132,7 +135,7 @@ export interface BackupStatus {
   SilentNodes?: string[];
   /** Absent in the responses of release 0.3.0. */
   Places?: BackupPlace[];
-  /** A sentence for each last attempt that failed, and for each gap. */
+  /** One sentence for each failed latest attempt and for each gap. */
   Problems: string[];
 }
 
@@ -151,44 +154,47 @@ export interface BackupSnapshot {
   AfterState?: boolean;
   /** The recovery window of a base backup, for point-in-time recovery. Several backups may share one. */
   Span?: { From: string; Until: string };
-  /** The bytes of its files, if they are known. */
+  /** The size of the backed-up files in bytes, if known. */
   Size?: number;
 }
 
-/** No volumes: all that are included, and the cluster's state. */
+/** Without `Volumes`, selects all included volumes and the cluster state. */
 export const RunBackupsSchema = Type.Object({
   /** Names of volumes, and paths of folders. */
   Volumes: maybe(Type.Array(Type.String())),
-  /** For backups: they are right as they are, though nearly empty or lost. */
+  /** For backups: accepts the volumes' current state even if they are nearly empty or lost. */
   Accept: maybe(Type.Boolean()),
 });
 
-/** The password that the repository and the cluster's state get. */
+/** The new password for the repository and the cluster state. */
 export const BackupPasswordSchema = Type.Object({ Password: Type.String() });
 
-/** The volume or folder whose last restore is undone, or the one in which a certain restore has kept what it replaced. */
+/**
+ * Names the volume or directory whose last restore is undone, or the volume in which a specific restore saved the replaced
+ * data.
+ */
 export const UndoRestoreSchema = Type.Object({ Volume: Type.String() });
 
 /** What to restore, and where. */
 export const RestoreVolumeSchema = Type.Object({
   Volume: Type.String(),
-  /** Default: the last one, with all of its log if it has a continuous backup. */
+  /** Default: the latest backup, plus all of its WAL for a continuous backup. */
   Snapshot: maybe(Type.String()),
-  /** The volume that gets the data; default: the same. */
+  /** The destination volume; default: `Volume`. */
   To: maybe(Type.String()),
   Node: maybe(Type.String()),
-  /** The host name of the node whose data is meant, if several have had data under this name. */
+  /** The host name of the source node, if several nodes have had data under this name. */
   From: maybe(Type.String()),
-  /** Without the other volumes of its tasks that were backed up at the same moment. */
+  /** Restores only this volume, not the rest of its consistency group. */
   Only: maybe(Type.Boolean()),
-  /** Restores what can be reached, even if newer data is known to exist. */
+  /** Restores the available data, even if newer data is known to exist. */
   AcceptLoss: maybe(Type.Boolean()),
   /** The restore fails if the volume's node comes back with the data before it is replaced. */
   OnlyIfLost: maybe(Type.Boolean()),
 });
 export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;
 
-/** The same, to a time of a continuous backup. */
+/** A point-in-time recovery from a continuous backup. */
 export const RestoreToTimeSchema = Type.Object({
   ...RestoreVolumeSchema.fields,
   /** RFC 3339, or "2027-03-02 14:05" in the time zone of the backups' settings. */

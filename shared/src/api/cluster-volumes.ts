@@ -15,20 +15,20 @@ import { maybe, type Static, Type } from "./schema.ts";
 
 export type { ClusterVolumeState };
 
-/** A named volume of one node: an item of `GET /creel/volumes` (`?sizes=1` has the nodes measure them). */
+/** A named volume on one node: an item of `GET /creel/volumes`. Sizes are measured only with `?sizes=1`. */
 export interface ClusterVolume {
   Name: string;
   NodeID: string;
   /** The host name. */
   Node: string;
   State: ClusterVolumeState;
-  /** It is present, but its services cannot write because a disk has failed. */
+  /** The volume is present, but its services cannot write because a disk has failed. */
   DiskFailed?: boolean;
-  /** The managers know it as a service's data; otherwise it is only a volume that the node has. */
+  /** Whether the managers track the volume as a service's data. Otherwise it merely exists on the node. */
   Recorded: boolean;
   /** The names of the services that use it. */
   Services: string[];
-  /** It belongs to services that have a task on each node, so it does not move. */
+  /** The volume belongs to services with a task on every node, so it is never moved. */
   PerNode: boolean;
   /** Bytes on disk; -1: not measured. */
   Size: number;
@@ -37,13 +37,13 @@ export interface ClusterVolume {
   Backup: BackupResult;
   /** Its standby copy, which has all writes before `At` (RFC 3339). */
   Standby?: { Node: string; At: string };
-  /** What is being done with it, such as "moving to node2"; empty if nothing is. */
+  /** The operation in progress, such as "moving to node2"; empty if there is none. */
   Activity: string;
-  /** `creel up` has sent a path into it, whose files are in its folder `content`. Absent in release 0.4.0. */
+  /** The volume holds files uploaded by `creel up`, in its `content` directory. Absent in release 0.4.0. */
   Sent?: boolean;
 }
 
-/** Where a volume goes. Nodes are given by name or id. */
+/** The destination of a volume move. Nodes are given by name or id. */
 export const MoveVolumeSchema = Type.Object({
   /** Absent: the managers choose. */
   Node: maybe(Type.String()),
@@ -51,13 +51,13 @@ export const MoveVolumeSchema = Type.Object({
   From: maybe(Type.String()),
 });
 
-/** Work on volumes that the managers run: an item of `GET /creel/operations`, newest first. Times are RFC 3339. */
+/** A volume operation: an item of `GET /creel/operations`, newest first. Times are RFC 3339. */
 export interface VolumeOperation {
   ID: string;
   Kind: "backup" | "verify" | "prune" | "restore" | "move";
   /** Empty for the cluster's own state, and for `prune`. */
   Volumes: string[];
-  /** Host names: where the data is, and where it goes. */
+  /** The host names of the source and destination nodes. */
   From: string;
   To: string;
   State: "waiting" | "running" | "succeeded" | "failed";
@@ -69,11 +69,13 @@ export interface VolumeOperation {
   EndedAt?: string;
   /** How long the services were stopped. */
   StoppedMs: number;
-  /** How long a backup has paused them. */
+  /** How long a backup paused the services. */
   PausedMs?: number;
   /** For a restore: the origin and time of the backup. */
   Source?: string;
-  /** Of a restore, for each volume: the time of the restored data, that of the newest known data, and why that is out of reach. */
+  /**
+   * For each volume of a restore: the time of the restored data, the time of the newest known data, and the reason for any gap.
+   */
   Points?: { Volume: string; Reached: string; Newest: string; Shortfall?: string }[];
 }
 
@@ -90,7 +92,7 @@ export interface ClusterVolumeApi {
   "DELETE /creel/volumes/:name": { query: { node?: string }; status: 204 };
   /** Starts to move a volume, and those that the same tasks mount, to another node. */
   "POST /creel/volumes/:name/move": { body: Static<typeof MoveVolumeSchema>; response: OperationsStarted };
-  /** The settings of backups, what they cover, and what has failed. With `survey`, the nodes are asked for anonymous volumes. */
+  /** Returns backup settings, coverage and failures. With `survey`, also queries the nodes for anonymous volumes. */
   "GET /creel/backups": { query: { survey?: boolean }; response: BackupStatus };
   /** Lists the backups in the repository. */
   "GET /creel/backups/snapshots": { response: BackupSnapshot[] };

@@ -1,7 +1,7 @@
 /** Labels, options and the like. */
 export type Labels = Record<string, string>;
 
-/** A part of a request as responses show it: without nulls. */
+/** A request type as it appears in responses: with all nulls removed. */
 export type Shown<T> = T extends object ? { [K in keyof T]: Shown<NonNullable<T[K]>> } : T;
 
 /** `T`, in which the fields `K` are always present. */
@@ -10,10 +10,10 @@ export type With<T, K extends keyof T> = T & Required<Pick<T, K>>;
 /** The items of a list that may be absent. */
 export type ItemOf<T> = NonNullable<T> extends (infer Item)[] ? Item : never;
 
-/** What all objects of the cluster have. Times are in the format of RFC 3339. */
+/** The fields common to all cluster objects. Times are RFC 3339. */
 export interface Stored {
   ID: string;
-  /** An update names it, and fails if the object has changed since. */
+  /** For optimistic locking: an update passes this version, and fails if the object has changed since. */
   Version: { Index: number };
   CreatedAt: string;
   UpdatedAt: string;
@@ -27,7 +27,7 @@ export interface NodeName {
 
 /** The query of a list or a prune. */
 export type FilterQuery = {
-  /** JSON: the wanted values by the name of each filter. */
+  /** A JSON object that maps filter names to values. */
   filters?: string;
 };
 
@@ -43,12 +43,12 @@ export type LogQuery = Partial<
     Record<"since" | "until" | "tail", string>
 >;
 
-/** Output of containers: in frames, or as it is for a terminal. */
+/** Container output: multiplexed frames, or a raw stream if the container has a TTY. */
 export type Output = "application/vnd.docker.multiplexed-stream";
 /** An archive of files or images. */
 export type Tar = "application/x-tar";
 
-/** The last line of a stream of JSON that fails after it has begun. */
+/** The last line of a JSON stream that fails midway. */
 export interface ErrorLine {
   error: string;
   errorDetail: { message: string };

@@ -3,7 +3,7 @@ import { maybe, type Static, StringMap, Type } from "./schema.ts";
 const Strings = Type.Array(Type.String());
 const Command = Type.Union([Type.String(), Strings]);
 const Flags = Type.Record(Type.String(), Type.Unknown());
-/** The kernel takes no longer one. */
+/** The kernel's limit. */
 const MAX_HOSTNAME = 64;
 
 const Int32 = () => Type.Integer({ minimum: -(2 ** 31), maximum: 2 ** 31 - 1 });
@@ -72,7 +72,7 @@ const RestartPolicySchema = Type.Object({
 const Rates = maybe(Type.Array(Type.Object({ Path: Type.String(), Rate: Type.Integer({ minimum: 0 }) })));
 const Weights = maybe(Type.Array(Type.Object({ Path: Type.String(), Weight: Type.Integer({ minimum: 0 }) })));
 
-/** `--gpus`, or with the driver `cdi` devices by their full names. A count of -1 means all. */
+/** A `--gpus` request or, with the driver `cdi`, fully qualified device names. A count of -1 means all. */
 export const DeviceRequestSchema = Type.Object({
   Driver: maybe(Type.String()),
   Count: maybe(Type.Integer({ minimum: -1 })),

@@ -32,13 +32,13 @@ export interface MountPoint {
 export interface Endpoint {
   NetworkID: string;
   EndpointID: string;
-  /** Its name in the container. */
+  /** The interface name inside the container. */
   Interface: string;
   IPAddress: string;
   Aliases: string[] | null;
 }
 
-/** With `size`: the bytes of the container's own files, and of all its files. */
+/** With `size`: the size of the writable layer and of the whole root filesystem, in bytes. */
 interface Sizes {
   SizeRw?: number;
   SizeRootFs?: number;
@@ -62,7 +62,7 @@ export interface ContainerEntry extends Sizes {
   Mounts: MountPoint[];
 }
 
-/** A container. It and its parts have further fields, which only Docker's clients read. */
+/** A container. The response has additional fields that only Docker's clients read. */
 export interface Container extends Sizes {
   Id: string;
   Name: string;
@@ -78,7 +78,7 @@ export interface Container extends Sizes {
   };
 }
 
-/** Processor time in nanoseconds. */
+/** CPU time in nanoseconds. */
 export interface CpuStats {
   cpu_usage: { total_usage: number; percpu_usage?: number[] };
   system_cpu_usage?: number;
@@ -98,7 +98,7 @@ export interface Stats {
   read: string;
   pids_stats: { current?: number };
   cpu_stats: CpuStats;
-  /** Of the sample before. */
+  /** The CPU statistics of the previous sample. */
   precpu_stats: CpuStats;
   memory_stats: { usage?: number; limit?: number; stats?: Record<string, number> };
   blkio_stats: { io_service_bytes_recursive: { op: string; value: number }[] | null } & Record<

@@ -1,7 +1,7 @@
-// What the dashboard's page and `creel dashboard` send each other, besides the answers of the REST API.
+// Messages between the dashboard page and `creel dashboard`, other than REST API responses.
 import type { PlanResponse } from "./plan.ts";
 
-/** The REST routes of the REST API that the page may read, below /api. */
+/** The REST routes that the page may read, under /api. */
 export const READ_CALLS = [
   "GET /creel/why",
   "GET /creel/stats/history",
@@ -16,22 +16,22 @@ export const READ_CALLS = [
   "GET /creel/operations",
 ] as const;
 
-/** Of a log's earlier lines, so many are shown at first. */
+/** The number of past log lines that are shown initially. */
 export const LOG_TAIL = 200;
 
 /** One line of a task's log, without control characters. */
 export interface LogLine {
   /** RFC 3339 */
   Time: string;
-  /** The task's name; empty for a remark of Creel's. */
+  /** The task's name; empty for a message from Creel itself. */
   Source: string;
   Text: string;
   Stderr: boolean;
 }
 
-/** The lines of a short time. */
+/** The log lines of one short interval. */
 export interface LogBatch {
-  /** The number of lines before these that were left out, as there were too many. */
+  /** The number of lines dropped before this batch because there were too many. */
   Skipped: number;
   Lines: LogLine[];
 }
@@ -50,20 +50,22 @@ export interface Action {
     | "activate"
     | "backup"
     | "restore";
-  /** Of the service or node; a stack's or a volume's name. */
+  /** The id of a service or node, or the name of a stack or volume. */
   ID: string;
-  /** The host name of the node whose volume is meant, if several have one of that name. */
+  /** The host name of the volume's node, if several nodes have a volume of that name. */
   From?: string;
-  /** The number of the deployment that a stack goes back to, or that is cancelled. */
+  /** The number of the deployment to roll back to, or to cancel. */
   To?: number;
   Replicas?: number;
-  /** The version of the object that was planned with, or a stack's last deployment; a change since then refuses the action. */
+  /**
+   * The object version, or the stack's latest deployment, that the plan was based on. The action is rejected if it has changed.
+   */
   Version?: number;
 }
 
 export interface PlannedChange {
   Plan?: PlanResponse;
-  /** What happens, for an action without a plan. */
+  /** A description of the effect, for an action without a plan. */
   Text?: string;
   Version: number;
 }

@@ -17,22 +17,22 @@ export interface PublishedHost {
 
 /** Whether DNS still sends visitors to a node that is paused or drained. */
 export interface DnsWithdrawal {
-  /** What is worth waiting for. */
+  /** The reason to keep waiting, if any. */
   Waiting?: string;
-  /** Why visitors will keep coming anyway. */
+  /** Why the node will keep receiving visitors regardless. */
   Warning?: string;
-  /** The default limit for that wait. 0: Creel's records cannot lead to the node. */
+  /** The default timeout for the wait; 0 if Creel's records cannot point to the node. */
   LimitSeconds: number;
 }
 
 /** The body of POST /creel/routes/records. */
 export const PublishHostSchema = Type.Object({
   Name: Type.String({ maxLength: 300 }),
-  /** In seconds; absent: as before, or 60. */
+  /** In seconds. Default: the current TTL, or 60. */
   TTL: maybe(Type.Integer({ minimum: 0, maximum: 2 ** 31 })),
-  /** Publishes the addresses that the nodes have in the cluster; absent: as before. */
+  /** Publishes the nodes' cluster addresses instead of their public ones. Default: unchanged. */
   Private: maybe(Type.Boolean()),
-  /** Addresses of existing records that are no node's, and may be removed. */
+  /** Addresses of existing records that belong to no node and may be removed. */
   Replace: maybe(Type.Array(Type.String({ maxLength: 100 }))),
 });
 

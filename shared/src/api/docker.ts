@@ -4,19 +4,19 @@ import { DeploySchema } from "./stacks.ts";
 const common = {
   /** The Compose project or Swarm stack; absent: the stack's name. */
   Project: maybe(Type.String({ maxLength: 255 })),
-  /** The node whose Docker has it, if several have a Compose project of that name. */
+  /** The node to use, if several nodes have a Compose project of that name. */
   Node: maybe(Type.String({ maxLength: 255 })),
   /** Only returns the plan. */
   DryRun: maybe(Type.Boolean()),
   /** Starts although the plan has `Risks`. */
   AcceptRisks: maybe(Type.Boolean()),
-  /** Does not request the sites before and after. */
+  /** Skips probing the sites before and after the migration. */
   SkipSiteCheck: maybe(Type.Boolean()),
 };
 
 const deployed = {
   Deployment: DeploySchema,
-  /** For each of its services, the key that Docker knows it by, and whether it gets the image that Docker runs. */
+  /** For each service: its key in Docker, and whether to import the image that Docker runs. */
   Services: Type.Array(Type.Object({ Name: Type.String(), Key: Type.String(), ImportImage: Type.Boolean() })),
 };
 
@@ -47,14 +47,14 @@ export const DockerFilesSchema = Type.Object({
   Path: maybe(Type.String({ maxLength: 4_096 })),
 });
 
-/** What Compose started a project with. The paths are those of its node. */
+/** The files that Compose started a project with. Paths refer to the project's node. */
 export interface DockerFiles {
   Folder: string;
   ComposeFiles: string[];
   EnvFiles: string[];
   /** The services that have a running container. */
   Running: string[];
-  /** Of `Path`, in base64; absent unless it is a regular file of at most 4 MiB. */
+  /** The content of `Path` in base64; absent unless it is a regular file of at most 4 MiB. */
   Content?: string;
 }
 
@@ -64,29 +64,29 @@ export interface DockerReplica {
   NodeID: string;
   /** Absent before 0.6.0. */
   Running?: boolean;
-  /** Empty if Docker no longer has it. */
+  /** Empty if Docker no longer has the image. */
   Image: string;
   ImageVolumes: string[];
-  /** `Digest`: of the content of a small one, unless it is a writable folder. */
+  /** Bind mounts. `Digest` is the content hash of a small source that is not a writable directory. */
   Binds: { Source: string; Target: string; Digest: string }[];
 }
 
-/** What Docker has of a stack. */
+/** The state of a stack's project in Docker. */
 export interface DockerProject {
   Replicas: DockerReplica[];
-  /** The id of the procedure that migrates it now. */
+  /** The id of the running migration procedure. */
   Procedure?: string;
-  /** The stack runs, and has come from Docker. */
+  /** The stack is running and was migrated from Docker. */
   Migrated: boolean;
 }
 
-/** What a migration does. */
+/** The plan of a migration. */
 export interface MigrationResponse {
   /** One line for each image, volume and so on. */
   Plan: string[];
-  /** What may break the application. */
+  /** Conditions that may break the application. */
   Risks: string[];
-  /** What rules the migration out. */
+  /** Conditions that prevent the migration. */
   Blockers: string[];
   /** The projects or stacks that should migrate with this one, whether or not they do. Absent before 0.6.0. */
   Connected?: { Name: string; Reason: string }[];
@@ -96,7 +96,7 @@ export interface MigrationResponse {
 
 /** The REST routes for migrations from and to a dockerd on the nodes. */
 export interface DockerApi {
-  /** Returns the containers that Docker has of a project. */
+  /** Returns a project's containers in Docker. */
   "GET /creel/stacks/:name/docker": { query: { project?: string; node?: string }; response: DockerProject };
   /** Returns the files that Compose started a project with. */
   "POST /creel/stacks/:name/docker/files": { body: Static<typeof DockerFilesSchema>; response: DockerFiles };

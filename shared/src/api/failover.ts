@@ -31,7 +31,7 @@ export interface SiteImpact extends ServiceImpact {
   DnsTtlSeconds?: number;
 }
 
-/** What is left of a volume or folder. */
+/** How a node failure affects a volume or directory. */
 export interface DataImpact {
   Name: string;
   Source: "wal" | "standby" | "backup" | "none";
@@ -46,10 +46,10 @@ export interface NodeFailure {
   Node: string;
   /** Whether a majority of the managers is left. */
   KeepsQuorum: boolean;
-  /** Whether the other nodes can run what moves to them. */
+  /** Whether the other nodes have capacity for the rescheduled tasks. */
   HasCapacity: boolean;
   Sites: SiteImpact[];
-  /** Those that it affects. */
+  /** The affected services. */
   Services: ServiceImpact[];
   Data: DataImpact[];
 }

@@ -15,21 +15,23 @@ import { Decider } from "./decide.ts";
 import { Delivery } from "./delivery.ts";
 import type { CallWebhook } from "./webhook.ts";
 
-/** The cluster is examined at most this often. */
+/** Minimum time between health evaluations. */
 const MIN_INTERVAL_MS = 1_000;
-/** And at least this often while there is a problem, or else for those that begin by the passing of time alone. */
-const TROUBLED_INTERVAL_MS = 10_000;
-const CALM_INTERVAL_MS = 5 * 60_000;
+/** Maximum time between evaluations, with and without problems. Some problems begin by time alone, without a store change. */
+const UNHEALTHY_INTERVAL_MS = 10_000;
+const HEALTHY_INTERVAL_MS = 5 * 60_000;
 /** A receiver that is further behind misses the oldest messages. */
 const MAX_QUEUED = 100;
 
-/** Tells the receivers when problems begin and end. Without receivers it does nothing. */
+/**
+ * Queues a message for the receivers when problems begin or end. Health is evaluated only if there is a non-heartbeat receiver.
+ */
 export class Alerts implements Controller {
   readonly #health: () => Health;
   readonly #decider = new Decider();
   readonly #delivery: Delivery;
   #hasListeners = false;
-  #examinedAt = 0;
+  #evaluatedAt = 0;
 
   constructor(health: () => Health, callWebhook: CallWebhook) {
     this.#health = health;
@@ -48,9 +50,9 @@ export class Alerts implements Controller {
     const [view, now] = [context.view(), context.clock.now()];
     this.#delivery.start(context);
     this.#hasListeners = listenersOf(view).length > 0;
-    if (Math.abs(now - this.#examinedAt) < MIN_INTERVAL_MS) return this.#examinedAt + MIN_INTERVAL_MS;
-    this.#examinedAt = now;
-    const writes = obsolete(view, now);
+    if (Math.abs(now - this.#evaluatedAt) < MIN_INTERVAL_MS) return this.#evaluatedAt + MIN_INTERVAL_MS;
+    this.#evaluatedAt = now;
+    const writes = cleanupWrites(view, now);
     const silences = view.of(ALERT_SILENCES).list();
     const times = silences.map(({ until }) => until).filter((until) => until > now);
     if (this.#hasListeners) {
@@ -62,7 +64,7 @@ export class Alerts implements Controller {
         const id = newId(context.random);
         writes.push(ALERT_MESSAGES.put({ id, meta: undefined, number, time: now, begun, ended }));
       }
-      times.push(dueAt, now + (findings.length > 0 ? TROUBLED_INTERVAL_MS : CALM_INTERVAL_MS));
+      times.push(dueAt, now + (findings.length > 0 ? UNHEALTHY_INTERVAL_MS : HEALTHY_INTERVAL_MS));
     }
     if (writes.length > 0) await context.propose([write(writes)]);
     return times.length > 0 ? minOf(times) : undefined;
@@ -76,8 +78,8 @@ function listenersOf(view: StoreView) {
     .filter(({ format }) => format !== "heartbeat");
 }
 
-/** Removes silences that are over, messages that no receiver waits for, and alerts of which nobody will hear the end. */
-function obsolete(view: StoreView, now: Millis): ObjectWrite[] {
+/** Removes expired silences, delivered or overflowing messages, and all alert records once there is no receiver to notify. */
+function cleanupWrites(view: StoreView, now: Millis): ObjectWrite[] {
   const listeners = listenersOf(view);
   const done = Math.max(
     minOf(listeners.map(({ delivered }) => delivered)),

@@ -6,17 +6,17 @@ import { type Finding, toProblem } from "../../diagnostics/causes/finding.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
-/** What is due within this time after something else goes into the same message. */
-const TOGETHER_MS = 5_000;
-/** An alert ends when its problem has been gone for so long; four times as long for each time that it has come back. */
-const CALM_MS = 10_000;
-const MAX_CALM_MS = 30 * 60_000;
-/** A problem has come back if its last alert ended within this time. */
-const RETURN_MS = 60 * 60_000;
-/** Of one message; the others follow in the next. */
+/** Alerts that are due within this window of each other are sent in one message. */
+const BATCH_WINDOW_MS = 5_000;
+/** An alert resolves once its problem has been absent for this long. Each recurrence quadruples the delay, to damp flapping. */
+const RESOLVE_DELAY_MS = 10_000;
+const MAX_RESOLVE_DELAY_MS = 30 * 60_000;
+/** A problem counts as a recurrence if its previous alert resolved within this window. */
+const RECURRENCE_WINDOW_MS = 60 * 60_000;
+/** Per message; the remaining alerts follow in the next message. */
 const MAX_ALERTS = 50;
 const MAX_CONSEQUENCES = 10;
-/** So many of them come with their own causes, which say what to do. */
+/** The number of consequences that are listed with their own causes, which include advice. */
 const MAX_EXPLAINED = 3;
 
 /** The alerts that begin and end now, and the writes that record it. */
@@ -24,7 +24,7 @@ export interface Decision {
   begun: AlertProblem[];
   ended: AlertProblem[];
   writes: ObjectWrite[];
-  /** When the next one is due, if nothing changes. */
+  /** When the next alert is due to begin or end, if nothing changes. */
   dueAt: Millis;
 }
 
@@ -33,14 +33,14 @@ export function isSilenced(view: StoreView, { Subject, silencedWith = [] }: Find
   return [EVERYTHING, Subject.Name, ...silencedWith].some((name) => (silences.get(name)?.until ?? 0) > now);
 }
 
-/** A branch may be broken, and nobody is to be called for that. */
+/** Previews never alert, because branches are expected to break. */
 function isAboutPreview(view: StoreView, { Subject: { Kind, ID } }: Finding): boolean {
   return isPreview(view, Kind === "stack" ? ID : stackOf(view.service(ID)));
 }
 
-/** Decides when alerts begin and end. It remembers only how long it has waited: a new leader waits again. */
+/** Decides when alerts begin and end. The delays are tracked only in memory, so they restart under a new leader. */
 export class Decider {
-  /** By the ids of problems: when the next message about it is due. */
+  /** When each alert is due to begin or end, by problem id. */
   #beginAt = new Map<string, Millis>();
   #endAt = new Map<string, Millis>();
 
@@ -53,7 +53,7 @@ export class Decider {
         finding.Severity !== "pending" &&
         !finding.CausedBy &&
         !isAboutPreview(view, finding) &&
-        isNews(finding, records.get(finding.ID)) &&
+        needsNewAlert(finding, records.get(finding.ID)) &&
         !isSilenced(view, finding, now),
     );
     const ending = records.list().filter(({ id, endedAt }) => endedAt === 0 && !present.has(id));
@@ -63,13 +63,13 @@ export class Decider {
         Math.min(this.#beginAt.get(ID) ?? Infinity, now + alertDelay),
       ]),
     );
-    this.#endAt = new Map(ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + calmOf(each)]));
+    this.#endAt = new Map(ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + resolveDelay(each)]));
     const dueAt = minOf([...this.#beginAt.values(), ...this.#endAt.values()]);
-    const isDue = (at: Millis | undefined) => dueAt <= now && at! <= now + TOGETHER_MS;
+    const isDue = (at: Millis | undefined) => dueAt <= now && at! <= now + BATCH_WINDOW_MS;
     const begun = beginning.filter(({ ID }) => isDue(this.#beginAt.get(ID))).slice(0, MAX_ALERTS);
     const ended = ending.filter(({ id }) => isDue(this.#endAt.get(id))).slice(0, MAX_ALERTS);
-    const isOld = ({ endedAt }: AlertRecord) => endedAt !== 0 && now - endedAt >= RETURN_MS;
-    const forgotten = records.list().filter((each) => isOld(each) && !present.has(each.id));
+    const isOld = ({ endedAt }: AlertRecord) => endedAt !== 0 && now - endedAt >= RECURRENCE_WINDOW_MS;
+    const expired = records.list().filter((each) => isOld(each) && !present.has(each.id));
     const begin = (finding: Finding) => {
       // deployers can read the record, and may not see the causes in other stacks
       const problem = withConsequences(finding, findings, 0);
@@ -80,20 +80,20 @@ export class Decider {
     const writes = [
       ...begun.map(begin),
       ...ended.map((record) => ALERTS.put({ ...record, endedAt: now })),
-      ...forgotten.map(({ id }) => ALERTS.remove(id)),
+      ...expired.map(({ id }) => ALERTS.remove(id)),
     ];
-    const told = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
-    return { begun: told, ended: ended.map(({ problem }) => problem), writes, dueAt };
+    const notified = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
+    return { begun: notified, ended: ended.map(({ problem }) => problem), writes, dueAt };
   }
 }
 
-/** A node that was only partly reachable gets a second alert when it dies. */
-function isNews({ Kind }: Finding, record: AlertRecord | undefined): boolean {
+/** True if the problem has no active alert, or has escalated: a partly reachable node gets a second alert when it goes down. */
+function needsNewAlert({ Kind }: Finding, record: AlertRecord | undefined): boolean {
   return record?.endedAt !== 0 || (Kind === "node-down" && record.problem.kind !== Kind);
 }
 
-function calmOf({ returns }: AlertRecord): Millis {
-  return Math.min(CALM_MS * 4 ** returns, MAX_CALM_MS);
+function resolveDelay({ returns }: AlertRecord): Millis {
+  return Math.min(RESOLVE_DELAY_MS * 4 ** returns, MAX_RESOLVE_DELAY_MS);
 }
 
 function withConsequences(finding: Finding, all: Finding[], explained: number): AlertProblem {

@@ -9,42 +9,42 @@ import type { CallWebhook, WebhookFailure } from "./webhook.ts";
 const HEARTBEAT_MS = 60_000;
 const MIN_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 120_000;
-/** Between two messages to one receiver: Slack takes one a second. */
-const PACE_MS = 1_000;
-/** A receiver that is being deployed may answer 404 for some seconds. With the delays between them, these take 15 s. */
-const MAX_REFUSALS = 5;
+/** Minimum time between messages to one receiver: Slack accepts one per second. */
+const SEND_INTERVAL_MS = 1_000;
+/** Even permanent failures are retried (for 15 s in total), because a receiver that is being deployed may briefly return 404. */
+const MAX_REJECTIONS = 5;
 
-/** How long to wait after so many failures in a row, of which this is the last. */
+/** Exponential backoff after consecutive failures, or the receiver's Retry-After if that is longer. */
 export function retryDelay(failures: number, { retryAfterMs = 0 }: WebhookFailure): Millis {
   return Math.max(backoff(MIN_RETRY_MS, MAX_RETRY_MS, failures), retryAfterMs);
 }
 
-/** Whether a message is given up, so that it does not hold up later ones. */
+/** Whether to drop a failing message so that it does not block later ones. */
 export function isGivenUp(failures: number, { isPermanent = false, isPartial }: WebhookFailure): boolean {
-  return isPartial || (isPermanent && failures >= MAX_REFUSALS);
+  return isPartial || (isPermanent && failures >= MAX_REJECTIONS);
 }
 
-/** Sends each receiver its messages in their order, or its heartbeats. A receiver that hangs delays no other. */
+/** Runs one send loop per receiver, for its messages (in order) or heartbeats, so that a hanging receiver delays no other. */
 export class Delivery {
   readonly #callWebhook: CallWebhook;
-  /** The receivers that are being served. */
+  /** Keys of the receivers whose send loop is running. */
   readonly #busy = new Set<string>();
 
   constructor(callWebhook: CallWebhook) {
     this.#callWebhook = callWebhook;
   }
 
-  /** Starts to serve the receivers that have something to get, and returns at once. */
+  /** Starts a background send loop for each receiver that has none. A loop exits when nothing is left to send. */
   start(context: ControllerContext): void {
     for (const receiver of context.view().of(ALERT_RECEIVERS).list()) {
       const key = keyOf(receiver);
       if (this.#busy.has(key)) continue;
       this.#busy.add(key);
-      void this.#serve(receiver, context);
+      void this.#sendLoop(receiver, context);
     }
   }
 
-  async #serve(first: AlertReceiver, context: ControllerContext): Promise<void> {
+  async #sendLoop(first: AlertReceiver, context: ControllerContext): Promise<void> {
     const { clock, signal, logger } = context;
     const current = () => {
       const receiver = context.view().of(ALERT_RECEIVERS).get(first.id);
@@ -66,11 +66,11 @@ export class Delivery {
       failures = failure ? failures + 1 : 0;
       if (failure && error !== receiver.error)
         logger.warn({ receiver: receiver.id, error }, "cannot deliver an alert");
-      let pause = failure ? retryDelay(failures, failure) : PACE_MS;
+      let pause = failure ? retryDelay(failures, failure) : SEND_INTERVAL_MS;
       if (isHeartbeat) pause = Math.max(HEARTBEAT_MS, failure?.retryAfterMs ?? 0);
       else if (next && (!failure || isGivenUp(failures, failure))) {
         refused = failure ? refused + next.number - delivered : 0;
-        [delivered, failures, pause] = [next.number, 0, PACE_MS];
+        [delivered, failures, pause] = [next.number, 0, SEND_INTERVAL_MS];
       }
       // If this fails, `delivered` still keeps this leader from sending the message twice.
       if (error !== receiver.error || delivered !== receiver.delivered) {
@@ -85,7 +85,7 @@ export class Delivery {
   }
 }
 
-/** Tells a receiver from a later one of the same name. */
+/** Distinguishes a receiver from one that is recreated under the same name. */
 function keyOf({ id, meta }: AlertReceiver): string {
   return `${id} ${meta?.createdAt}`;
 }

@@ -15,7 +15,7 @@ import type { CallWebhook } from "./webhook.ts";
 
 /** Far longer than an election takes. */
 const ALERT_DELAY_MS = 20_000;
-/** With the delays between them, about an hour. */
+/** About an hour, including backoff. */
 const MAX_ATTEMPTS = 36;
 
 export interface DirectAlertsOptions {
@@ -28,7 +28,7 @@ export interface DirectAlertsOptions {
   logger: Logger;
 }
 
-/** The messages that any manager sends by itself, past the queue in the store: tests, and that there is no leader. */
+/** Sends test messages and the "no leader" alert. Any manager sends these directly, bypassing the queue in the store. */
 export class DirectAlerts {
   readonly #options: DirectAlertsOptions;
   readonly #stopped = new AbortController();
@@ -57,7 +57,7 @@ export class DirectAlerts {
       this.#leaderless = undefined;
     } else if (!this.#leaderless) {
       this.#leaderless = new AbortController();
-      this.#tellOfNoLeader(this.#leaderless.signal).catch((error: unknown) =>
+      this.#alertNoLeader(this.#leaderless.signal).catch((error: unknown) =>
         this.#options.logger.error({ error: messageOf(error) }, "cannot tell that there is no leader"),
       );
     }
@@ -68,11 +68,11 @@ export class DirectAlerts {
     this.#leaderless?.abort();
   }
 
-  async #tellOfNoLeader(over: AbortSignal): Promise<void> {
+  async #alertNoLeader(leaderReturned: AbortSignal): Promise<void> {
     const { replica, raftFacts, peers, clock } = this.#options;
     for (;;) {
-      await sleep(clock, ALERT_DELAY_MS, over);
-      if (over.aborted) return;
+      await sleep(clock, ALERT_DELAY_MS, leaderReturned);
+      if (leaderReturned.aborted) return;
       const [view, raft] = [replica.view(), raftFacts()];
       const all = view.of(ALERT_RECEIVERS).list();
       const receivers = all.filter(({ format }) => format !== "heartbeat");
@@ -82,18 +82,18 @@ export class DirectAlerts {
         othersHaveLeader(view, raft.selfId, peers),
       ]);
       if (isCutOff) continue;
-      // of the managers that reach each other, the one with the lowest Raft id speaks
+      // to avoid duplicates, only the reachable manager with the lowest Raft id sends the alert
       const own = view.node(raft.selfId)?.manager?.raftId ?? 0;
-      const before = view.nodes().filter(({ manager }) => manager && manager.raftId < own);
-      if (before.some(({ id }) => !silent.includes(id)) || over.aborted) continue;
+      const lowerManagers = view.nodes().filter(({ manager }) => manager && manager.raftId < own);
+      if (lowerManagers.some(({ id }) => !silent.includes(id)) || leaderReturned.aborted) continue;
       const problem = toStoredProblem(toProblem(namingSilent(noLeaderFinding(view, raft), view, silent)));
       const begin = this.#message([problem], []);
-      const end = new Promise((resolve) => over.addEventListener("abort", resolve)).then(() =>
+      const end = new Promise((resolve) => leaderReturned.addEventListener("abort", resolve)).then(() =>
         this.#message([], [problem]),
       );
-      const tell = async (receiver: AlertReceiver) =>
+      const notify = async (receiver: AlertReceiver) =>
         (await this.#deliver(receiver, begin)) && (await this.#deliver(receiver, await end));
-      await Promise.all(receivers.map(tell));
+      await Promise.all(receivers.map(notify));
       return;
     }
   }
@@ -101,8 +101,8 @@ export class DirectAlerts {
   async #deliver(receiver: AlertReceiver, message: AlertMessage): Promise<boolean> {
     const { replica, callWebhook, clock, logger } = this.#options;
     const { signal } = this.#stopped;
-    const isWanted = () => replica.view().of(ALERT_RECEIVERS).get(receiver.id)?.url === receiver.url;
-    for (let attempt = 1; attempt <= MAX_ATTEMPTS && !signal.aborted && isWanted(); attempt++) {
+    const isStillConfigured = () => replica.view().of(ALERT_RECEIVERS).get(receiver.id)?.url === receiver.url;
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS && !signal.aborted && isStillConfigured(); attempt++) {
       const failure = await callWebhook(webhookRequest(receiver, message), signal);
       if (!failure) return true;
       logger.warn({ receiver: receiver.id, error: failure.message }, "cannot deliver an alert");

@@ -8,7 +8,7 @@ import { DirectAlerts } from "./direct.ts";
 import type { CallWebhook } from "./webhook.ts";
 import { ALERT_WRITES } from "./writes.ts";
 
-/** Tells receivers when problems begin and end. */
+/** Notifies receivers (webhooks and email) when problems begin and end. */
 export const alerts = {
   writes: ALERT_WRITES,
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),

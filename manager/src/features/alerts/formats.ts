@@ -24,9 +24,9 @@ export function alertMessage(
   const Cluster = clusterName(view);
   const heading = ({ State, Summary }: Alert) => (State === "firing" ? Summary : `Resolved: ${Summary}`);
   const [first, ...others] = Alerts;
-  const what = first ? heading(first) : "This is a test: alerts of this cluster arrive here";
+  const headline = first ? heading(first) : "This is a test: alerts of this cluster arrive here";
   const more = others.length > 0 ? ` (and ${others.length} more)` : "";
-  const Title = `[${Cluster === DEFAULT_NAME ? "Creel" : Cluster}] ${what}${more}`;
+  const Title = `[${Cluster === DEFAULT_NAME ? "Creel" : Cluster}] ${headline}${more}`;
   const lines = Alerts.flatMap((alert) => [
     ...(alert === first ? [] : [heading(alert)]),
     ...(alert.State === "firing" ? alert.Causes.map((cause) => `  ${cause}`) : []),
@@ -36,7 +36,7 @@ export function alertMessage(
   return { ID: id, Cluster, Time: new Date(time).toISOString(), Title, Text, Alerts };
 }
 
-/** A message in the receiver's form. Users' text is never markup or a mention. */
+/** Formats a message for the receiver's service. User-controlled text is never interpreted as markup or a mention. */
 export function webhookRequest({ url, format }: AlertReceiver, message: AlertMessage): WebhookRequest {
   const json = (body: unknown) => ({
     url,
@@ -48,11 +48,11 @@ export function webhookRequest({ url, format }: AlertReceiver, message: AlertMes
       return { url, headers: {} };
     case "slack": {
       const escaped = message.Text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
-      return json({ text: cut(escaped, MAX_BYTES.slack), mrkdwn: false, unfurl_links: false });
+      return json({ text: truncate(escaped, MAX_BYTES.slack), mrkdwn: false, unfurl_links: false });
     }
     case "discord": {
       const escaped = message.Text.replace(/[\\*_~`|<>[\]#]/g, "\\$&");
-      return json({ content: cut(escaped, MAX_BYTES.discord), allowed_mentions: { parse: [] } });
+      return json({ content: truncate(escaped, MAX_BYTES.discord), allowed_mentions: { parse: [] } });
     }
     case "ntfy":
       return ntfyRequest(url, message);
@@ -75,10 +75,10 @@ function ntfyRequest(url: string, { Title, Text, Alerts }: AlertMessage): Webhoo
     priority: firing.some(({ Severity }) => Severity === "critical") ? "high" : "default",
     tags: firing.length > 0 ? "warning" : "white_check_mark",
   };
-  return { url, headers, body: cut(Text.slice(Title.length + 1) || Title, MAX_BYTES.ntfy) };
+  return { url, headers, body: truncate(Text.slice(Title.length + 1) || Title, MAX_BYTES.ntfy) };
 }
 
-/** Headers carry only ASCII; ntfy reads other letters as RFC 2047 encodes them. */
+/** Headers carry only ASCII, so other text is encoded as in RFC 2047, which ntfy decodes. */
 function headerText(text: string): string {
   const line = titleLine(text);
   return /[^ -~]|=\?/.test(line) ? `=?UTF-8?B?${Buffer.from(line).toString("base64")}?=` : line;
@@ -91,7 +91,7 @@ function titleLine(text: string): string {
     .toWellFormed();
 }
 
-function cut(text: string, bytes: number): string {
+function truncate(text: string, bytes: number): string {
   if (Buffer.byteLength(text) <= bytes) return text;
   const rest = "…\n(see 'creel status')";
   const { read } = new TextEncoder().encodeInto(text, new Uint8Array(bytes - Buffer.byteLength(rest)));

@@ -4,8 +4,8 @@ import { agentFor, type Proxies, withoutPasswords } from "../../cluster/outbound
 
 const TIMEOUT_MS = 10_000;
 const MAX_RETRY_AFTER_MS = 60 * 60_000;
-/** Statuses below 500 that ask for another attempt: Request Timeout, Too Early, Too Many Requests. */
-const TRY_AGAIN = [408, 425, 429];
+/** Request Timeout, Too Early, Too Many Requests. */
+const RETRYABLE_STATUSES = [408, 425, 429];
 
 /** A request to a user's URL; without a body it is a GET. */
 export interface WebhookRequest {
@@ -16,13 +16,13 @@ export interface WebhookRequest {
 
 /** Why a request has failed. */
 export interface WebhookFailure {
-  /** Contains nothing of the URL's path, which is secret. */
+  /** Never includes the URL's path, which is secret. */
   message: string;
-  /** The receiver has said that the same request will not succeed. */
+  /** The response indicates that a retry will fail too. */
   isPermanent?: boolean;
   /** Some recipients have the message, so a retry would duplicate it. */
   isPartial?: boolean;
-  /** How long it wants to be left alone. */
+  /** From the Retry-After header. */
   retryAfterMs?: Millis;
 }
 
@@ -32,7 +32,7 @@ export type CallWebhook = (
   signal: AbortSignal,
 ) => Promise<WebhookFailure | undefined>;
 
-/** Follows no redirect and reads no body. */
+/** Sends webhooks over HTTP, without following redirects or reading the response body. */
 export function webhookCaller(proxies: () => Proxies): CallWebhook {
   return (request, signal) => callWebhook(request, signal, proxies());
 }
@@ -46,7 +46,7 @@ async function callWebhook(
   try {
     const target = new URL(url);
     const { request } = process.getBuiltinModule(target.protocol === "https:" ? "node:https" : "node:http");
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const reply = await new Promise<IncomingMessage>((resolve, reject) => {
       const options = {
         method: body === undefined ? "GET" : "POST",
         headers: { "user-agent": "Creel", ...headers },
@@ -61,7 +61,7 @@ async function callWebhook(
         .on("close", () => reject(new Error("it closed the connection without a response")))
         .end(body);
     });
-    return failureOf(answer);
+    return failureOf(reply);
   } catch (error) {
     if (timeout.aborted) return { message: `no response within ${TIMEOUT_MS / 1000} s` };
     // for a name with several addresses, the error has only a code
@@ -78,12 +78,12 @@ function failureOf({ statusCode: status = 0, headers }: IncomingMessage): Webhoo
     message: redirects
       ? `it redirects (status ${status}): use the redirect's target URL`
       : `it responded with status ${status}`,
-    isPermanent: status >= 400 && status < 500 && !TRY_AGAIN.includes(status) && retryAfterMs === 0,
+    isPermanent: status >= 400 && status < 500 && !RETRYABLE_STATUSES.includes(status) && retryAfterMs === 0,
     retryAfterMs,
   };
 }
 
-/** `Retry-After` is seconds or a time. A time is compared with the receiver's own clock, if it tells that. */
+/** `Retry-After` holds seconds or a date. A date is compared with the response's `Date` header, if any, to cancel clock skew. */
 function retryAfterOf({ "retry-after": value = "", date = "" }: IncomingHttpHeaders): Millis {
   const ms = /^[\d.]+$/.test(value)
     ? Number(value) * 1000

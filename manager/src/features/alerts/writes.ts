@@ -10,7 +10,7 @@ const MAX_RECEIVERS = 16;
 const MAX_SILENCES = 256;
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
-/** What users may store for alerts. */
+/** Validates users' writes of receivers and silences. */
 export const ALERT_WRITES: WriteCheck[] = [
   writable(ALERT_RECEIVERS, ({ id, url, format }, _, { view }) => {
     if (format === "email") {

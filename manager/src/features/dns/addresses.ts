@@ -24,28 +24,30 @@ export const ofType = (addresses: string[], type: AddressType): string[] =>
 export const addressSet = (addresses: (string | undefined)[]): string[] =>
   [...new Set(addresses)].filter((each) => each !== undefined).sort();
 
-const labelled = ({ spec }: Node): string[] | undefined =>
+const labelledAddresses = ({ spec }: Node): string[] | undefined =>
   parsePublicAddresses(spec.labels[PUBLIC_ADDRESS_LABEL] ?? "");
 
-/** Whether an admin keeps the node out of DNS. */
-export const isExcluded = (node: Node): boolean => labelled(node)?.length === 0;
+/** Whether an admin has excluded the node from DNS with the public address label. */
+export const isExcluded = (node: Node): boolean => labelledAddresses(node)?.length === 0;
 
 const clusterAddress = (node: Node): string | undefined => canonicalAddress(peerHost(nodeAddress(node)));
 
 /** Behind NAT, a node may advertise its public address. The address that it connects from could be a shared gateway's. */
-function detected({ description, dataPathAddr }: Node): string[] {
+function detectedAddresses({ description, dataPathAddr }: Node): string[] {
   const ipv4 = [description?.publicIpv4 ?? "", dataPathAddr].find(isPublic);
   return addressSet([ipv4, description?.publicIpv6].map((each) => canonicalAddress(each ?? "")));
 }
 
-/** What a host's records have for the node while it is healthy. */
+/** The node's addresses to publish for a host while the node is healthy. */
 export function addressesOf(node: Node, { isPrivate }: Pick<PublishedHost, "isPrivate">): string[] {
   if (isExcluded(node)) return [];
-  return isPrivate ? addressSet([clusterAddress(node)]) : (labelled(node) ?? detected(node));
+  return isPrivate ? addressSet([clusterAddress(node)]) : (labelledAddresses(node) ?? detectedAddresses(node));
 }
 
-/** The addresses whose records Creel may remove: the nodes', and those that it has published or was told to replace. */
+/**
+ * The addresses whose records Creel may remove: node addresses, previously published addresses, and those given to `--replace`.
+ */
 export function ownAddresses(view: StoreView, host: PublishedHost): Set<string> {
-  const ofNodes = view.nodes().flatMap((node) => [...addressesOf(node, host), ...detected(node)]);
+  const ofNodes = view.nodes().flatMap((node) => [...addressesOf(node, host), ...detectedAddresses(node)]);
   return new Set([...ofNodes, ...host.addresses, ...host.claimed]);
 }

@@ -16,12 +16,12 @@ import { type DnsProvider, RateLimited } from "./providers/provider.ts";
 import { recordFailure, syncHost } from "./sync.ts";
 
 const TICK_MS = 1_000;
-/** Between checks for changes by others. At most 600 checks an hour are a sixth of Hetzner's rate limit. */
+/** Interval between checks for external changes. It allows at most 600 checks per hour, a sixth of Hetzner's rate limit. */
 const DRIFT = { leastMs: 60_000, perHostMs: 6_000 };
 const RETRY = { firstMs: 2_000, longestMs: 30_000 };
-const AT_ONCE = 8;
+const MAX_CONCURRENT_SYNCS = 8;
 
-/** The use of one domain's provider. Here, times are by `elapsed`. */
+/** The provider client and rate-limit state of one domain. Times here and in `Attempt` are monotonic (`elapsed`). */
 interface Account {
   domain: DnsDomain;
   provider?: DnsProvider;
@@ -30,10 +30,10 @@ interface Account {
 }
 
 interface Attempt {
-  /** If they change, the next attempt is due at once. */
+  /** A change to any input makes the next attempt due immediately. */
   inputs: unknown[];
   failures: number;
-  /** Absent while it runs. */
+  /** Undefined while the attempt is running. */
   endedAt?: number;
 }
 
@@ -64,11 +64,12 @@ export class DnsController implements Controller {
       (domain) =>
         this.#accounts.find((each) => isDeepStrictEqual(each.domain, domain)) ?? {
           domain,
-          turns: new Semaphore(AT_ONCE),
+          turns: new Semaphore(MAX_CONCURRENT_SYNCS),
         },
     );
     const health = nodeHealth(view, clock.now());
-    // a former leader that was frozen in the middle of a write completes it when it resumes
+    // Resync when a node goes down or returns: a former leader that froze during a write completes that stale write on
+    // resuming.
     const downCount = view.nodes().filter(isDown).length;
     for (const host of hosts) {
       const domain = recordsDomainOf(settings, host.id);
@@ -112,7 +113,7 @@ export class DnsController implements Controller {
       if (signal.aborted || isCreelError(error, "out_of_sequence")) throw error;
       if (error instanceof RateLimited && error !== account.limit?.error)
         account.limit = { until: elapsed(clock) + error.waitMs, error };
-      // its zones, or credentials in files, may have changed
+      // reopen the provider next time: its zones or credential files may have changed
       delete account.provider;
       const text = failureText(error, account.domain);
       if (text !== host.error) logger.warn({ host: host.id, error: text }, "cannot update DNS records");
@@ -123,7 +124,7 @@ export class DnsController implements Controller {
 
 function isDue(
   { endedAt, failures, inputs }: Attempt,
-  present: unknown[],
+  currentInputs: unknown[],
   hostCount: number,
   now: number,
 ): boolean {
@@ -133,5 +134,5 @@ function isDue(
     failures > 0
       ? backoff(RETRY.firstMs, Math.max(RETRY.longestMs, paced), failures)
       : Math.max(DRIFT.leastMs, paced);
-  return now >= endedAt + pause || !isDeepStrictEqual(inputs, present);
+  return now >= endedAt + pause || !isDeepStrictEqual(inputs, currentInputs);
 }

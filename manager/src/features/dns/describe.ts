@@ -1,4 +1,4 @@
-// What `route dns status`, `status` and `why route` say about published hosts.
+// Describes published hosts for `route dns status`, `status` and `why route`.
 import { isDeepStrictEqual } from "node:util";
 import { type Millis, minOf } from "@creel/shared";
 import type { PublishedHost as HostStatus } from "@creel/shared/api/dns";
@@ -15,14 +15,14 @@ import { desiredAddresses } from "./desired.ts";
 import { isLeaderIsolated, type NodeHealth, nodeHealth } from "./health.ts";
 import { coveringHost, isRehearsal, writerOf } from "./hosts.ts";
 
-/** Providers fail now and then, which only matters at once if a record leads to a dead node. */
+/** Transient provider failures are common, and are urgent only if a record points to a dead node. */
 const ALERT_DELAY_MS = { warning: 5 * 60_000, critical: 30_000 };
 const MAX_CAUSES = 4;
 
 const publishCommand = (id: string): string =>
   `creel route dns publish ${id.startsWith("*") ? `'${id}'` : id}`;
 
-/** Names records that are no node's, and says how to replace them. */
+/** Lists the records that point to no known node, with the command that replaces them. */
 export function foreignText(id: string, addresses: string[]): string {
   return `${id} has records that point to no known node (${addresses.join(", ")}): to remove them, run ${publishCommand(id)} --replace ${addresses.join(",")}`;
 }
@@ -61,7 +61,7 @@ export function hostStatus(view: StoreView, host: PublishedHost, health: NodeHea
   };
 }
 
-/** For `why route`; undefined if the name is not published. */
+/** Explains a name's DNS records for `why route`; undefined if the name is not published. */
 export function explainRecords(view: StoreView, name: string, now: Millis): HostExplanation | undefined {
   const host = coveringHost(view, name);
   if (!host) return undefined;

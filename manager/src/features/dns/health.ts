@@ -24,10 +24,10 @@ import { holdersOf } from "../sites/port-holders.ts";
 /** A node that has just connected still has to get its routes and start its proxy. */
 const WARM_UP_MS = 5_000;
 const HOLD_DOWN = { firstMs: 30_000, factor: 4, longestMs: 10 * 60_000 };
-/** After so long without a failure, the next one counts as the first. */
-const FORGET_MS = 30 * 60_000;
+/** A node's failure count is reset after it has been healthy for this long. */
+const FAILURE_RESET_MS = 30 * 60_000;
 
-/** A node's fitness for visitors. */
+/** Whether a node can serve visitors. `reason` is shown if the node is missing from the records. */
 export interface NodeHealth {
   node: Node;
   state: "ready" | "unknown" | "recovering" | "impaired" | "leaving" | "out";
@@ -42,7 +42,7 @@ export function nodeHealth(view: StoreView, now: Millis): NodeHealth[] {
     .filter(({ step }) => step !== "volumes")
     .map(({ drain }) => drain?.request.nodeId);
 
-  function judge(node: Node): [NodeHealth["state"], string] {
+  function classify(node: Node): [NodeHealth["state"], string] {
     if (isShuttingDown(node)) return ["out", "it was shut down"];
     if (!isReady(node) && !isAwaited(node)) return ["out", "it is down"];
     const impairment = impaired.get(node.id);
@@ -62,12 +62,12 @@ export function nodeHealth(view: StoreView, now: Millis): NodeHealth[] {
   }
 
   return view.nodes().map((node) => {
-    const [state, reason] = judge(node);
+    const [state, reason] = classify(node);
     return { node, state, reason };
   });
 }
 
-/** Why nodes cannot serve visitors although they run, by their ids. */
+/** Maps the id of each running node that cannot serve visitors to the reason. */
 function impairments(view: StoreView): Map<string, string> {
   const found = new Map<string, string>();
   const port = routePorts(view).at(-1);
@@ -97,7 +97,7 @@ export const holdDowns: Loop = (view, _changed, { now }) => {
   const writes: ObjectWrite[] = [];
   const expiries: Millis[] = [];
   for (const { id, healthySince } of stored.list()) {
-    const expiry = (healthySince ?? now) + FORGET_MS;
+    const expiry = (healthySince ?? now) + FAILURE_RESET_MS;
     if (!isUsed || !view.node(id) || now >= expiry) writes.push(DNS_HOLD_DOWNS.remove(id));
     else expiries.push(expiry);
   }

@@ -1,18 +1,20 @@
-// Which host names follow the healthy nodes.
+// Lookups of published hosts: the names whose DNS records Creel keeps pointed at the healthy nodes.
 import type { PublishedHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Changes when the cluster is restored from a backup. */
+/** Identifies this incarnation of the cluster. It changes when the cluster is restored from a backup. */
 export const writerOf = (view: StoreView): string => view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer ?? "";
 
 /** Whether the cluster is only the rehearsal of a recovery. */
 export const isRehearsal = (view: StoreView): boolean =>
   view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
 
-/** A restored cluster leaves the names in its backup alone: the original may be alive. */
+/**
+ * The hosts that this cluster updates. Hosts inherited from a backup are excluded, because the original cluster may still run.
+ */
 export function activeHosts(view: StoreView): WithMeta<PublishedHost>[] {
   return view
     .of(PUBLISHED_HOSTS)
@@ -33,7 +35,7 @@ export function coveringHost(view: StoreView, name: string): WithMeta<PublishedH
   return [name, ...wildcards].map((id) => view.of(PUBLISHED_HOSTS).get(id)).find(Boolean);
 }
 
-/** Undefined unless the host name follows the healthy nodes. `ttl` is in seconds; `error` is not empty while its provider fails. */
+/** The active published host that covers a name, if any. `ttl` is in seconds; `error` is non-empty while the provider fails. */
 export function followedHost(
   view: StoreView,
   name: string,

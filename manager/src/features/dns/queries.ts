@@ -10,19 +10,19 @@ import { failureText, type OpenDnsProvider } from "./providers/choice.ts";
 import { requestedHost } from "./requests.ts";
 import { withdrawalOf } from "./withdrawal.ts";
 
-type Parts = Pick<ManagerParts, "replica" | "clock" | "stopped"> & { openDnsProvider: OpenDnsProvider };
+type DnsQueriesDependencies = Pick<ManagerParts, "replica" | "clock" | "stopped"> & { openDnsProvider: OpenDnsProvider };
 
 /** Serves the REST routes about DNS records. */
 export class DnsQueries {
-  readonly #parts: Parts;
+  readonly #dependencies: DnsQueriesDependencies;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(dependencies: DnsQueriesDependencies) {
+    this.#dependencies = dependencies;
   }
 
   async list(): Promise<PublishedHost[]> {
-    const view = await this.#parts.replica.linearizableView();
-    const health = nodeHealth(view, this.#parts.clock.now());
+    const view = await this.#dependencies.replica.linearizableView();
+    const health = nodeHealth(view, this.#dependencies.clock.now());
     return view
       .of(PUBLISHED_HOSTS)
       .list()
@@ -31,12 +31,12 @@ export class DnsQueries {
   }
 
   async withdrawal(nodeId: string): Promise<DnsWithdrawal> {
-    return withdrawalOf(await this.#parts.replica.linearizableView(), nodeId, this.#parts.clock.now());
+    return withdrawalOf(await this.#dependencies.replica.linearizableView(), nodeId, this.#dependencies.clock.now());
   }
 
-  /** Refuses a name whose records cannot be read, or lead elsewhere. */
+  /** Rejects a name whose existing records cannot be read, or point outside the cluster. */
   async checkExisting(request: PublishHost): Promise<void> {
-    const { replica, clock, stopped, openDnsProvider } = this.#parts;
+    const { replica, clock, stopped, openDnsProvider } = this.#dependencies;
     const view = await replica.linearizableView();
     const { host, domain } = requestedHost(request, view);
     const read = async () => await openDnsProvider(domain, { clock, signal: stopped }).read(host.id);

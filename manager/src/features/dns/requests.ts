@@ -21,7 +21,7 @@ const DEFAULT_TTL = 60;
 const MAX_TTL = 3_600;
 const LABEL_ADVICE = `creel node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS NODE`;
 
-function refuse(text: string, expected: string): never {
+function throwInvalid(text: string, expected: string): never {
   throw invalid(`${JSON.stringify(text.slice(0, 100))} is not ${expected}`);
 }
 
@@ -30,7 +30,7 @@ export function requestedHost(
   request: PublishHost,
   view: StoreView,
 ): { host: PublishedHost; domain: DnsDomain } {
-  const id = hostName(request.host) ?? refuse(request.host, "a host name");
+  const id = hostName(request.host) ?? throwInvalid(request.host, "a host name");
   if (isRehearsal(view)) throw new CreelError("conflict", { message: "a rehearsal changes no DNS records" });
   const domain = recordsDomainOf(httpSettings(view), id);
   if (!domain)
@@ -44,7 +44,7 @@ export function requestedHost(
     );
   if (request.replace.length > MAX_REPLACED)
     throw invalid(`at most ${MAX_REPLACED} addresses can be replaced`);
-  const replaced = request.replace.map((each) => canonicalAddress(each) ?? refuse(each, "an IP address"));
+  const replaced = request.replace.map((each) => canonicalAddress(each) ?? throwInvalid(each, "an IP address"));
   const before = stored ?? PublishedHost.fromPartial({ id, ttl: DEFAULT_TTL });
   const host: PublishedHost = {
     ...before,
@@ -66,7 +66,7 @@ export function requestedHost(
   return { host, domain };
 }
 
-/** Adds or changes a host. Nodes that have recovered return at once. */
+/** Adds or updates a published host. Also clears all hold-downs, so that recovered nodes are published again immediately. */
 export function publishHost(request: PublishHost, { view }: RequestContext): Proposal {
   const { host } = requestedHost(request, view);
   const lacksAddress = (node: Node): boolean => !isExcluded(node) && addressesOf(node, host).length === 0;
@@ -85,7 +85,7 @@ export function publishHost(request: PublishHost, { view }: RequestContext): Pro
 
 /** Stops updating a host. Its records stay. */
 export function unpublishHost(given: string, { view }: RequestContext): Proposal {
-  const id = hostName(given) ?? refuse(given, "a host name");
+  const id = hostName(given) ?? throwInvalid(given, "a host name");
   if (!view.of(PUBLISHED_HOSTS).get(id))
     throw CreelError.withText("no_such_route", `${id} is not published: see creel route dns status`);
   return { actions: [write([PUBLISHED_HOSTS.remove(id)])], id, warnings: [] };

@@ -20,11 +20,11 @@ export async function syncHost(
 ): Promise<void> {
   const { clock } = context;
   const { ttl } = host;
-  const found = await provider.read(host.id);
+  const snapshot = await provider.read(host.id);
   const view = context.view();
   if (isLeaderIsolated(view)) return;
   const own = ownAddresses(view, host);
-  const records = found.records ?? host.addresses.map((address) => ({ address, ttl }));
+  const records = snapshot.records ?? host.addresses.map((address) => ({ address, ttl }));
   const present = addressSet(records.map(({ address }) => address));
   const current = present.filter((address) => own.has(address));
   const foreign = present.filter((address) => !own.has(address));
@@ -32,16 +32,17 @@ export async function syncHost(
   const otherTtl = records.filter((record) => own.has(record.address) && (record.ttl ?? ttl) !== ttl);
   const types = TYPES.filter(
     (type) =>
-      !found.records ||
+      !snapshot.records ||
       !isDeepStrictEqual(ofType(current, type), ofType(addresses, type)) ||
       otherTtl.some(({ address }) => typeOf(address) === type),
   );
   if (types.length > 0 && addresses.length > 0) {
-    // Only a manager that still leads can commit this. It also tells the next leader whose these records are.
+    // Claim the addresses before writing. The commit proves that this manager is still the leader, and lets the next leader
+    // recognize the records as the cluster's own.
     const claimed = addressSet([...host.claimed, ...current, ...addresses]);
     await save(context, { ...latest(context, host), claimed });
     context.signal.throwIfAborted();
-    await found.write({ types, addresses: [...addresses, ...foreign], ttl });
+    await snapshot.write({ types, addresses: [...addresses, ...foreign], ttl });
     if (!isDeepStrictEqual(current, addresses))
       context.logger.info({ host: host.id, before: current, addresses }, "changed DNS records");
   }
@@ -65,6 +66,7 @@ export async function recordFailure(
     await save(context, { ...before, error, since: before.since || Math.round(context.clock.now()) });
 }
 
+/** The replaced addresses that resolvers may still have cached, each with its latest expiry. */
 function stillCached({ cached }: PublishedHost, replaced: DnsRecord[], now: Millis): CachedAddress[] {
   const all = [...cached, ...replaced.map(({ address, ttl = 0 }) => ({ address, until: now + ttl * 1000 }))]
     .filter(({ until }) => until > now)

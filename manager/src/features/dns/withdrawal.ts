@@ -10,10 +10,10 @@ import { desiredAddresses } from "./desired.ts";
 import { nodeHealth } from "./health.ts";
 import { activeHosts } from "./hosts.ts";
 
-/** What a provider gets in addition to the TTL. */
+/** Time allowed for the provider to apply a change, in addition to the TTL. */
 const PROVIDER_SECONDS = 120;
 
-/** How far the removal of a paused or draining node's addresses has got. */
+/** Reports the progress of removing a paused or draining node's addresses from DNS. */
 export function withdrawalOf(view: StoreView, nodeId: string, now: Millis): DnsWithdrawal {
   const [node, hosts] = [view.node(nodeId), activeHosts(view)];
   const result: DnsWithdrawal = { LimitSeconds: 0 };
@@ -42,7 +42,7 @@ export function withdrawalOf(view: StoreView, nodeId: string, now: Millis): DnsW
   return result;
 }
 
-/** Holds a drain or a retirement for a limited time. */
+/** Holds the `traffic` step of a drain or retirement until the node is out of DNS, or the wait times out. */
 export function holdForDns(
   { step, drain, heldSince }: Procedure,
   view: StoreView,

@@ -1,23 +1,23 @@
-// What Creel knows of certificate authorities by their URL.
+// Recognizes well-known CAs by their ACME directory URL.
 import type { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 
 const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
-const PUBLIC_AUTHORITY =
+const PUBLIC_CA =
   /(^|\.)(letsencrypt\.org|zerossl\.com|pki\.goog|buypass\.(com|no)|ssl\.com|actalis\.com)$/;
 
 const hostOf = (directory: string): string => URL.parse(directory)?.hostname ?? "";
 
-/** The URL of the authority's ACME directory. */
+/** The configured ACME directory URL; Let's Encrypt by default. */
 export function directoryOf({ acmeDirectory }: HttpSettings): string {
   return acmeDirectory || LETS_ENCRYPT;
 }
 
-/** Whether orders count against the limits of Let's Encrypt. Other authorities say by themselves when to wait. */
+/** Whether Let's Encrypt's rate limits apply. With other CAs, Creel relies on their rate-limit responses. */
 export function hasKnownLimits(directory: string): boolean {
   return hostOf(directory) === hostOf(LETS_ENCRYPT);
 }
 
-/** Whether the authority is not one of the public ones, and so may sign private names. */
+/** Whether the CA is not a known public CA, and may therefore sign private names. */
 export function isOwnAuthority(settings: HttpSettings): boolean {
-  return !PUBLIC_AUTHORITY.test(hostOf(directoryOf(settings)));
+  return !PUBLIC_CA.test(hostOf(directoryOf(settings)));
 }

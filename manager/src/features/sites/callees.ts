@@ -1,4 +1,4 @@
-// The services that a route asks for its authentication and its error page, and which of them it may ask.
+// Resolves and authorizes a route's callees: the services that it calls for forward authentication and error pages.
 
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { matchesStack, Owners } from "@creel/shared/owners";
@@ -7,7 +7,7 @@ import type { ServiceUrl } from "@creel/shared/route-rules";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** The service that a label means, or why the route cannot ask it. */
+/** The service that a label refers to, or the reason why the route cannot call it. */
 export type Callee =
   | { state: "found"; name: string }
   | { state: "missing" | "forbidden"; name: string; error: string };
@@ -22,8 +22,8 @@ function stackOf(view: StoreView, spec: ServiceSpec): string | undefined {
 }
 
 /**
- * The rule does not depend on who has written the label, and is applied whenever the proxies are told. So a name that leads nowhere
- * today does not lead into another stack tomorrow. `planned`: specs that are about to be stored.
+ * Resolves a callee. The access rule does not depend on who wrote the label, and is applied again whenever the routing table is
+ * built. A dangling name therefore cannot resolve into another stack later. `planned` holds specs that are about to be stored.
  */
 export function calleeOf(
   view: StoreView,
@@ -37,12 +37,12 @@ export function calleeOf(
   if (!spec) return { state: "missing", name: written, error: `there is no service ${written}` };
   const { name, task } = spec;
   const stack = stackOf(view, caller);
-  // only admins have services of no stack
-  const mayAsk =
+  // only admins can create services outside a stack
+  const isAllowed =
     stack === undefined ||
     stack === stackOf(view, spec) ||
     policyOf(spec).sharedWith.some((given) => given === "*" || matchesStack(given, stack));
-  if (!mayAsk) {
+  if (!isAllowed) {
     const error = `service ${name} is not in the stack ${stack}: it needs the label creel.stacks=${stack}`;
     return { state: "forbidden", name, error };
   }
@@ -55,7 +55,7 @@ export function calleeOf(
   return { state: "found", name };
 }
 
-/** The services of a route that it cannot ask, each with an error that names the label. */
+/** The route's missing or forbidden callees, each with an error that names the label. */
 export function calleeProblems(
   view: StoreView,
   caller: ServiceSpec,

@@ -9,7 +9,7 @@ import { type Claim, claimsOf } from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
 import { secretsOf } from "./secrets.ts";
 
-/** Names that no public authority signs, and that never leave a machine or an office. */
+/** Local names, which no public CA signs. */
 const PRIVATE_NAME = /(^|\.)(localhost|internal|local|home\.arpa)$|^[^.]*$/;
 
 export interface ServedCertificate {
@@ -17,7 +17,10 @@ export interface ServedCertificate {
   signed: SignedCertificate;
 }
 
-/** The user's own, else the authority's, else the cluster's. That of {@link ANY_HOST} is also for handshakes without a name. */
+/**
+ * Prefers the user's certificate, then ACME, then the cluster CA. {@link ANY_HOST}'s certificate also serves handshakes without
+ * SNI.
+ */
 export function certificateOf(view: StoreView, host: string): ServedCertificate | undefined {
   const claims = claimsOf(view).byHost.get(host) ?? [];
   if (!claims.some(hasHttps) && host !== ANY_HOST) return undefined;
@@ -41,12 +44,12 @@ export function hostsWithHttps(view: StoreView): string[] {
   return [...claimsOf(view).byHost].filter(([, claims]) => claims.some(hasHttps)).map(([host]) => host);
 }
 
-/** Whether an authority can check the name by HTTP. Wildcards would need the DNS. */
+/** Whether a public CA can validate the name by HTTP-01. Wildcards need DNS-01. */
 export function isPublicName(host: string): boolean {
   return !host.startsWith("*.") && !PRIVATE_NAME.test(host);
 }
 
-/** Whether the cluster's authority is to sign the name after a check by HTTP. */
+/** Whether the name's certificate is ordered from the configured CA by HTTP-01. */
 export function isOrderedByHttp(view: StoreView, host: string): boolean {
   if (dnsDomainOf(httpSettings(view), host)) return false;
   if (host.startsWith("*") || /(^|\.)localhost$/.test(host)) return false;
@@ -63,7 +66,10 @@ export function wantsAcme(view: StoreView, host: string): boolean {
   );
 }
 
-/** The host whose certificate this one gets: a wildcard's is also for its apex, as their challenges have one name in the DNS. */
+/**
+ * The name under which a host's certificate is ordered. An apex shares its wildcard's, as both use the same DNS challenge
+ * record.
+ */
 export function orderedAs(view: StoreView, host: string): string {
   return wantsAcme(view, `*.${host}`) && wantsAcme(view, host) ? `*.${host}` : host;
 }

@@ -1,4 +1,4 @@
-// What is checked of routes before a service or a secret is changed.
+// Validates routes before a service or secret is changed.
 
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid } from "@creel/shared";
@@ -26,8 +26,8 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   );
   const { routes } = policyOf(spec);
   if (routes.length === 0) return [];
-  const obstacle = obstacleOf(spec, routes, view);
-  if (obstacle && !(isUnchanged && obstacleOf(existing!.spec, routes, view))) throw invalid(obstacle);
+  const reason = unroutableReason(spec, routes, view);
+  if (reason && !(isUnchanged && unroutableReason(existing!.spec, routes, view))) throw invalid(reason);
   if (isUnchanged) return [];
   const { served } = claimsOf(view);
   if (served.size - policyOf(existing?.spec).routes.length + routes.length > MAX_ROUTES)
@@ -47,14 +47,17 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   ];
 }
 
-/** A stack's services are created one by one, so its own service of a short name may be yet to come. */
+/**
+ * A stack's services are created one by one, so a short name may refer to a service that does not exist yet.
+ * `checkStackCallees` covers that case.
+ */
 function checkCallees(spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): void {
   for (const { state, name, error } of routes.flatMap((route) => calleeProblems(view, spec, route, [spec])))
     if (stackOf({ spec }) === undefined || (state === "forbidden" && name.includes("_")))
       throw invalid(error);
 }
 
-/** Refuses a deployment whose routes name a service that they cannot ask. */
+/** Rejects a deployment whose routes refer to a missing or forbidden service. */
 export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
   for (const spec of specs) {
     const [problem] = policyOf(spec).routes.flatMap((route) => calleeProblems(view, spec, route, specs));
@@ -62,7 +65,10 @@ export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
   }
 }
 
-/** Refuses a new redirect that leads back to itself. Returns warnings where a further service of the stack may yet take its target. */
+/**
+ * Rejects new redirect loops. Only warns if the redirect already existed, or if a later service of the stack may claim its
+ * target.
+ */
 function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): string[] {
   const redirecting = routes.filter(({ redirect }) => redirect !== "");
   if (redirecting.length === 0) return [];
@@ -83,21 +89,21 @@ function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view
 
 const redirectOf = ({ id, redirect }: LabelledRoute): string => `${id} ${redirect}`;
 
-function obstacleOf(
+function unroutableReason(
   { mode, task }: ServiceSpec,
   routes: LabelledRoute[],
   view: StoreView,
 ): string | undefined {
   if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";
   const networks = task?.networks ?? [];
-  const isCutOff =
+  const isInternalOnly =
     networks.length > 0 && networks.every(({ target }) => view.network(target)?.spec?.internal);
-  return isCutOff && routes.some(({ redirect }) => redirect === "")
+  return isInternalOnly && routes.some(({ redirect }) => redirect === "")
     ? "routes cannot reach the service, because all of its networks are internal: add one that is not"
     : undefined;
 }
 
-/** Refuses to publish a port that the proxies have for other services' routes. */
+/** Rejects publishing a port that the proxies use for other services' routes. */
 function checkProxyPorts(id: string, spec: ServiceSpec, view: StoreView): void {
   for (const port of [HTTP_PORT, HTTPS_PORT]) {
     if (!publishes(spec, port) || publisherOf(view, port)) continue;
@@ -134,7 +140,7 @@ function readersOf(secretId: string, view: StoreView): Claim[] {
   );
 }
 
-/** Refuses to remove a secret that a route reads. */
+/** Rejects removing a secret that a route uses. */
 export function checkSecretRemoval(secretId: string, view: StoreView): void {
   const [reader] = readersOf(secretId, view);
   if (!reader) return;
@@ -142,7 +148,7 @@ export function checkSecretRemoval(secretId: string, view: StoreView): void {
   throw new CreelError("secret_in_use", { name: view.secret(secretId)!.spec.name, services });
 }
 
-/** Refuses a value that a route could not read. */
+/** Rejects a secret value that a route could not parse. */
 export function checkSecretValue(secretId: string, value: Uint8Array, view: StoreView): void {
   for (const { route, service } of readersOf(secretId, view)) {
     const { error } = readSecrets(view, service.spec, route, (it) =>

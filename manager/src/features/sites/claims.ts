@@ -1,4 +1,4 @@
-// Which service has which host and path.
+// Determines which service owns each host and path. If several claim the same route, the oldest service wins.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Plan } from "@creel/shared";
@@ -19,11 +19,11 @@ export interface Claim {
 
 /** The routes of a cluster. */
 export interface Claims {
-  /** Those that are served, by their ids. */
+  /** The winning claims, by route id. */
   served: ReadonlyMap<string, Claim>;
-  /** Those that an older service has too. Requests refuse them, but an automatic rollback may bring one back. */
+  /** Claims that lost to an older service. The API rejects such conflicts, but an automatic rollback can reintroduce one. */
   shadowed: Claim[];
-  /** The served ones by their hosts. */
+  /** The served claims, by host. */
   byHost: ReadonlyMap<string, Claim[]>;
 }
 
@@ -53,7 +53,7 @@ export function maintenanceOf(view: StoreView, { route, service }: Claim): Maint
   return record?.serviceId === service.id ? record : undefined;
 }
 
-/** Whether the spec of a service has changed that has or had routes. */
+/** Whether any service that has or had routes has a changed spec. */
 export function routesChanged({ services }: ChangeSet): boolean {
   for (const { before, after } of services.values()) {
     const hasRoutes = policyOf(before?.spec).routes.length + policyOf(after?.spec).routes.length > 0;
@@ -62,7 +62,7 @@ export function routesChanged({ services }: ChangeSet): boolean {
   return false;
 }
 
-/** The service that publishes this TCP port, on all nodes or on some. The proxies leave it alone. */
+/** The service that publishes this TCP port on any node. The proxies do not bind such a port. */
 export function publisherOf(view: StoreView, port: number): Service | undefined {
   return view.services().find(({ spec }) => publishes(spec, port));
 }

@@ -14,8 +14,8 @@ import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { checkExposure, isBehindProxies, routePorts } from "./exposure.ts";
 
 const INTERVAL_MS = 60_000;
-/** For the first routes, whose proxies are starting, and to confirm a finding. */
-const SOON_MS = 5_000;
+/** A short interval, used while the first routes' proxies start and to confirm a closed port. */
+const RECHECK_MS = 5_000;
 /** While a port is closed, so that a fix shows quickly. */
 const CLOSED_INTERVAL_MS = 15_000;
 const ALERT_DELAY_MS = 60_000;
@@ -30,8 +30,8 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
     concerns: ({ services }) => services.size > 0,
     async run(context) {
       const { clock, logger } = context;
-      // Each deployment causes a check, but its many changes share one.
-      if (isWatching && Math.abs(clock.now() - checkedAt) < SOON_MS) return checkedAt + SOON_MS;
+      // Debounce, so that the many changes of a deployment trigger only one check.
+      if (isWatching && Math.abs(clock.now() - checkedAt) < RECHECK_MS) return checkedAt + RECHECK_MS;
       checkedAt = clock.now();
       const view = context.view();
       const isFirst = !isWatching;
@@ -50,7 +50,7 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
           cause,
         });
       });
-      const isOver = ({ id }: ClosedPorts): boolean =>
+      const isResolved = ({ id }: ClosedPorts): boolean =>
         !isWatching ||
         !view.node(id) ||
         found.some(({ NodeID, Cause, Unchecked }) => NodeID === id && !Cause && !Unchecked);
@@ -58,20 +58,20 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
         ...puts,
         ...stored
           .list()
-          .filter(isOver)
+          .filter(isResolved)
           .map(({ id }) => CLOSED_PORTS.remove(id)),
       ];
       const isUnconfirmed = closed.some(({ NodeID }) => !suspects.has(NodeID));
       suspects = new Set(closed.map(({ NodeID }) => NodeID));
       if (writes.length > 0) await context.propose([write(writes)]);
       if (!isWatching) return undefined;
-      if (isFirst || isUnconfirmed) return clock.now() + SOON_MS;
+      if (isFirst || isUnconfirmed) return clock.now() + RECHECK_MS;
       return clock.now() + (closed.length > 0 ? CLOSED_INTERVAL_MS : INTERVAL_MS);
     },
   };
 }
 
-/** A problem if no node admits visitors. For sites with HTTPS, only that port counts. */
+/** Reports a problem if every ready node blocks visitors. If any site uses HTTPS, only the HTTPS port counts. */
 export function hiddenSites(view: StoreView): Finding[] {
   const records = view
     .of(CLOSED_PORTS)
@@ -99,7 +99,7 @@ export function hiddenSites(view: StoreView): Finding[] {
   ];
 }
 
-/** Other closed ports may be intended, as on a node that is in no DNS record. */
+/** Ports that are closed on only some nodes are a risk, not a problem: they may be intended, as on a node that is not in DNS. */
 export function closedPortRisks(view: StoreView): Risk[] {
   if (hiddenSites(view).length > 0) return [];
   return view

@@ -12,14 +12,14 @@ import { routesChanged } from "./claims.ts";
 import { parseCertificate } from "./secrets.ts";
 
 const DAY_MS = 24 * 3_600_000;
-const LIFE_MS = 90 * DAY_MS;
-const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
-/** Certificates in one Raft entry. */
+const LIFETIME_MS = 90 * DAY_MS;
+const CA_LIFETIME_MS = 20 * 365 * DAY_MS;
+/** Maximum certificates per Raft entry. */
 const BATCH = 50;
-/** In the certificate for clients that ask for no name, or for an unknown one. */
-const NO_NAME = "default.invalid";
+/** The name in the certificate for clients that send no SNI name or an unknown one. */
+const PLACEHOLDER_NAME = "default.invalid";
 
-/** Keeps a certificate of the cluster's own CA for each host, which is served while there is no better one. */
+/** Maintains a fallback certificate for each host, signed by the cluster's own CA. */
 export function clusterCertificates(): Controller {
   return {
     concerns: routesChanged,
@@ -29,14 +29,14 @@ export function clusterCertificates(): Controller {
       if (hosts.size > 0) hosts.add(ANY_HOST);
       const stored = context.view().of(CLUSTER_CERTIFICATES);
       const due = [...hosts].filter((host) => {
-        // one that is not valid yet was signed while the clock was ahead
+        // a certificate that is not yet valid was signed while the clock was ahead
         const { renewAt = 0, notBefore = 0 } = stored.get(host)?.signed ?? {};
         return renewAt <= clock.now() || notBefore > clock.now();
       });
       const unused = stored.list().filter(({ id }) => !hosts.has(id));
       const writes = unused.map(({ id }) => CLUSTER_CERTIFICATES.remove(id));
       for (const id of due.slice(0, BATCH)) {
-        const signed = await sign(await authorityOf(context), id, clock.now(), random);
+        const signed = await sign(await ensureCa(context), id, clock.now(), random);
         writes.push(CLUSTER_CERTIFICATES.put({ id, meta: undefined, signed }));
       }
       if (writes.length > 0) {
@@ -48,7 +48,7 @@ export function clusterCertificates(): Controller {
   };
 }
 
-async function authorityOf({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
+async function ensureCa({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
   const known = view().of(SITE_AUTHORITY).get(ONLY);
   if (known) return known;
   const keys = await newKeys();
@@ -56,7 +56,7 @@ async function authorityOf({ view, propose, clock, random }: ControllerContext):
     serialNumber: serialNumber(random),
     name: `CN=Creel sites ${view().cluster().id.slice(0, 12)}`,
     notBefore: new Date(clock.now() - ROOT_BACKDATE_MS),
-    notAfter: new Date(clock.now() + AUTHORITY_LIFE_MS),
+    notAfter: new Date(clock.now() + CA_LIFETIME_MS),
     signingAlgorithm: SIGNING_ALGORITHM,
     keys,
     extensions: [
@@ -80,13 +80,13 @@ async function sign(
   const keys = await newKeys();
   const extensions = [
     new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-    new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? NO_NAME : host }]),
+    new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? PLACEHOLDER_NAME : host }]),
   ];
   const leaf = {
     subject: "O=Creel",
     publicKey: keys.publicKey,
     extensions,
-    notAfter: new Date(now + LIFE_MS),
+    notAfter: new Date(now + LIFETIME_MS),
   };
   const certificate = await signLeaf(authority, leaf, now, random);
   return parseCertificate(certificate + (await exportKey(keys.privateKey)), host);

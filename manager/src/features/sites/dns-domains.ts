@@ -12,12 +12,12 @@ import type { StoreView } from "../../state/store/mod.ts";
 
 const MAX_DOMAINS = 100;
 const MAX_ENVIRONMENT_BYTES = 16_000;
-/** They would make lego do something else than order this certificate. */
+/** Variables that could make lego do anything other than order the certificate. */
 const RESERVED = /^(PATH|HOME|LD_.*|LEGO_(?!DISABLE_CNAME_SUPPORT$|EXPERIMENTAL_|DEBUG_).*)$/;
 
 const isWithin = (host: string, domain: string): boolean => `.${host}`.endsWith(`.${domain}`);
 
-/** The longest domain that contains the host, of those that are used for certificates. */
+/** The most specific domain that contains the host and is configured for DNS-01. */
 export function dnsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
   return dnsDomains
     .filter(({ name, recordsOnly }) => !recordsOnly && isWithin(host, name))
@@ -34,14 +34,14 @@ export function recordProviderOf({ provider, environment }: DnsDomain): RecordPr
   return environment.DNS_PROGRAM ? "program" : RECORD_PROVIDERS.find((each) => each === provider);
 }
 
-/** The longest domain that contains the host, of those whose records Creel can change. */
+/** The most specific domain that contains the host and whose records Creel can change. */
 export function recordsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
   return dnsDomains
     .filter((domain) => recordProviderOf(domain) && isWithin(host, domain.name))
     .sort((a, b) => b.name.length - a.name.length)[0];
 }
 
-/** Adds or replaces a domain. Its hosts whose orders have failed are tried again at once. */
+/** Adds or replaces a domain. Failed orders for its hosts are retried immediately. */
 export function setDnsDomain(given: DnsDomain, { view }: RequestContext): Proposal {
   const domain = { ...given, name: domainName(given.name) };
   check(domain);
@@ -89,7 +89,7 @@ function checkPublishedHosts(view: StoreView, settings: HttpSettings): void {
     });
 }
 
-/** `*.shop.example` means the domain too. */
+/** Validates and normalizes a domain name. A leading `*.` is dropped. */
 function domainName(text: string): string {
   const name = hostName(text.replace(/^\*\./, ""));
   if (name === undefined || name.startsWith("*"))

@@ -1,54 +1,54 @@
 import type { Millis } from "@creel/shared";
 
-/** A site fails when most answers have been errors for so long. */
+/** A site is failing once most responses have been errors for this long. */
 const FAILING_MS = 60_000;
-/** Fewer errors prove nothing. */
+/** Fewer errors are not significant. */
 const MIN_ERRORS = 5;
-/** It is well again when most answers within this time were no errors. */
+/** The streak ends when at most half of the responses in this window were errors. */
 const RECOVERY_MS = 30_000;
-/** Errors are forgotten when nobody has asked for so long. */
-const FORGET_MS = 10 * 60_000;
+/** The streak also ends after this long without requests. */
+const EXPIRY_MS = 10 * 60_000;
 
-/** Requests, and those of them that got a 5xx. */
+/** The number of requests, and how many of them failed. */
 export interface Counts {
   requests: number;
   errors: number;
 }
 
-const isBad = ({ requests, errors }: Counts): boolean => errors * 2 > requests;
+const isMostlyErrors = ({ requests, errors }: Counts): boolean => errors * 2 > requests;
 
-/** The time in which most of a route's answers have been errors. */
+/** Tracks a period in which most of a route's responses are errors. */
 export class ErrorStreak {
   /** Undefined while there is no streak. */
   since: Millis | undefined;
-  /** Whether it has lasted long enough to be a problem. */
+  /** Whether the streak has lasted long enough to be a problem. */
   isFailing: boolean;
   #samples: (Counts & { at: Millis })[] = [];
-  #askedAt: Millis;
+  #lastRequestAt: Millis;
 
-  /** `failingSince`: an earlier leader has found that the site fails. */
+  /** `failingSince` resumes a failure that a previous leader recorded. */
   constructor(now: Millis, failingSince?: Millis) {
     this.since = failingSince;
     this.isFailing = failingSince !== undefined;
-    this.#askedAt = now;
+    this.#lastRequestAt = now;
   }
 
-  /** Takes the answers since the last call. */
+  /** Records the counts since the previous call. */
   add(counts: Counts, now: Millis): void {
     if (counts.requests === 0) {
-      if (now - this.#askedAt >= FORGET_MS) this.#end();
+      if (now - this.#lastRequestAt >= EXPIRY_MS) this.#reset();
       return;
     }
-    this.#askedAt = now;
-    if (this.since === undefined && !isBad(counts)) return;
+    this.#lastRequestAt = now;
+    if (this.since === undefined && !isMostlyErrors(counts)) return;
     this.since ??= now;
-    this.#samples = [...this.#samples.filter(({ at }) => now - at < FORGET_MS), { ...counts, at: now }];
-    if (!isBad(this.total(now - RECOVERY_MS))) this.#end();
-    else if (isBad(counts) && now - this.since >= FAILING_MS && this.total().errors >= MIN_ERRORS)
+    this.#samples = [...this.#samples.filter(({ at }) => now - at < EXPIRY_MS), { ...counts, at: now }];
+    if (!isMostlyErrors(this.total(now - RECOVERY_MS))) this.#reset();
+    else if (isMostlyErrors(counts) && now - this.since >= FAILING_MS && this.total().errors >= MIN_ERRORS)
       this.isFailing = true;
   }
 
-  /** The answers of the streak, or those after a time. */
+  /** Sums the streak's samples, optionally only those after a given time. */
   total(after: Millis = 0): Counts {
     const samples = this.#samples.filter(({ at }) => at > after);
     return {
@@ -57,7 +57,7 @@ export class ErrorStreak {
     };
   }
 
-  #end(): void {
+  #reset(): void {
     this.since = undefined;
     this.isFailing = false;
     this.#samples = [];

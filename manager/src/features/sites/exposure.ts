@@ -1,4 +1,4 @@
-// Whether visitors can connect to the nodes: by each node's firewall rules, and by a connection from another node.
+// Checks whether visitors can connect to each node, by inspecting its firewall rules and probing it from another node.
 import { type Logger, messageOf, type PromiseClient } from "@creel/shared";
 import type { NodeExposure } from "@creel/shared/api/http-routes";
 import { EXPOSURE, levelOf } from "@creel/shared/features";
@@ -28,7 +28,7 @@ export function routePorts(view: StoreView): number[] {
   return [HTTP_PORT, ...(hasHttps ? [HTTPS_PORT] : [])].filter((port) => !publisherOf(view, port));
 }
 
-/** Whether visitors come through a load balancer or CDN, so that the nodes may admit nobody else. */
+/** Whether visitors come through a load balancer or CDN, in which case the nodes may deliberately block everyone else. */
 export function isBehindProxies(view: StoreView): boolean {
   return httpSettings(view).trustedProxies.length > 0;
 }
@@ -42,7 +42,7 @@ export async function checkExposure(
   const ports = routePorts(view);
   if (ports.length === 0) return [];
 
-  async function ask<T>(
+  async function callNode<T>(
     node: Node,
     call: (calls: PromiseClient<NodeFirewallServer>) => Promise<T>,
   ): Promise<T[]> {
@@ -55,23 +55,23 @@ export async function checkExposure(
     }
   }
 
-  async function unreachable(from: Node, to: Node, host: string, tried: number[]): Promise<number[]> {
+  async function unreachablePorts(from: Node, to: Node, host: string, tried: number[]): Promise<number[]> {
     if (from === to || tried.length === 0) return [];
     const addrs = [nodeAddress(to), ...tried.map((port) => `${host}:${port}`)];
-    const [reply] = await ask(from, (calls) => calls.probe({ addrs }));
-    // a path on which nothing passes is another problem
+    const [reply] = await callNode(from, (calls) => calls.probe({ addrs }));
+    // if the cluster port is unreachable too, this is a connectivity problem, which is reported elsewhere
     if (!reply?.open.includes(nodeAddress(to))) return [];
     return tried.filter((port) => !reply.open.includes(`${host}:${port}`));
   }
 
-  async function judge(own: Inspected, other: Inspected): Promise<NodeExposure> {
+  async function evaluate(own: Inspected, other: Inspected): Promise<NodeExposure> {
     const { node, closed, restricted, listening, publicAddress } = own;
     const name = hostnameOf(node);
-    const isForAll = (port: number): boolean =>
+    const isExpectedOpen = (port: number): boolean =>
       !isBehindProxies(view) && !closed.includes(port) && !restricted.includes(port);
-    // a node without a public address may have no way to the Internet
+    // probe the public address only from a node that has one; other nodes may lack Internet access
     const host = (other.publicAddress && publicAddress) || peerHost(nodeAddress(node));
-    const blocked = await unreachable(other.node, node, host, listening.filter(isForAll));
+    const blocked = await unreachablePorts(other.node, node, host, listening.filter(isExpectedOpen));
     const causes = [
       closed.length > 0 && `${own.firewall} closes ${portsText(closed)} of ${name}: ${firewallAdvice(own)}`,
       blocked.length > 0 &&
@@ -82,7 +82,7 @@ export async function checkExposure(
       NodeID: node.id,
       Hostname: name,
       PublicAddress: publicAddress,
-      Open: listening.filter((port) => isForAll(port) && !blocked.includes(port)),
+      Open: listening.filter((port) => isExpectedOpen(port) && !blocked.includes(port)),
       Closed: ports.filter((port) => closed.includes(port) || blocked.includes(port)),
       Cause: causes.join("; ") || undefined,
     };
@@ -93,12 +93,12 @@ export async function checkExposure(
     .filter((node) => isReady(node) && levelOf(node) >= EXPOSURE.level)
     .sort((a, b) => (hostnameOf(a) < hostnameOf(b) ? -1 : 1));
   const inspect = (node: Node): Promise<Inspected[]> =>
-    ask(node, async (calls) => ({ ...(await calls.inspect({ ports })), node }));
+    callNode(node, async (calls) => ({ ...(await calls.inspect({ ports })), node }));
   const all = (await Promise.all(nodes.map(inspect))).flat();
-  const silent = nodes.filter((node) => !all.some((each) => each.node === node));
+  const unresponsive = nodes.filter((node) => !all.some((each) => each.node === node));
   return [
-    ...(await Promise.all(all.map((each, i) => judge(each, all.at(i - 1) ?? each)))),
-    ...silent.map((node) => ({
+    ...(await Promise.all(all.map((each, i) => evaluate(each, all.at(i - 1) ?? each)))),
+    ...unresponsive.map((node) => ({
       NodeID: node.id,
       Hostname: hostnameOf(node),
       Open: [],

@@ -6,12 +6,17 @@ import { claimsOf } from "./claims.ts";
 import { routeFailure } from "./failures.ts";
 import { changeBefore } from "./last-change.ts";
 
-/** For a site without tasks, or without the service of its authentication. The proxies' findings have waited already. */
+/**
+ * Applies to a site without tasks or without its forward-auth service. Failures detected by the proxies are already debounced.
+ */
 const ALERT_DELAY_MS = 30_000;
 
 /**
- * The routes whose visitors get errors. Their services are not well, whatever their tasks do. If a service lacks its tasks, that is
- * the problem from which the site's follows, so it gets the way back too: an alert tells only of the first.
+ * Reports the routes whose visitors get errors, and marks their entries in `services` as degraded or down, regardless of task
+ * state.
+ *
+ * If the service has no tasks, the site's problem is a consequence of the service's. Only the root cause triggers an alert, so
+ * the rollback advice is added to the service's problem.
  */
 export function siteFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
   const byId = new Map(services.map((each) => [each.service.id, each]));
@@ -21,22 +26,22 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
     const [health, failure] = [byId.get(service.id), routeFailure(view, claim, now)];
     if (!health || !failure) return [];
     const { code, since, summary, detail } = failure;
-    const lacking =
+    const serviceProblem =
       code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
-    // Its tasks are stopped on purpose, as for a move of their volume. Until their processes exit, no replica is missing.
-    const isPending = lacking ? lacking.Severity === "pending" : code === "no-task" && health.isOnHold;
+    // The tasks may be stopped on purpose, as for a volume move. Until their processes exit, no replica counts as missing.
+    const isPending = serviceProblem ? serviceProblem.Severity === "pending" : code === "no-task" && health.isOnHold;
     if (isPending && !failure.isOverdue) return [];
-    const own = isPending ? undefined : lacking;
+    const rootCause = isPending ? undefined : serviceProblem;
     const advice = () => changeBefore(view, service, since)?.text ?? [];
-    if (own && !own.CausedBy && !advised.has(own)) {
-      const { causes } = own;
-      own.causes = () => causes().concat(advice());
-      advised.add(own);
+    if (rootCause && !rootCause.CausedBy && !advised.has(rootCause)) {
+      const { causes } = rootCause;
+      rootCause.causes = () => causes().concat(advice());
+      advised.add(rootCause);
     }
-    if (!own) health.state = code === "errors" ? "degraded" : "down";
-    // one alert tells of both
-    const silent = health.findings.find(({ Kind }) => Kind === "not-listening");
-    if (silent && code === "unreachable") silent.CausedBy ??= `site/${route.id}`;
+    if (!rootCause) health.state = code === "errors" ? "degraded" : "down";
+    // link the two problems, so that they produce one alert
+    const notListening = health.findings.find(({ Kind }) => Kind === "not-listening");
+    if (notListening && code === "unreachable") notListening.CausedBy ??= `site/${route.id}`;
     const name = service.spec?.name ?? service.id;
     return [
       {
@@ -48,8 +53,8 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
         since,
         alertDelay: code === "no-task" || code === "no-auth" ? ALERT_DELAY_MS : 0,
         silencedWith: [name, stackOf(service) ?? name],
-        causes: () => (own ? [] : [detail, advice()].flat().filter(Boolean)),
-        ...(own && { CausedBy: own.CausedBy ?? own.ID }),
+        causes: () => (rootCause ? [] : [detail, advice()].flat().filter(Boolean)),
+        ...(rootCause && { CausedBy: rootCause.CausedBy ?? rootCause.ID }),
       },
     ];
   });

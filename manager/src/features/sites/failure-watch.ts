@@ -26,8 +26,8 @@ import { type Interval, Traffic } from "./traffic.ts";
 const INTERVAL_MS = 10_000;
 const TIMEOUT_MS = 5_000;
 
-/** What is known of a route with one version of its service. */
-interface Watched {
+/** The monitoring state of a route, for one version of its service. */
+interface RouteState {
   version: string;
   errors: ErrorStreak;
   traffic: Traffic;
@@ -36,11 +36,11 @@ interface Watched {
 
 type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
 
-/** Asks the proxies how the routes answer, and records those that fail. Without routes it does nothing. */
+/** Polls the proxies' route metrics and stores which routes are failing. Idle while there are no routes. */
 export class FailureWatch implements Controller {
   readonly #peers: NodeConnector;
   #samples: Sample<RouteReport>[] = [];
-  #watched = new Map<string, Watched>();
+  #watched = new Map<string, RouteState>();
 
   constructor(peers: NodeConnector) {
     this.#peers = peers;
@@ -58,12 +58,12 @@ export class FailureWatch implements Controller {
     const nodes = hasRoutes ? context.view().nodes() : [];
     const io = { ...context, peers: this.#peers };
     this.#samples = await sampleProxies(io, routeCounter(TIMEOUT_MS), nodes, this.#samples);
-    const writes = this.#judge(context.view(), clock.now());
+    const writes = this.#evaluate(context.view(), clock.now());
     if (writes.length > 0) await context.propose([write(writes)]);
     return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;
   }
 
-  #judge(view: StoreView, now: Millis): ObjectWrite[] {
+  #evaluate(view: StoreView, now: Millis): ObjectWrite[] {
     const recorded = view.of(SITE_FAILURES);
     const problems = this.#samples.flatMap(({ value }) => value?.problems ?? []);
     const unreachable = new Map(problems.map(({ taskId, text }) => [taskId, text]));
@@ -76,9 +76,10 @@ export class FailureWatch implements Controller {
       const record = currentFailure(view, claim);
       const version = `${service.id} ${service.specVersion}`;
       const known = before.get(route.id);
-      const watched = known?.version === version ? known : resumed(version, record, now);
+      const watched = known?.version === version ? known : initialState(version, record, now);
       this.#watched.set(route.id, watched);
-      // The answers since the last look may be those of the version before. And a site without tasks is known to be down.
+      // Skip the first sample of a version, which may include the previous version's responses. A site without tasks is already
+      // known to be down.
       const hasTasks = view.recordsOfService(service.id).some(acceptsTraffic);
       if (!hasTasks) watched.errors = new ErrorStreak(now);
       else if (watched === known)
@@ -93,7 +94,7 @@ export class FailureWatch implements Controller {
     return writes;
   }
 
-  /** A node that did not answer the last time has nothing to compare with. */
+  /** Each node's current and previous counters. A node that missed the previous poll has no baseline and is skipped. */
   #intervals(routeId: string): Interval[] {
     return this.#samples.flatMap(({ value, before }): Interval[] => {
       const now = value?.routes.get(routeId);
@@ -113,8 +114,8 @@ const watchedClaims = (view: StoreView): Claim[] =>
     (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && isAwake(view, claim.service),
   );
 
-/** Goes on from what an earlier leader has recorded. */
-function resumed(version: string, record: SiteFailure | undefined, now: Millis): Watched {
+/** Creates the monitoring state, resuming any failure that a previous leader recorded. */
+function initialState(version: string, record: SiteFailure | undefined, now: Millis): RouteState {
   const since = (fault: SiteFault) => (record?.fault === fault ? record.since : undefined);
   return {
     version,
@@ -127,23 +128,23 @@ function resumed(version: string, record: SiteFailure | undefined, now: Millis):
 function failureOf(
   view: StoreView,
   { service, route: { port } }: Claim,
-  watched: Watched,
+  watched: RouteState,
   unreachable: Map<string, string>,
   now: Millis,
 ): Failure | undefined {
   const tasks = view.recordsOfService(service.id).filter(acceptsTraffic);
   const [task] = tasks;
-  // the route may lead to another port of an older version
-  const obstacleOf = (each: TaskRecord): string | undefined =>
+  // check the port only on current tasks: an older version may use a different one
+  const unreachableReason = (each: TaskRecord): string | undefined =>
     each.specVersion !== service.specVersion || mayServePort(each, port)
       ? unreachable.get(each.id)
       : conditionText({ task: each, port });
-  const isUnreachable = task !== undefined && tasks.every(obstacleOf);
+  const isUnreachable = task !== undefined && tasks.every(unreachableReason);
   const since = isUnreachable ? (watched.unreachableSince ?? now) : undefined;
   watched.unreachableSince = since;
-  // at the second look: a task that ends is unreachable a moment before the managers know of it
+  // require two consecutive polls: an exiting task is unreachable shortly before the managers learn of its exit
   if (task && since !== undefined && since < now) {
-    const detail = `${taskName(view, task)}: ${obstacleOf(task)}`;
+    const detail = `${taskName(view, task)}: ${unreachableReason(task)}`;
     return { since, fault: SiteFault.SITE_FAULT_UNREACHABLE, detail };
   }
   const { errors } = watched;

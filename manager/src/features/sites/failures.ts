@@ -13,15 +13,18 @@ import { currentFailure } from "./failure-watch.ts";
 export interface RouteFailure {
   code: "no-task" | "no-auth" | "unreachable" | "errors";
   since: Millis;
-  /** Follows the route's name. */
+  /** Completes a sentence that starts with the route's name. */
   summary: string;
-  /** What the proxies have seen; empty if the service's causes tell it. */
+  /** The proxies' observation; empty if the service's own causes explain the failure. */
   detail: string;
   /** A planned replacement takes longer than the proxy holds requests. */
   isOverdue?: boolean;
 }
 
-/** Undefined also for a route whose service is scaled to 0, whose first tasks are on their way, or whose requests are held. */
+/**
+ * The route's current failure, if any. A route is not failing while it is scaled to 0, starting its first tasks, or holding
+ * requests.
+ */
 export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteFailure | undefined {
   const { route, service } = claim;
   const name = service.spec?.name ?? service.id;

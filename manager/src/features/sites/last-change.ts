@@ -13,8 +13,8 @@ import {
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { allHoldings } from "../backups/inventory.ts";
 
-/** A restore or move does not explain a failure that begins later than this after its end. */
-const AFTERMATH_MS = 120_000;
+/** A restore or move is blamed only for failures that begin within this time after it ends. */
+const BLAME_WINDOW_MS = 120_000;
 
 interface Change {
   at: Millis;
@@ -34,7 +34,7 @@ function dataChange(view: StoreView, service: Service, since: Millis): Change | 
     other.id === service.id || (stack !== undefined && stackOf(other) === stack);
   const operation = operationsIn(view)
     .filter((each) => replacesData(each) && each.stoppedAt > 0)
-    .filter((each) => isActive(each) || (each.stoppedAt <= since && since < each.phaseSince + AFTERMATH_MS))
+    .filter((each) => isActive(each) || (each.stoppedAt <= since && since < each.phaseSince + BLAME_WINDOW_MS))
     .findLast((each) =>
       allHoldings(view).some(({ name, services }) => concerns(each, name) && services.some(isRelated)),
     );
@@ -54,26 +54,26 @@ function releaseBefore(view: StoreView, service: Service, since: Millis): Change
     ({ startedAt, undone, changes }) => startedAt > 0 && startedAt <= since && !undone && changes.length > 0,
   );
   const { updateStatus: update, previousSpec, spec } = service;
-  const isWithin = (at: Millis) =>
+  const isDuringDeployment = (at: Millis) =>
     history.some(({ startedAt, endedAt }) => startedAt <= at && at <= (endedAt || at));
-  // after a rollback, the previous spec is the one that was given up
-  const isByHand =
-    update && previousSpec && !update.state.startsWith("rollback") && !isWithin(update.startedAt);
-  if (isByHand && update.startedAt <= since && update.startedAt > (deployment?.startedAt ?? 0)) {
+  // after a rollback, the previous spec is the abandoned one, so do not suggest returning to it
+  const isManualUpdate =
+    update && previousSpec && !update.state.startsWith("rollback") && !isDuringDeployment(update.startedAt);
+  if (isManualUpdate && update.startedAt <= since && update.startedAt > (deployment?.startedAt ?? 0)) {
     const text = `an update of ${spec?.name} came ${timeBefore(update.startedAt, since)}; to roll back: creel service rollback ${spec?.name}`;
     return { at: update.startedAt, text };
   }
   if (!deployment) return undefined;
   const { number, author, startedAt } = deployment;
   const earlier = previousDeployment(history.filter((each) => each.number <= number));
-  const back = earlier ? `; to roll back: creel stack rollback ${stack} ${earlier.number}` : "";
+  const rollbackAdvice = earlier ? `; to roll back: creel stack rollback ${stack} ${earlier.number}` : "";
   const commit = toCommit(deployment.commit);
   const origin = [author && `by ${author}`, commit && commitText(commit)].filter(Boolean).join(", ");
-  const text = `deployment ${number} of ${stack}${origin && ` (${origin})`} came ${timeBefore(startedAt, since)}${back}`;
+  const text = `deployment ${number} of ${stack}${origin && ` (${origin})`} came ${timeBefore(startedAt, since)}${rollbackAdvice}`;
   return { at: startedAt, text };
 }
 
-/** So that the reader can tell whether the change is a likely cause. */
+/** Formats the gap between a change and the failure, so that the user can judge whether they are related. */
 function timeBefore(at: Millis, since: Millis): string {
   const minutes = Math.floor((since - at) / 60_000);
   if (minutes < 2) return "just before it";

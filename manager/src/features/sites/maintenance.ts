@@ -1,4 +1,5 @@
-// The maintenance of routes, and of single hosts of a wildcard. It is no part of services, so that it outlasts deployments and rollbacks.
+// Maintenance mode for routes and for single hosts of a wildcard. It is stored apart from the service, so that it survives
+// deployments and rollbacks.
 import { CreelError, invalid } from "@creel/shared";
 import type { Maintenance, SetMaintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
@@ -10,7 +11,7 @@ import { checkSubnets } from "./writes.ts";
 
 const MAX_HOSTS_OF_ROUTE = 100;
 
-/** Begins or ends the maintenance of routes. */
+/** Turns maintenance mode on or off, and cleans up the records of removed services. */
 export function setMaintenance(
   { routes, on, allow, host }: SetMaintenance,
   { view }: RequestContext,
@@ -33,12 +34,12 @@ export function setMaintenance(
     .of(MAINTENANCES)
     .list()
     .filter(({ serviceId }) => !view.service(serviceId));
-  // these come first, as one of them may be written anew
+  // removals come first, because a write may reuse one of their ids
   const removals = obsolete.map(({ id }) => MAINTENANCES.remove(id));
   return { actions: [write(removals), write(writes)], id: "", warnings: [] };
 }
 
-/** The hosts of a wildcard's route that are in maintenance by themselves. */
+/** The hosts of a wildcard route that are individually in maintenance. */
 export function hostMaintenancesOf(view: StoreView, { route, service }: Claim): Record<string, Maintenance> {
   if (!route.host.startsWith("*")) return {};
   const records = view

@@ -1,4 +1,4 @@
-// Whether a name leads to the cluster: asked before each order, as authorities allow few failed attempts.
+// Checks that a name points to this cluster. This runs before each order, because CAs allow few failed validations.
 import { createHash } from "node:crypto";
 import { isIPv6 } from "node:net";
 import { messageOf } from "@creel/shared";
@@ -10,24 +10,24 @@ const MAX_ADDRESSES = 64;
 /** As many as Let's Encrypt follows. */
 const MAX_REDIRECTS = 10;
 
-/** A challenge that the proxies of this cluster always answer, and those of no other. */
+/** A permanent challenge that only this cluster's proxies serve. */
 export function probeOf(clusterId: string): ProxyChallenge {
   const digest = (purpose: string) =>
     createHash("sha256").update(`${purpose} ${clusterId}`).digest("base64url");
   return { token: `creel-${digest("token")}`, answer: digest("answer") };
 }
 
-/** How a name's addresses answer a challenge. */
+/** The result of requesting a challenge from each address of a name. */
 export interface NameCheck {
-  /** `some`: an authority may pick an address that answers. `no-address`: the DNS has none. */
+  /** With `some`, the CA may still pick a working address. `no-address` means that the name does not resolve. */
   answered: "all" | "some" | "none" | "no-address";
-  /** What is wrong; empty if all answer. */
+  /** Empty if all addresses serve the challenge. */
   problem: string;
 }
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? "";
 
-/** Asks each address of the name for the challenge, as an authority would. */
+/** Requests the challenge from each address of the name, as a CA would. */
 export async function checkName(web: Web, host: string, challenge: ProxyChallenge): Promise<NameCheck> {
   let addresses: string[];
   try {
@@ -39,19 +39,19 @@ export async function checkName(web: Web, host: string, challenge: ProxyChalleng
   const hasIpv4 = addresses.some((address) => !isIPv6(address));
   async function problemOf(address: string): Promise<string[]> {
     try {
-      const { status, body, redirect } = await ask(web, host, address, challenge.token);
+      const { status, body, redirect } = await fetchChallenge(web, host, address, challenge.token);
       if (status === 200 && body === challenge.answer) return [""];
       const what = redirect ? `port 80 redirects to ${redirect}, which` : "port 80";
       return [
         `${host} resolves to ${address}, where ${what} is not served by this cluster (it responds with status ${status})`,
       ];
     } catch (error) {
-      // this machine may have no IPv6, although the nodes have
-      const isUntried =
+      // this machine may lack IPv6 even though the nodes have it
+      const isUntestable =
         isIPv6(address) &&
         hasIpv4 &&
         ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"].includes(codeOf(error));
-      return isUntried
+      return isUntestable
         ? []
         : [`${host} resolves to ${address}, where port 80 does not respond (${messageOf(error)})`];
     }
@@ -61,17 +61,20 @@ export async function checkName(web: Web, host: string, challenge: ProxyChalleng
   return { answered: problem === "" ? "all" : problems.includes("") ? "some" : "none", problem };
 }
 
-/** Follows redirects to names on the ports 80 and 443, as long as they keep the path. `redirect`: the origin that has answered. */
-async function ask(
+/**
+ * Follows redirects to host names on ports 80 and 443 that keep the path. `redirect` is the final origin, or empty without
+ * redirects.
+ */
+async function fetchChallenge(
   web: Web,
   host: string,
   address: string,
   token: string,
 ): Promise<WebResponse & { redirect: string }> {
   const path = `/.well-known/acme-challenge/${token}`;
-  let [target, at] = [new URL(`http://${host}${path}`), address];
+  let [target, targetAddress] = [new URL(`http://${host}${path}`), address];
   for (let redirects = 0; ; redirects++) {
-    const url = `${target.protocol}//${isIPv6(at) ? `[${at}]` : at}${path}`;
+    const url = `${target.protocol}//${isIPv6(targetAddress) ? `[${targetAddress}]` : targetAddress}${path}`;
     const headers = { host: target.hostname };
     const response = await web.request({ url, method: "GET", headers, isCheck: true, timeoutMs: TIMEOUT_MS });
     const { location } = response.headers;
@@ -84,7 +87,7 @@ async function ask(
       !/^[\d.]+$|^\[/.test(next.hostname);
     if (!isFollowed || redirects === MAX_REDIRECTS)
       return { ...response, redirect: redirects > 0 ? target.origin : "" };
-    if (next.hostname !== target.hostname) at = (await web.resolve(next.hostname))[0] ?? at;
+    if (next.hostname !== target.hostname) targetAddress = (await web.resolve(next.hostname))[0] ?? targetAddress;
     target = next;
   }
 }

@@ -1,17 +1,20 @@
-// The programs of the nodes that have a port of the proxy.
+// Finds other programs that occupy the proxy's ports.
 import { PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isDown, listenersOn, type PortHolder, type StoreView } from "../../state/store/mod.ts";
 
 const PROXY = "creel-proxy";
 const MAX_NAMED = 3;
 
-/** The nodes that serve no routes on the port, each with the program that has it. */
+/** The nodes on which another program listens on the port, so that they serve no routes there. */
 export function holdersOf(view: StoreView, port: number): PortHolder[] {
   const config = PortConfig.fromPartial({ protocol: "tcp", targetPort: port, publishedPort: port });
   return listenersOn(view, config).filter(({ program }) => program !== PROXY);
 }
 
-/** Why no node serves routes on the port; empty if one may. `publisher`: the service that publishes it. */
+/**
+ * Explains why no node can serve routes on the port; empty if some node may. `publisher` is the service that publishes the
+ * port.
+ */
 export function takenText(view: StoreView, port: number, publisher: string | undefined): string {
   if (publisher !== undefined)
     return `no routes are served on port ${port}, as service ${publisher} publishes it`;

@@ -1,4 +1,4 @@
-// A route as the proxies get it.
+// Converts a route to the format that the proxies receive.
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ProxyCall,
@@ -15,7 +15,7 @@ import { hostMaintenancesOf } from "./maintenance.ts";
 /** No client has this address. */
 const NOBODY = ["255.255.255.255/32"];
 
-/** Undefined for a route that only passes requests on. */
+/** Undefined for a route that only forwards requests. */
 export function rulesOf(view: StoreView, claim: Claim): ProxyRules | undefined {
   const { route, service } = claim;
   const maintenance = maintenanceOf(view, claim);
@@ -39,7 +39,10 @@ function callOf(view: StoreView, caller: ServiceSpec, url: ServiceUrl | undefine
   return { serviceId, host, port: url.port, tls: url.tls, path: url.path };
 }
 
-/** A proxy that does not know forward authentication lets nobody in: one of an older release, which still serves its connections. */
+/**
+ * Forward authentication fails closed: the top-level `allow` denies everyone, and the real list is in `rules`. A proxy of an
+ * older release, which ignores `rules` and may still be serving connections, therefore admits nobody.
+ */
 export function routeOf(
   { route, service }: Claim,
   users: ProxyUser[],

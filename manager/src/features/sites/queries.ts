@@ -17,21 +17,21 @@ import { type Findings, routedHost, whyRoute } from "./why.ts";
 
 const TIMEOUT_MS = 8_000;
 
-type Parts = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
+type RouteQueriesDependencies = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
 
-/** Answers users' questions about routes. */
+/** Serves the read-only API for routes: lists, explanations, proxy status and access logs. */
 export class RouteQueries {
-  readonly #parts: Parts;
+  readonly #dependencies: RouteQueriesDependencies;
   #exposure: Promise<NodeExposure[]> | undefined;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(dependencies: RouteQueriesDependencies) {
+    this.#dependencies = dependencies;
   }
 
-  /** With `check`, the proxies are asked for their problems. */
+  /** With `check`, also queries the proxies for problems. */
   async list(check: boolean): Promise<HttpRoute[]> {
     const problems = check ? await this.#problems() : [];
-    return listRoutes(await this.#parts.replica.linearizableView()).map((route) => {
+    return listRoutes(await this.#dependencies.replica.linearizableView()).map((route) => {
       const own = problems.find(({ serviceId }) => serviceId === route.ServiceID && !route.Redirect);
       return {
         ...route,
@@ -40,14 +40,14 @@ export class RouteQueries {
     });
   }
 
-  async why(asked: string): Promise<Omit<Why, "kind">> {
-    const { replica, web, clock, why, explainers } = this.#parts;
+  async why(nameOrUrl: string): Promise<Omit<Why, "kind">> {
+    const { replica, web, clock, why, explainers } = this.#dependencies;
     const view = await replica.linearizableView();
     const whyService = (id: string) => why(view, "service", id);
-    const host = routedHost(view, asked);
-    const isTried = isOrderedByHttp(view, host) && !httpSettings(view).acmeSkipCheck;
+    const host = routedHost(view, nameOrUrl);
+    const shouldCheckName = isOrderedByHttp(view, host) && !httpSettings(view).acmeSkipCheck;
     const [name, problems, exposure] = await Promise.all([
-      isTried ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
+      shouldCheckName ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
       this.#problems(),
       this.exposure(),
     ]);
@@ -61,24 +61,24 @@ export class RouteQueries {
     };
   }
 
-  /** Calls that overlap share one check. */
+  /** Concurrent calls share one check. */
   async exposure(): Promise<NodeExposure[]> {
-    const { replica, peers, logger } = this.#parts;
+    const { replica, peers, logger } = this.#dependencies;
     const view = await replica.linearizableView();
     this.#exposure ??= checkExposure(view, peers, logger).finally(() => (this.#exposure = undefined));
     return await this.#exposure;
   }
 
-  /** Refuses a provider that this manager's lego lacks. Returns warnings. */
+  /** Rejects a provider that this manager's lego lacks. Returns warnings. */
   async checkDnsProvider(provider: string): Promise<string[]> {
-    return await this.#parts.findDnsProviders().then(
+    return await this.#dependencies.findDnsProviders().then(
       (known) => checkDnsProvider(provider, known),
       (error: unknown) => [`the provider could not be checked: ${messageOf(error)}`],
     );
   }
 
   async proxies(): Promise<ProxyStatus[]> {
-    return (await this.#ask(routeCounter(TIMEOUT_MS))).map(({ node, name, value, error }) => ({
+    return (await this.#queryProxies(routeCounter(TIMEOUT_MS))).map(({ node, name, value, error }) => ({
       NodeID: node.id,
       Hostname: name,
       Error: error,
@@ -88,21 +88,21 @@ export class RouteQueries {
     }));
   }
 
-  /** The last requests to all nodes, the oldest first, and the names of the nodes that have not answered. */
+  /** The latest requests across all nodes, oldest first, and the names of the nodes that did not respond. */
   async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
-    const answers = await this.#ask(accessLog({ host, lines }));
-    const entries = answers.flatMap(({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? []);
+    const responses = await this.#queryProxies(accessLog({ host, lines }));
+    const entries = responses.flatMap(({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? []);
     return {
       Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
-      Missing: answers.filter(({ error }) => error).map(({ name }) => name),
+      Missing: responses.filter(({ error }) => error).map(({ name }) => name),
     };
   }
 
   async #problems(): Promise<Findings["problems"]> {
-    const view = this.#parts.replica.view();
-    const answers = (await this.#ask(routeCounter(TIMEOUT_MS))).filter(({ node }) => !isDown(node));
+    const view = this.#dependencies.replica.view();
+    const responses = (await this.#queryProxies(routeCounter(TIMEOUT_MS))).filter(({ node }) => !isDown(node));
     const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
-    return answers.flatMap(({ name, value, error }) =>
+    return responses.flatMap(({ name, value, error }) =>
       (value?.problems ?? [{ text: error!, serviceId: "" }]).map(({ text, serviceId }) => ({
         text: `${name}: ${text.replace(/(?<=node )\w{25}/, nameOf)}`,
         serviceId,
@@ -110,18 +110,18 @@ export class RouteQueries {
     );
   }
 
-  /** Asks no node while there are no routes. */
-  async #ask<Server, T>(counter: Counter<Server, T>): Promise<(Sample<T> & { name: string })[]> {
-    const view = await this.#parts.replica.linearizableView();
+  /** Queries every node's proxy, unless there are no routes. */
+  async #queryProxies<Server, T>(counter: Counter<Server, T>): Promise<(Sample<T> & { name: string })[]> {
+    const view = await this.#dependencies.replica.linearizableView();
     const nodes = claimsOf(view).served.size === 0 ? [] : view.nodes();
-    const samples = await sampleProxies(this.#parts, counter, nodes);
+    const samples = await sampleProxies(this.#dependencies, counter, nodes);
     return samples
       .map((each) => ({ ...each, name: hostnameOf(each.node) }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 }
 
-/** None for a line that was cut off. */
+/** Parses an access log line into zero or one entries. */
 function toEntry(line: string, node: string): AccessLogEntry[] {
   try {
     const { time, client, method, host, path, status, microseconds, route, cause, task } = JSON.parse(line);
@@ -145,7 +145,7 @@ function toEntry(line: string, node: string): AccessLogEntry[] {
       },
     ];
   } catch {
-    // a line that is cut off is no request
+    // skip truncated lines
     return [];
   }
 }

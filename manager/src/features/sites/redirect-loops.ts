@@ -1,11 +1,11 @@
 import type { LabelledRoute } from "@creel/shared/policy";
 
-/** Browsers give up at about so many. */
+/** Roughly the limit of browsers. */
 const MAX_REDIRECTS = 20;
 
 /**
- * How the redirects of one service's routes come back to a route, if they do: `same` with the same URL, `longer` with a path that
- * grows each time. Another service's route ends the search, as it may be about to change too.
+ * Detects a redirect loop among one service's routes: `same` if a URL repeats, `longer` if the path grows with each redirect.
+ * The search stops at another service's route, which may be about to change too.
  */
 export function loopOf(
   start: LabelledRoute,
@@ -21,7 +21,7 @@ export function loopOf(
     const [next] = (byHost.get(url.hostname) ?? [])
       .filter((each) => isBelow(url.pathname, each.path))
       .sort((a, b) => b.path.length - a.path.length);
-    // with a site that has no HTTPS here, the URL is one of a proxy in front
+    // an https URL for a route without HTTPS must point to an upstream proxy
     if (!next || !own.has(next) || (next.https === "off" && url.protocol === "https:")) return undefined;
     if (seen.has(url.href)) return "same";
     seen.add(url.href);

@@ -6,7 +6,7 @@ import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { orderedAs, wantsAcme } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 
-/** Has the leader order a host's certificate now, whatever it is waiting for. */
+/** Requests an immediate order of a host's certificate, ignoring any backoff. Can also revoke the current certificate. */
 export function renewCertificate(
   { host, revoke }: RenewCertificate,
   { view, clock }: RequestContext,

@@ -1,4 +1,4 @@
-// The secrets that routes name: users with their passwords, and certificates. No error repeats anything of their values.
+// Parses the secrets that routes refer to: basic-auth users and certificates. Errors never quote a secret's value.
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { invalid, messageOf } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -8,10 +8,10 @@ import { decodeText } from "@creel/shared/text";
 import type { StoreView } from "../../state/store/mod.ts";
 
 const MAX_USERS = 1_000;
-/** Each step doubles the time, and all sites of a node share one thread for it. */
+/** Each increment doubles the verification time, and all sites on a node share one bcrypt thread. */
 const MAX_BCRYPT_COST = 14;
 const MAX_CHAIN = 10;
-/** A certificate with a shorter life is renewed after half of it, others after two thirds. */
+/** Certificates with a shorter lifetime are renewed after half of it, others after two thirds. */
 const SHORT_LIFE_MS = 10 * 86_400_000;
 const PEM = /-----BEGIN ([A-Z ]{1,30})-----[^-]*-----END \1-----/g;
 
@@ -21,7 +21,7 @@ export type ValueOf = (secret: Secret) => Uint8Array;
 export const currentValue: ValueOf = ({ revisions, revision }) =>
   revisions.find(({ number }) => number === revision)?.data ?? new Uint8Array();
 
-/** The secret that a name in a service's label means. */
+/** Resolves a secret name from a service's label. */
 export function secretNamed(
   view: StoreView,
   spec: ServiceSpec | undefined,
@@ -32,18 +32,18 @@ export function secretNamed(
     .find(Boolean);
 }
 
-/** What a route has from its secrets. */
+/** The parsed secrets of a route. */
 export interface RouteSecrets {
   users: ProxyUser[];
   certificate: SignedCertificate | undefined;
-  /** Why one of them is missing; empty if none is. Without users, nobody is let in. */
+  /** Why a secret could not be read; empty on success. If the users are unreadable, all requests are denied. */
   error: string;
 }
 
 const NONE: RouteSecrets = { users: [], certificate: undefined, error: "" };
-const known = new WeakMap<LabelledRoute, { secrets: (Secret | undefined)[]; read: RouteSecrets }>();
+const cache = new WeakMap<LabelledRoute, { secrets: (Secret | undefined)[]; read: RouteSecrets }>();
 
-/** Returns the same object as long as route and secrets are the same. */
+/** Cached: returns the same object until the route or its secrets change. */
 export function secretsOf(
   view: StoreView,
   spec: ServiceSpec | undefined,
@@ -51,10 +51,10 @@ export function secretsOf(
 ): RouteSecrets {
   if (route.basicAuth === "" && route.certificate.length === 0) return NONE;
   const secrets = [route.basicAuth, ...route.certificate].map((name) => secretNamed(view, spec, name));
-  const before = known.get(route);
+  const before = cache.get(route);
   if (before?.secrets.every((secret, i) => secret === secrets[i])) return before.read;
   const read = readSecrets(view, spec, route, currentValue);
-  known.set(route, { secrets, read });
+  cache.set(route, { secrets, read });
   return read;
 }
 
@@ -81,7 +81,10 @@ export function readSecrets(
   return { users, certificate, error };
 }
 
-/** Lines of `USER:PASSWORD`, where the password may be hashed by `htpasswd -B`. Nodes get no password in clear. */
+/**
+ * Parses `USER:PASSWORD` lines. Passwords may be hashed with `htpasswd -B`; others are hashed here, so nodes never get
+ * plaintext.
+ */
 function parseUsers(text: string, salt: string): ProxyUser[] {
   const users: ProxyUser[] = [];
   for (const [i, line] of text.split(/\r?\n/).entries()) {

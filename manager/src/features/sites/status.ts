@@ -6,13 +6,13 @@ import { listRoutes } from "./list.ts";
 
 /** A certificate is about to expire within this time, or within a sixth of its lifetime if that is less. */
 const EXPIRING_MS = 14 * 86_400_000;
-/** An authority fails now and then, and a new name needs time to spread. */
+/** CAs have transient failures, and a new DNS record needs time to propagate. */
 const ORDER_ALERT_DELAY_MS = 15 * 60_000;
 const ROUTE_ALERT_DELAY_MS = 30_000;
 
 /** Routes that are not served as their labels say, and hosts whose certificates are not renewed. */
 export function routeFindings(view: StoreView, now: Millis): Finding[] {
-  const findings = listRoutes(view).flatMap((route) => {
+  const problems = listRoutes(view).flatMap((route) => {
     const { Host, ServiceID, ServiceName, Stack, Certificate, Error: error } = route;
     const common = {
       Subject: { Kind: "route", ID: ServiceID, Name: Host } as const,
@@ -20,16 +20,16 @@ export function routeFindings(view: StoreView, now: Millis): Finding[] {
     };
     const changedAt = view.service(ServiceID)?.meta?.updatedAt ?? now;
     const found = [
-      error && wrongRoute(route, error, changedAt),
+      error && misconfiguredRoute(route, error, changedAt),
       Certificate && failingCertificate(Certificate, now),
     ];
     return found.flatMap((each) => (each ? [{ ...common, ...each }] : []));
   });
-  // the routes of a host have one certificate
-  return [...new Map(findings.map((each) => [each.ID, each])).values()];
+  // deduplicate: the routes of a host share one certificate
+  return [...new Map(problems.map((each) => [each.ID, each])).values()];
 }
 
-function wrongRoute({ ID, ServiceName }: HttpRoute, error: string, since: Millis): Omit<Finding, "Subject"> {
+function misconfiguredRoute({ ID, ServiceName }: HttpRoute, error: string, since: Millis): Omit<Finding, "Subject"> {
   return {
     ID: `route/${ServiceName}/${ID}`,
     Kind: "route-failed",

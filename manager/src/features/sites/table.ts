@@ -37,13 +37,13 @@ const KINDS = [HTTP_SETTINGS, CLUSTER_CERTIFICATES, ACME_CERTIFICATES, MAINTENAN
   ({ name }) => name,
 );
 
-/** What all proxies are to know, kept up with the store. It is empty while there is no route. */
+/** The configuration for all proxies, updated incrementally from the store. It is empty while there are no routes. */
 export class RoutingTable {
-  /** An entry is the same object as long as its content is the same. */
+  /** An entry keeps its object identity until its content changes. */
   readonly entries = new Map<string, RoutingEntry>();
-  /** Grows with each change. */
+  /** Incremented on every change. */
   version = 0;
-  /** What each entry was made of, which spares making it again. */
+  /** The inputs of each entry. An entry is not recomputed while they are identical. */
   readonly #sources = new Map<string, unknown[]>();
 
   /** Returns whether the table has changed. */
@@ -132,7 +132,7 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const serving = backendTasks(view, service);
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
-  // of members, those without traffic must not get any
+  // in a service with members, tasks that get no traffic must not even be listed as standbys
   const listed =
     serving.length === 0 || !serving.every(acceptsTraffic) || abort || hasMembers(service)
       ? serving
@@ -165,7 +165,7 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   };
 }
 
-/** The ports to which the routes led in the previous spec, where they differ. Its tasks still listen there. */
+/** The previous spec's port for each route whose port has changed. Old tasks still listen there. */
 function earlierPorts(service: Service): Record<string, number> {
   const current = new Map(policyOf(service.spec).routes.map(({ id, port }) => [id, port]));
   const moved = policyOf(service.previousSpec).routes.filter(

@@ -3,9 +3,9 @@ import type { Millis } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Counts } from "./error-streak.ts";
 
-/** Static files load even if the application behind them is broken, and a page has many. */
+/** Asset requests are weighted down: a page has many, and static files load even if the application is broken. */
 const ASSETS_PER_REQUEST = 20;
-/** After a slow but good response, waiting requests are taken for long polling for this long. */
+/** After a slow but successful response, waiting requests are treated as long polling for this long. */
 const LONG_POLLING_MS = 3_600_000;
 /** A single request may be a long export. */
 const MIN_HANGING = 2;
@@ -13,7 +13,7 @@ const MIN_HANGING = 2;
 /** A proxy's counters for one route, now and at the previous sample. */
 export type Interval = [now: RouteMetrics, before: RouteMetrics | undefined];
 
-/** The visitors of a site that hangs leave long before the proxy would send them a 504. */
+/** Includes abandoned requests: visitors of a hanging site leave long before the proxy would return a 504. */
 const requestsOf = ({ Responses, Abandoned = 0 }: RouteMetrics): number =>
   Responses.reduce((sum, count) => sum + count, Abandoned);
 const serverErrorsOf = ({ Responses }: RouteMetrics): number => Responses.at(-1) ?? 0;
@@ -22,7 +22,7 @@ const serverErrorsOf = ({ Responses }: RouteMetrics): number => Responses.at(-1)
 export class Traffic {
   #slowAt = -Infinity;
 
-  /** The requests since the previous sample, on all nodes. Those that hang count as errors in each sample. */
+  /** Counts the requests on all nodes since the previous sample. A hanging request counts as an error in every sample. */
   sample(intervals: Interval[], at: Millis): Counts {
     const increase = (counter: (metrics: RouteMetrics) => number): number =>
       intervals.reduce((sum, [now, before]) => {

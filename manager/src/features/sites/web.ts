@@ -11,9 +11,9 @@ export interface WebRequest {
   method: "GET" | "HEAD" | "POST" | "DELETE";
   headers: Record<string, string>;
   body?: string;
-  /** PEM: the roots to trust; empty: the usual ones. */
+  /** PEM: the root certificates to trust; empty for the defaults. */
   ca?: string;
-  /** The URL has an address of one of the cluster's names: no proxy is used, and any certificate will do. */
+  /** Marks a name check against the cluster's own addresses, which bypasses the HTTP proxy and certificate verification. */
   isCheck?: boolean;
   timeoutMs: number;
   signal?: AbortSignal;
@@ -25,7 +25,7 @@ export interface WebResponse {
   body: string;
 }
 
-/** What ordering certificates needs of the outside world. */
+/** Outbound HTTP and DNS resolution, for ACME and DNS providers. */
 export interface Web {
   /** Does not follow redirects. */
   request(request: WebRequest): Promise<WebResponse>;
@@ -33,7 +33,7 @@ export interface Web {
   resolve(host: string): Promise<string[]>;
 }
 
-/** The real one. */
+/** The production implementation. */
 export const systemWeb = (proxies: () => Proxies): Web => ({
   resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
   async request({ url, method, headers, body, ca, isCheck, timeoutMs, signal }) {

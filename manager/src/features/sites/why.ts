@@ -16,38 +16,38 @@ import { listRoutes } from "./list.ts";
 const EXPIRY_NOTICE_MS = 14 * 24 * 3_600_000;
 const SERVICE_CAUSES = 5;
 
-/** What was found outside of the routes' own objects. */
+/** The inputs of `whyRoute` that do not come from the stored routes. */
 export interface Findings {
   whyService(id: string): Why;
-  /** Why the name does not lead to the cluster; empty if it does, or was not tried. */
+  /** Why the name does not point to the cluster; empty if it does, or was not checked. */
   name: string;
-  /** What the proxies report, with the service that it concerns, if only one. */
+  /** Problems reported by the proxies. `serviceId` is empty unless the problem is specific to one service. */
   problems: { text: string; serviceId: string }[];
 }
 
 /** The host of the routes that serve a name or URL; throws if there are none. */
-export function routedHost(view: StoreView, asked: string): string {
-  const name = hostName(asked.replace(/^https?:\/\//, "").split(/[/:]/)[0]!) ?? asked.slice(0, 253);
+export function routedHost(view: StoreView, nameOrUrl: string): string {
+  const name = hostName(nameOrUrl.replace(/^https?:\/\//, "").split(/[/:]/)[0]!) ?? nameOrUrl.slice(0, 253);
   const { byHost } = claimsOf(view);
   const host = [name, name.replace(/^[^.]+/, "*"), ANY_HOST].find((candidate) => byHost.has(candidate));
   if (host !== undefined) return host;
-  const meant = nearest(name, byHost.keys());
-  throw new CreelError("no_such_route", { host: name, more: meant ? `; did you mean ${meant}?` : "" });
+  const suggestion = nearest(name, byHost.keys());
+  throw new CreelError("no_such_route", { host: name, more: suggestion ? `; did you mean ${suggestion}?` : "" });
 }
 
-/** Explains what the routes of a host lack. */
-export function whyRoute(view: StoreView, host: string, findings: Findings, now: Millis): Omit<Why, "kind"> {
+/** Explains the state and problems of a host's routes, for `creel why route`. */
+export function whyRoute(view: StoreView, host: string, diagnostics: Findings, now: Millis): Omit<Why, "kind"> {
   const routes = listRoutes(view).filter(({ Host }) => Host === host);
   const services = new Set(routes.filter(({ Redirect }) => !Redirect).map(({ ServiceID }) => ServiceID));
-  const problems = findings.problems.filter(({ serviceId }) => serviceId === "" || services.has(serviceId));
+  const problems = diagnostics.problems.filter(({ serviceId }) => serviceId === "" || services.has(serviceId));
   const causes = [
-    ...routes.flatMap((route) => taskCauses(route, findings)),
+    ...routes.flatMap((route) => taskCauses(route, diagnostics)),
     ...failureCauses(view, host, now),
     ...[...routes.map(({ Error: error }) => error), ...problems.map(({ text }) => text)].map((text) =>
       newCause("route", 0, text ?? ""),
     ),
     ...certificateCauses(view, routes, now),
-    newCause("dns", 0, findings.name),
+    newCause("dns", 0, diagnostics.name),
   ];
   const isFirst = (cause: WhyCause, i: number) => causes.findIndex(({ text }) => text === cause.text) === i;
   return {
@@ -63,10 +63,10 @@ export function whyRoute(view: StoreView, host: string, findings: Findings, now:
 function routeText(route: HttpRoute): string {
   const { ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks, Asleep } = route;
   if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
-  const but = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
-  if (Redirect) return `${ID} redirects to ${Redirect}${but}`;
-  if (Asleep) return `${ID} routes to ${ServiceName}, which sleeps until the next request${but}`;
-  return `${ID} routes to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${but}`;
+  const maintenanceNote = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
+  if (Redirect) return `${ID} redirects to ${Redirect}${maintenanceNote}`;
+  if (Asleep) return `${ID} routes to ${ServiceName}, which sleeps until the next request${maintenanceNote}`;
+  return `${ID} routes to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${maintenanceNote}`;
 }
 
 function certificateText(routes: HttpRoute[]): string {
@@ -78,7 +78,7 @@ function certificateText(routes: HttpRoute[]): string {
   return `its certificate is from ${from}, valid until ${certificate.NotAfter.slice(0, 10)}`;
 }
 
-/** What the proxies have found, and the change that came before a failure. */
+/** The failures that the proxies observed, each with the change that preceded it. */
 function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
   const claims = [...claimsOf(view).served.values()].filter(({ route }) => route.host === host);
   return claims.flatMap((claim) => {
@@ -97,7 +97,7 @@ function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
 
 function taskCauses(
   { Redirect, ServiceID, ServiceName, Tasks, Failure, Asleep }: HttpRoute,
-  findings: Findings,
+  diagnostics: Findings,
 ): WhyCause[] {
   if (
     Redirect ||
@@ -106,7 +106,7 @@ function taskCauses(
     (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired)
   )
     return [];
-  const { causes } = findings.whyService(ServiceID);
+  const { causes } = diagnostics.whyService(ServiceID);
   const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";
   return [
     newCause("no-task", 0, Tasks.Serving > 0 ? "" : `${ServiceName} ${lack}`),

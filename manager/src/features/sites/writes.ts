@@ -5,16 +5,16 @@ import { type WriteCheck, writable } from "../../control/writes.ts";
 
 const MAX_SUBNETS = 1_000;
 
-/** What users may store for routes. */
+/** Validates users' writes of HTTP settings and node pauses. */
 export const SITE_WRITES: WriteCheck[] = [
   writable(HTTP_SETTINGS, (next, stored) => {
     const [email, directory, id, key] = (
       ["acmeEmail", "acmeDirectory", "acmeEabId", "acmeEabKey"] as const
     ).map((field) => (next[field] === stored?.[field] ? undefined : next[field]));
-    if (email && !/^[\w.+'=-]+@[\w.-]+$/.test(email)) refuse(email, "an email address");
-    if (directory && URL.parse(directory)?.protocol !== "https:") refuse(directory, "an https:// URL");
+    if (email && !/^[\w.+'=-]+@[\w.-]+$/.test(email)) throwInvalid(email, "an email address");
+    if (directory && URL.parse(directory)?.protocol !== "https:") throwInvalid(directory, "an https:// URL");
     if (key && !/^[\w+/-]{16,}={0,2}$/.test(key))
-      refuse("…", "an external account binding (EAB) key in base64");
+      throwInvalid("…", "an external account binding (EAB) key in base64");
     if (id && !next.acmeEabKey) throw invalid("external account binding (EAB) needs both its id and its key");
     checkSubnets(next.trustedProxies, stored?.trustedProxies);
   }),
@@ -23,13 +23,13 @@ export const SITE_WRITES: WriteCheck[] = [
   }),
 ];
 
-/** Throws if the list is too long, or has something new that is no subnet. */
+/** Throws if the list is too long, or if an entry that is not already stored is not a subnet. */
 export function checkSubnets(list: string[], stored: string[] = []): void {
-  if (list.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
+  if (list.length > MAX_SUBNETS) throwInvalid("…", `a list of at most ${MAX_SUBNETS} subnets`);
   for (const each of list)
-    if (!subnet(each) && !stored.includes(each)) refuse(each, "an address or a subnet");
+    if (!subnet(each) && !stored.includes(each)) throwInvalid(each, "an address or a subnet");
 }
 
-function refuse(value: string, expected: string): never {
+function throwInvalid(value: string, expected: string): never {
   throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
 }

@@ -1,4 +1,4 @@
-// Which provider changes the records of a host.
+// Selects the DNS provider implementation for a domain.
 import { invalid, messageOf } from "@creel/shared";
 import type { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type Proxies, withoutCredentials } from "../../../cluster/outbound.ts";
@@ -52,7 +52,7 @@ export function systemDnsProviders(proxies: () => Proxies): OpenDnsProvider {
 export function failureText(error: unknown, { environment }: DnsDomain): string {
   // a failed connection to several addresses has only a code
   const text = messageOf(error) || String(Object(error).code ?? "unknown error");
-  // Creel's own advice must survive a key that is called "creel"
+  // these values are not redacted: a key named "creel" would garble the commands in Creel's own advice
   const secrets = Object.entries(environment).filter(([name]) => !/_TSIG_KEY$|^DNS_PROGRAM$/.test(name));
   return withoutCredentials(text, Object.fromEntries(secrets))
     .replace(/[\s\p{C}]+/gu, " ")

@@ -25,7 +25,7 @@ interface CloudflareRecord {
   proxied?: boolean;
 }
 
-/** Cloudflare's DNS, with lego's variables. */
+/** The Cloudflare provider, configured by the same environment variables as lego. */
 export function cloudflare(context: ProviderContext): DnsProvider {
   const setting = (name: string): string | undefined => variable(context, `CLOUDFLARE_${name}`, `CF_${name}`);
   const [email, key] = [variable(context, "CLOUDFLARE_EMAIL", "CF_API_EMAIL"), setting("API_KEY")];
@@ -72,7 +72,10 @@ export function cloudflare(context: ProviderContext): DnsProvider {
   };
 }
 
-/** A batch deletes first, and does not reach the name servers atomically. So the deletions get a second one. */
+/**
+ * Cloudflare applies a batch's deletions first, and propagation is not atomic. Deletions therefore go in a second batch, so
+ * that the name always has an address.
+ */
 function batchesFor(
   name: string,
   existing: CloudflareRecord[],

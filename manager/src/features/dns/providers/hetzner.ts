@@ -26,7 +26,7 @@ interface Zone {
 interface RRSet {
   name: string;
   type: string;
-  /** Null: the zone's. */
+  /** Null means the zone's default TTL. */
   ttl: number | null;
   records: { value: string; comment?: string }[];
 }
@@ -34,7 +34,7 @@ interface ActionReply {
   action: { id: number; status: "running" | "success" | "error"; error: { message: string } | null };
 }
 
-/** The DNS of Hetzner's Cloud API, with lego's variable. */
+/** The Hetzner Cloud provider, configured by the same environment variable as lego. */
 export function hetzner(context: ProviderContext): DnsProvider {
   const token = variable(context, "HETZNER_API_TOKEN") ?? missing("HETZNER_API_TOKEN");
   const api = jsonApi(context, variable(context, "HCLOUD_ENDPOINT") ?? BASE_URL, {
@@ -44,8 +44,8 @@ export function hetzner(context: ProviderContext): DnsProvider {
     (await api<{ zones: Zone[] }>("GET", `/zones?name=${name}`)).zones.find((zone) => zone.name === name),
   );
 
-  /** Every change is an asynchronous action, which can still fail. */
-  async function act(method: "POST" | "DELETE", path: string, body?: object): Promise<void> {
+  /** Submits a change and polls the resulting asynchronous action, which can still fail. */
+  async function runAction(method: "POST" | "DELETE", path: string, body?: object): Promise<void> {
     let { action } = await api<ActionReply>(method, path, body);
     for (let polls = 0; action.status === "running" && polls < MAX_POLLS; polls++) {
       await sleep(context.clock, POLL_MS, context.signal);
@@ -69,12 +69,12 @@ export function hetzner(context: ProviderContext): DnsProvider {
       const values = addressSet(ofType(addresses, type));
       const records = values.map((value) => before.get(value) ?? { value });
       const setPath = `${path}/${name}/${type}`;
-      if (!set) await act("POST", path, { name, type, ttl, records });
-      else if (records.length === 0) await act("DELETE", setPath);
+      if (!set) await runAction("POST", path, { name, type, ttl, records });
+      else if (records.length === 0) await runAction("DELETE", setPath);
       else {
         if (!isDeepStrictEqual(values, addressSet([...before.keys()])))
-          await act("POST", `${setPath}/actions/set_records`, { records });
-        if (set.ttl !== ttl) await act("POST", `${setPath}/actions/change_ttl`, { ttl });
+          await runAction("POST", `${setPath}/actions/set_records`, { records });
+        if (set.ttl !== ttl) await runAction("POST", `${setPath}/actions/change_ttl`, { ttl });
       }
     }
   }

@@ -1,8 +1,8 @@
 import type { WebRequest } from "../../sites/web.ts";
 import { type ProviderContext, RateLimited, TIMEOUT_MS } from "./provider.ts";
 
-/** After status 429, in seconds. */
-const WAIT = { usual: 30, longest: 600 };
+/** Default and maximum delay after status 429. */
+const RATE_LIMIT_SECONDS = { usual: 30, longest: 600 };
 
 /** How Cloudflare and Hetzner report errors. */
 interface Envelope {
@@ -33,7 +33,7 @@ export function jsonApi(
     });
     if (response.status === 429)
       throw new RateLimited(
-        1000 * Math.min(Number(response.headers["retry-after"]) || WAIT.usual, WAIT.longest),
+        1000 * Math.min(Number(response.headers["retry-after"]) || RATE_LIMIT_SECONDS.usual, RATE_LIMIT_SECONDS.longest),
       );
     const reply = parse(response.body);
     if (response.status < 300 && reply && reply.success !== false) return reply as T;

@@ -1,4 +1,4 @@
-// Exchanges DNS messages with the name server of lego's variables for RFC 2136, over TCP.
+// Exchanges DNS messages over TCP with the name server that is configured by lego's RFC 2136 variables.
 import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect, isIPv6, type Socket } from "node:net";
@@ -13,7 +13,7 @@ export type DnsResponse = DecodedPacket & { rcode: string };
 const setting = (context: ProviderContext, name: string): string | undefined =>
   variable(context, `RFC2136_${name}`, `DNSUPDATE_${name}`);
 
-/** From the variables, or from a file as `tsig-keygen` writes it. */
+/** Reads the TSIG key from a file in `tsig-keygen` format, or else from the variables. */
 function keyOf(context: ProviderContext): TsigKey | undefined {
   const file = setting(context, "TSIG_FILE");
   const text = file ? readFileSync(file, "utf8") : "";

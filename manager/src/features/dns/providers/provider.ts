@@ -1,4 +1,4 @@
-// What all DNS providers have in common.
+// The DNS provider interface, and helpers for its implementations.
 import { readFileSync } from "node:fs";
 import type { Clock } from "@creel/shared";
 import { canonicalAddress } from "@creel/shared/public-address";
@@ -21,16 +21,16 @@ export interface DnsRecord {
 export interface RecordChange {
   /** The record sets that differ. Others must not be touched. */
   types: AddressType[];
-  /** Of both types. */
+  /** All desired addresses, both IPv4 and IPv6. */
   addresses: string[];
   ttl: number;
 }
 
 /** The records of a name at one time. */
 export interface RecordSnapshot {
-  /** Undefined if the provider cannot tell. */
+  /** Undefined if the provider cannot read records. */
   records: DnsRecord[] | undefined;
-  /** At no time does it leave the name without addresses. */
+  /** Must never leave the name without addresses, even briefly. */
   write(change: RecordChange): Promise<void>;
 }
 
@@ -40,7 +40,7 @@ export interface DnsProvider {
   read(host: string): Promise<RecordSnapshot>;
 }
 
-/** What a provider works with. */
+/** The configuration and dependencies of a provider. */
 export interface ProviderContext {
   environment: Record<string, string>;
   web: Web;
@@ -49,7 +49,7 @@ export interface ProviderContext {
   signal: AbortSignal;
 }
 
-/** The provider wants no requests for a while. */
+/** The provider's rate limit is exceeded; no requests should be sent for `waitMs`. */
 export class RateLimited extends Error {
   readonly waitMs: number;
 
@@ -69,20 +69,20 @@ export function variable({ environment }: ProviderContext, ...names: string[]): 
   return undefined;
 }
 
-/** Throws for a required variable. */
+/** Throws the error for a missing required variable. */
 export function missing(name: string): never {
   throw new Error(`the variable ${name} is not set: put it into the --env-file of creel route dns add`);
 }
 
-/** For a name that is an alias. */
+/** The error for a name that is a CNAME. */
 export function aliasError(target: string): Error {
   return new Error(`it is a CNAME for ${target}: publish that name, or delete the CNAME first`);
 }
 
-/** An address from a provider, in Creel's spelling. */
+/** Converts an address from a provider to canonical form. */
 export const normalized = (address: string): string => canonicalAddress(address) ?? address;
 
-/** Finds and remembers the closest zone above each host. `lookUp` returns the zone with exactly that name, if there is one. */
+/** Finds and caches the closest enclosing zone of each host. `lookUp` returns the zone with exactly the given name, if any. */
 export function zoneFinder<Zone>(
   lookUp: (name: string) => Promise<Zone | undefined>,
 ): (host: string) => Promise<Zone> {

@@ -32,7 +32,7 @@ function requireSuccess({ rcode }: DnsResponse): void {
     );
 }
 
-/** A primary name server, with lego's variables. */
+/** The provider for a primary name server, configured by the same environment variables as lego. */
 export function rfc2136(context: ProviderContext): DnsProvider {
   const send = nameServer(context);
   const update = (zone: string, prerequisites: Answer[], changes: Answer[]): Promise<DnsResponse> =>

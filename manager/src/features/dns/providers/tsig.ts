@@ -16,7 +16,7 @@ const ERRORS: Record<number, string> = {
 
 interface Codec<T> {
   encode(value: T): Buffer;
-  /** `bytes`: how many the last call has read. */
+  /** `bytes` is the number of bytes that the last call consumed. */
   decode: ((message: Buffer, offset: number) => T) & { bytes: number };
 }
 /** The package exports these, but its types lack them. */
@@ -26,7 +26,7 @@ const codecs = packet as unknown as {
   answer: Codec<{ type: string; data: Buffer }>;
 };
 
-/** A key that the name server knows too. */
+/** A key shared with the name server. */
 export interface TsigKey {
   name: string;
   /** Such as `hmac-sha256`. */

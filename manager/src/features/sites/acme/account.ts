@@ -16,18 +16,21 @@ export function newKey(): string {
   return privateKey.export({ type: "pkcs8", format: "pem" }).toString();
 }
 
-/** The cluster's accounts, one for each directory. They are changed by one order at a time. */
+/** The cluster's ACME accounts, one per directory URL. All changes are serialized. */
 export class Accounts {
-  readonly #turn = new Semaphore(1);
+  readonly #mutex = new Semaphore(1);
 
-  /** Registers the account, or updates its address. Its key is stored first, so that a lost answer makes no second account. */
+  /**
+   * Registers the account or updates its email. The key is stored first, so that a lost response cannot create a second
+   * account.
+   */
   open(
     context: ControllerContext,
     client: AcmeClient,
     directory: string,
     { acmeEmail: email, acmeEabId, acmeEabKey }: HttpSettings,
   ): Promise<AcmeAccount> {
-    return this.#turn.run(async () => {
+    return this.#mutex.run(async () => {
       const known = context.view().of(ACME_ACCOUNTS).get(directory);
       const account =
         known ?? (await save(context, AcmeAccount.fromPartial({ id: directory, key: newKey() })));
@@ -53,9 +56,9 @@ export class Accounts {
     });
   }
 
-  /** Counts an order before it is made. Returns the time to wait for if there were too many. */
+  /** Counts an order against the rate limit before it is placed. If the limit is reached, returns the time at which to retry. */
   countOrder(context: ControllerContext, directory: string): Promise<Millis | undefined> {
-    return this.#turn.run(async () => {
+    return this.#mutex.run(async () => {
       const account = context.view().of(ACME_ACCOUNTS).get(directory)!;
       const now = Math.round(context.clock.now());
       const recent = account.orderedAt.filter((at) => at > now - ORDERS_PERIOD_MS);
@@ -66,24 +69,24 @@ export class Accounts {
   }
 
   /**
-   * Whether a refusal is about the account: the authority does not know it, or has deactivated it. The next order then registers
-   * a new one.
+   * Checks whether the CA rejected a request because the account is unknown or deactivated. If so, resets the stored account,
+   * so that the next order registers a new one, and returns true.
    */
   async replaceIfLost(
     context: ControllerContext,
     client: AcmeClient,
     directory: string,
-    refusal: unknown,
+    rejection: unknown,
   ): Promise<boolean> {
     const mayBeLost = (error: unknown) =>
       error instanceof AcmeError &&
       error.status > 0 &&
       ["accountDoesNotExist", "unauthorized"].includes(error.type);
-    if (!mayBeLost(refusal)) return false;
-    return await this.#turn.run(async () => {
+    if (!mayBeLost(rejection)) return false;
+    return await this.#mutex.run(async () => {
       const account = context.view().of(ACME_ACCOUNTS).get(directory);
       if (!account?.url) return false;
-      // `unauthorized` is also the answer about an order of another account
+      // confirm by fetching the account: `unauthorized` is also returned for another account's order
       const isLost = await client
         .post<{ status?: string }>(account, account.url)
         .then(({ value }) => value.status !== "valid", mayBeLost);

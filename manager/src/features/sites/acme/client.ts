@@ -1,4 +1,4 @@
-// ACME's requests (RFC 8555), and its renewal information (RFC 9773).
+// A client for ACME (RFC 8555), including renewal information (RFC 9773).
 import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 import type { Clock, Millis } from "@creel/shared";
 import { x509 } from "../../../cluster/ca/signing-keys.ts";
@@ -7,7 +7,7 @@ import type { Web, WebRequest, WebResponse } from "../web.ts";
 const TIMEOUT_MS = 30_000;
 const NONCE_ATTEMPTS = 10;
 const MAX_DETAIL = 500;
-/** A reason for a revocation, in RFC 5280. */
+/** A revocation reason code from RFC 5280. */
 const KEY_COMPROMISE = 1;
 
 export interface Problem {
@@ -15,13 +15,13 @@ export interface Problem {
   detail?: string;
 }
 
-/** The authority's refusal. */
+/** An error reported by the CA. */
 export class AcmeError extends Error {
-  /** Without its prefix, such as `rateLimited`. */
+  /** The problem type without its URN prefix, such as `rateLimited`. */
   readonly type: string;
-  /** 0 if it is about an order or a challenge, and not about the request. */
+  /** The HTTP status; 0 if the error belongs to an order or a challenge rather than to the request. */
   readonly status: number;
-  /** 0 if the authority names no time. */
+  /** From Retry-After; 0 if absent. */
   readonly retryAt: Millis;
 
   constructor(problem: Problem | undefined, status = 0, retryAt = 0) {
@@ -52,11 +52,11 @@ export interface Answer<T> {
   value: T;
   text: string;
   location: string;
-  /** By Retry-After; 0 without it. */
+  /** From Retry-After; 0 if absent. */
   retryAt: Millis;
 }
 
-/** An account's key, and its URL unless the request is the one that asks for it. */
+/** The key that signs a request. `url` is the account URL; if it is empty, the request embeds the public key instead. */
 export interface Signer {
   key: string;
   url: string;
@@ -72,7 +72,7 @@ export interface AcmeClientOptions {
 
 const base64url = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
-/** Talks to one authority. Nothing is repeated but a request with an outdated nonce. */
+/** A client for one CA. Only `badNonce` errors are retried. */
 export class AcmeClient {
   readonly #options: AcmeClientOptions;
   #directory: Directory | undefined;
@@ -89,7 +89,7 @@ export class AcmeClient {
     return this.#directory;
   }
 
-  /** Without a payload, it reads the resource. */
+  /** Sends a signed request. Without a payload, this is a POST-as-GET. */
   async post<T>(signer: Signer, url: string, payload?: object): Promise<Answer<T>> {
     const key = createPrivateKey(signer.key);
     for (let attempt = 1; ; attempt++) {
@@ -117,7 +117,10 @@ export class AcmeClient {
     }
   }
 
-  /** Revokes a certificate as one whose key is known to others. That key signs the request, so any account's certificate can be. */
+  /**
+   * Revokes a certificate for key compromise. The certificate's own key signs the request, so the ordering account is not
+   * needed.
+   */
   async revoke({ chain, key }: { chain: string; key: string }): Promise<void> {
     const certificate = Buffer.from(x509.PemConverter.decodeFirst(chain)).toString("base64url");
     try {
@@ -130,7 +133,7 @@ export class AcmeClient {
     }
   }
 
-  /** When the authority wants the certificate renewed; undefined if it does not tell such things. */
+  /** The CA's suggested renewal window; undefined if the CA provides none. */
   async renewalWindow(chain: string): Promise<{ start: Millis; end: Millis; retryAt: Millis } | undefined> {
     const { renewalInfo } = await this.directory();
     if (!renewalInfo) return undefined;
@@ -174,18 +177,18 @@ function parse(text: string): object {
   try {
     return Object(JSON.parse(text));
   } catch {
-    // the status tells what an answer without JSON means
+    // the caller interprets a non-JSON response by its status
     return {};
   }
 }
 
-/** With its members in the order of RFC 7638. */
+/** The public JWK, with its members in the order that RFC 7638 requires for thumbprints. */
 function jwkOf(key: KeyObject): object {
   const { crv, kty, x, y } = createPublicKey(key).export({ format: "jwk" });
   return { crv, kty, x, y };
 }
 
-/** Binds an account's key to the user's account with the authority (RFC 8555, 7.3.4). */
+/** Builds the external account binding, which links an ACME key to the user's account at the CA (RFC 8555, 7.3.4). */
 export function accountBinding(id: string, macKey: string, accountKey: string, url: string): object {
   const header = base64url({ alg: "HS256", kid: id, url });
   const payload = base64url(jwkOf(createPrivateKey(accountKey)));
@@ -193,13 +196,13 @@ export function accountBinding(id: string, macKey: string, accountKey: string, u
   return { protected: header, payload, signature: mac.digest("base64url") };
 }
 
-/** What the nodes answer to a challenge. */
+/** The response body that nodes serve for an HTTP-01 challenge. */
 export function keyAuthorization(token: string, accountKey: string): string {
   const jwk = JSON.stringify(jwkOf(createPrivateKey(accountKey)));
   return `${token}.${createHash("sha256").update(jwk).digest("base64url")}`;
 }
 
-/** Names the first certificate of a chain to its authority. */
+/** The RFC 9773 identifier of a chain's leaf certificate. */
 export function certificateId(chain: string): string {
   const certificate = new x509.X509Certificate(x509.PemConverter.decodeFirst(chain));
   const issuer = certificate.getExtension(x509.AuthorityKeyIdentifierExtension)?.keyId ?? "";

@@ -19,19 +19,19 @@ import { type Attempt, awaitAnswer, obtain, obtainByDns, store, storedOf } from 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
-const AT_ONCE = 4;
-/** How often the authority is asked when to renew, unless it says otherwise. */
+const MAX_CONCURRENT_ORDERS = 4;
+/** How often the CA's renewal window is polled, unless the CA sends Retry-After. */
 const WINDOW_CHECK_MS = 6 * HOUR_MS;
 
-/** Orders and renews the certificates of public names, a few at a time, once the user has turned that on. */
+/** Orders and renews the certificates of public names with limited concurrency. ACME is enabled by setting `acmeEmail`. */
 export class AcmeController implements Controller {
   readonly #web: Web;
   readonly #orderByDns: OrderByDns;
   readonly #accounts = new Accounts();
   readonly #busy = new Set<string>();
-  /** When the authority is asked next about each host's renewal. A new leader asks at once. */
+  /** When each host's renewal window is polled next. A new leader polls immediately. */
   readonly #windowCheckAt = new Map<string, Millis>();
-  /** For hosts whose failure could not even be stored. */
+  /** In-memory retry times of hosts whose failure could not be stored. */
   readonly #notBefore = new Map<string, Millis>();
   /** The hosts whose last attempt has replaced the account. */
   readonly #hasNewAccount = new Set<string>();
@@ -63,23 +63,29 @@ export class AcmeController implements Controller {
       .flatMap(({ id, signed }) => (signed && !this.#busy.has(id) ? [signed.notAfter] : []));
     for (const host of hosts.filter((host) => !this.#busy.has(host))) {
       const orderAt = Math.max(orderTime(stored.get(host), settings), this.#notBefore.get(host) ?? 0);
-      const isOurs = stored.get(host)?.signed && stored.get(host)?.directory === directoryOf(settings);
-      const checkAt = isOurs ? (this.#windowCheckAt.get(host) ?? 0) : orderAt;
+      const isFromCurrentCa = stored.get(host)?.signed && stored.get(host)?.directory === directoryOf(settings);
+      const checkAt = isFromCurrentCa ? (this.#windowCheckAt.get(host) ?? 0) : orderAt;
       const now = context.clock.now();
       if (Math.min(orderAt, checkAt) > now) times.push(Math.min(orderAt, checkAt));
-      else if (this.#hasRoom(host, settings)) void this.#work(context, host, settings, orderAt <= now);
+      else if (this.#hasCapacity(host, settings)) void this.#processHost(context, host, settings, orderAt <= now);
     }
     return times.length === 0 ? undefined : minOf(times);
   }
 
-  /** Orders by DNS take minutes, so they hold up no others. Those of a domain take turns, as a CNAME may lead them to one record. */
-  #hasRoom(host: string, settings: HttpSettings): boolean {
+  /**
+   * DNS-01 orders take minutes, so they do not count against the limit for HTTP-01. They run one at a time per domain, because
+   * a CNAME may point their challenges at the same record.
+   */
+  #hasCapacity(host: string, settings: HttpSettings): boolean {
     const domain = dnsDomainOf(settings, host);
-    const alike = [...this.#busy].filter((other) => dnsDomainOf(settings, other) === domain);
-    return alike.length < (domain ? 1 : AT_ONCE);
+    const competing = [...this.#busy].filter((other) => dnsDomainOf(settings, other) === domain);
+    return competing.length < (domain ? 1 : MAX_CONCURRENT_ORDERS);
   }
 
-  /** Drops what has expired, and ends the orders of hosts without a route. Valid certificates stay, as a route may come back. */
+  /**
+   * Deletes expired certificates and abandons the orders of unrouted hosts. Valid certificates are retained, as a route may
+   * return.
+   */
   async #prune({ view, propose, clock }: ControllerContext, hosts: Set<string>): Promise<void> {
     const writes = view()
       .of(ACME_CERTIFICATES)
@@ -90,9 +96,9 @@ export class AcmeController implements Controller {
         if (hosts.has(stored.id))
           return signed === stored.signed ? [] : [ACME_CERTIFICATES.put({ ...stored, signed })];
         this.#windowCheckAt.delete(stored.id);
-        // the authority's limits outlast the route
-        const binds = stored.failure?.settingsVersion === 0 && stored.failure.retryAt > clock.now();
-        const failure = binds ? stored.failure : undefined;
+        // retain a failure that reflects the CA's rate limits, which outlast the route
+        const stillApplies = stored.failure?.settingsVersion === 0 && stored.failure.retryAt > clock.now();
+        const failure = stillApplies ? stored.failure : undefined;
         if (!signed && !failure) return [ACME_CERTIFICATES.remove(stored.id)];
         const isSame = signed === stored.signed && failure === stored.failure && !stored.order;
         return isSame ? [] : [ACME_CERTIFICATES.put({ ...stored, signed, failure, order: undefined })];
@@ -100,7 +106,7 @@ export class AcmeController implements Controller {
     if (writes.length > 0) await propose([write(writes)]);
   }
 
-  async #work(
+  async #processHost(
     context: ControllerContext,
     host: string,
     settings: HttpSettings,
@@ -124,7 +130,7 @@ export class AcmeController implements Controller {
     }
   }
 
-  /** A name that does not seem to lead to the cluster delays its first order, and none that renews a certificate. */
+  /** Performs due revocations, or else orders a certificate. A failed name check delays a first order, but never a renewal. */
   async #order(attempt: Attempt): Promise<void> {
     const { host, context, client, directory } = attempt;
     const stored = storedOf(attempt);
@@ -176,7 +182,7 @@ export class AcmeController implements Controller {
     await store(attempt, { revocations, failure: undefined, isRequested: revocations.length > 0 });
   }
 
-  /** Moves the renewal to a random time in the window that the authority suggests. */
+  /** Moves the renewal to a random time in the window that the CA suggests. */
   async #checkWindow(attempt: Attempt): Promise<void> {
     const { clock, random } = attempt.context;
     const { signed, window: known } = storedOf(attempt);
@@ -192,13 +198,13 @@ export class AcmeController implements Controller {
     const window = `${start}-${end}`;
     const latest = signed.notAfter - (signed.notAfter - signed.notBefore) / 10;
     const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));
-    // a renewal that has failed is not put off
+    // never postpone a renewal that is already failing
     if (window !== known && !storedOf(attempt).failure)
       await store(attempt, { window, signed: { ...signed, renewAt } });
   }
 }
 
-/** Those whose certificate is no longer served. */
+/** The pending revocations whose certificate is no longer served. */
 function dueRevocations({ revocations, signed }: AcmeCertificate): Revocation[] {
   return revocations.filter((each) => each.signed?.chain !== signed?.chain);
 }
@@ -210,6 +216,6 @@ function orderTime(stored: AcmeCertificate | undefined, settings: HttpSettings):
   const isCurrent = stored.directory === directory && stored.revocations.length === 0;
   const renewAt = isCurrent ? (stored.signed?.renewAt ?? 0) : 0;
   const failure = stored.failure?.directory === directory ? stored.failure : undefined;
-  const stands = failure && [0, settings.meta?.version].includes(failure.settingsVersion);
-  return Math.max(renewAt, stands ? failure.retryAt : 0);
+  const stillApplies = failure && [0, settings.meta?.version].includes(failure.settingsVersion);
+  return Math.max(renewAt, stillApplies ? failure.retryAt : 0);
 }

@@ -15,18 +15,18 @@ import { AcmeError } from "./client.ts";
 /** Some providers take a quarter of an hour to publish a record, and a wildcard with its apex needs two. */
 const TIMEOUT_MS = 45 * 60_000;
 const MAX_MESSAGE = 600;
-/** In memory, as the account's key is written there. */
-const MEMORY = "/dev/shm";
+/** A tmpfs, so that the account key is not written to disk. */
+const TMPFS_DIR = "/dev/shm";
 
 export interface DnsOrder {
   domain: DnsDomain;
   directory: string;
-  /** PEM: the roots to trust for the directory; empty: the usual ones. */
+  /** PEM: the root certificates to trust for the directory; empty for the defaults. */
   ca: string;
   email: string;
-  /** PEM: the key of an account that the authority knows. */
+  /** PEM: the key of an account that is already registered with the CA. */
   accountKey: string;
-  /** PEM */
+  /** PEM: the certificate signing request. */
   request: string;
   signal: AbortSignal;
 }
@@ -38,7 +38,7 @@ export const legoOrders =
   (proxies: () => Proxies): OrderByDns =>
   async (order) => {
     const { domain, directory, ca, email, signal } = order;
-    const dir = await mkdtemp(join(existsSync(MEMORY) ? MEMORY : tmpdir(), "creel-lego-"));
+    const dir = await mkdtemp(join(existsSync(TMPFS_DIR) ? TMPFS_DIR : tmpdir(), "creel-lego-"));
     const { httpProxy, httpsProxy, noProxy } = proxies();
     const env = {
       ...{ PATH: process.env.PATH, HOME: dir, LEGO_LOG_FORMAT: "text" },
@@ -54,11 +54,11 @@ export const legoOrders =
       await writeFile(join(dir, "request.pem"), order.request);
       const options = [
         ...[`--server=${directory}`, `--email=${email}`, `--path=${dir}`, "--csr=request.pem"],
-        // the account exists, but lego does not start without this where the authority binds accounts
+        // the account already exists, but lego refuses to start without --eab if the CA requires account binding
         ...["--accept-tos", "--eab", `--dns=${domain.provider}`],
         ...domain.resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
       ];
-      // from version 5 on, which has this command, options follow the command
+      // lego 5, recognized by its `migrate` command, expects options after the command
       const isVersion5 = /^[ \t]+migrate\s/m.test((await lego("--help")).stdout);
       await lego(...(isVersion5 ? ["run", ...options] : [...options, "run"]));
       const names = await readdir(join(dir, "certificates"));
@@ -72,7 +72,7 @@ export const legoOrders =
     }
   };
 
-/** The file of the certificate whose issuer is in this one; no file's name if it is not an issuer's. */
+/** Maps `X.issuer.crt` to `X.crt`, and any other file name to "". */
 const issuedBy = (name: string): string =>
   name.endsWith(".issuer.crt") ? name.replace(/issuer\.crt$/, "crt") : "";
 
@@ -86,7 +86,7 @@ async function writeAccount(dir: string, { directory, email, accountKey }: DnsOr
   for (const folder of [account, join(account, "keys")]) await writeFile(join(folder, `${email}.key`), key);
 }
 
-/** What lego has said last, without credentials. The authority's refusals become {@link AcmeError}s. */
+/** Builds an error from lego's last log entry, with credentials redacted. CA errors become {@link AcmeError}s. */
 export function legoError(error: unknown, { provider, environment }: DnsDomain): unknown {
   const { code, syscall, killed, stdout, stderr } = Object(error);
   if (code === "ENOENT" && syscall === "spawn lego")
@@ -94,7 +94,7 @@ export function legoError(error: unknown, { provider, environment }: DnsDomain):
   if (typeof stderr !== "string") return error;
   if (killed) return new Error(`lego timed out after ${TIMEOUT_MS / 60_000} minutes`);
   const output = withoutCredentials(`${stdout}${stderr}`, environment);
-  // an entry of its log begins with the time, and may have further lines
+  // a log entry starts with a timestamp and may span several lines
   const last =
     output
       .trim()
@@ -103,7 +103,7 @@ export function legoError(error: unknown, { provider, environment }: DnsDomain):
   const text = last.replace(/[\s\p{C}]+/gu, " ").slice(0, MAX_MESSAGE);
   const [, status, type, detail] =
     /acme: error: (\d+) ::.*?(urn:ietf:params:acme:error:\w+) :: (.*)/.exec(text) ?? [];
-  // without a request's method, it is about a challenge
+  // an error without an HTTP method belongs to a challenge, so its status is 0
   if (type) return new AcmeError({ type, detail }, / :: POST :: /.test(text) ? Number(status) : 0);
   return new Error(`lego failed with the provider ${provider}: ${text}`);
 }

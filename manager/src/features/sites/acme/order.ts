@@ -1,4 +1,4 @@
-// Takes an order to its certificate. Each step is stored before the next, so that another leader goes on where this one was.
+// Drives an ACME order to completion. HTTP-01 progress is stored step by step, so that a new leader can resume the order.
 import { createPublicKey, webcrypto } from "node:crypto";
 import { backoff, type Millis, sleep } from "@creel/shared";
 import {
@@ -27,13 +27,13 @@ import {
 } from "./client.ts";
 import type { OrderByDns } from "./lego.ts";
 
-/** For a new route or challenge to reach all nodes. */
-const SPREAD_MS = 10_000;
-/** The same where that cannot be checked, as for nodes behind a load balancer. */
-const BLIND_SPREAD_MS = 1_000;
+/** Time allowed for a new route or challenge to reach all nodes. */
+const PROPAGATION_TIMEOUT_MS = 10_000;
+/** A fixed delay for propagation that cannot be verified, such as to nodes behind a load balancer. */
+const PROPAGATION_DELAY_MS = 1_000;
 const POLL_MS = 1_000;
 const MAX_POLL_MS = 30_000;
-/** Then the attempt counts as failed, and the next one looks at the same order. */
+/** After this time the attempt fails, and the next attempt resumes the same order. */
 const ORDER_TIMEOUT_MS = 5 * 60_000;
 const WEEK_MS = 7 * 24 * 3_600_000;
 /** Let's Encrypt's limit for one name. */
@@ -52,7 +52,7 @@ interface Authorization {
   challenges?: { type: string; url: string; token: string; status: string; error?: Problem }[];
 }
 
-/** One attempt for one host. */
+/** The context of one attempt to order a host's certificate. */
 export interface Attempt {
   host: string;
   directory: string;
@@ -71,15 +71,15 @@ export function store(attempt: Attempt, change: Partial<AcmeCertificate>): Promi
   return attempt.context.propose([write([ACME_CERTIFICATES.put({ ...storedOf(attempt), ...change })])]);
 }
 
-/** Resolves when the host's new certificate is stored. */
+/** Obtains and stores a certificate by HTTP-01, resuming the stored order if there is one. */
 export async function obtain(attempt: Attempt): Promise<void> {
   const { host, directory, settings, context, client, accounts } = attempt;
   const { clock, signal } = context;
   const stored = storedOf(attempt);
-  const begun = stored.order?.directory === directory ? stored.order : undefined;
+  const existing = stored.order?.directory === directory ? stored.order : undefined;
   const account = await accounts.open(context, client, directory, settings);
-  const order = begun ?? (await place(attempt, account));
-  const end = clock.now() + ORDER_TIMEOUT_MS;
+  const order = existing ?? (await placeOrder(attempt, account));
+  const deadline = clock.now() + ORDER_TIMEOUT_MS;
   for (let polls = 1; ; polls++) {
     const pause = backoff(POLL_MS, ORDER_TIMEOUT_MS, polls, 1.2);
     const { value: state, retryAt } = await client.post<OrderState>(account, order.url);
@@ -88,24 +88,24 @@ export async function obtain(attempt: Attempt): Promise<void> {
       return await storeSigned(attempt, `${text}\n${order.key}`);
     }
     if (state.status === "ready") {
-      const { rawData } = await requestFor([host], order.key);
+      const { rawData } = await createCsr([host], order.key);
       await client.post(account, state.finalize, { csr: Buffer.from(rawData).toString("base64url") });
     } else if (state.status !== "processing") await authorize(attempt, account, order, state);
-    if (clock.now() > end)
+    if (clock.now() > deadline)
       throw new Error(`the order is still ${state.status} after ${ORDER_TIMEOUT_MS / 60_000} minutes`);
     await sleep(clock, Math.min(Math.max(pause, retryAt - clock.now()), MAX_POLL_MS), signal);
   }
 }
 
-/** The same by DNS-01, in one step: another leader begins anew. */
+/** Obtains and stores a certificate by DNS-01. No progress is stored, so a new leader starts over. */
 export async function obtainByDns(attempt: Attempt, domain: DnsDomain, order: OrderByDns): Promise<void> {
   const { host, directory, settings, context, client, accounts } = attempt;
   const account = await accounts.open(context, client, directory, settings);
-  // throws if the authority has deactivated the account, so that it is replaced
+  // throws if the CA has deactivated the account, which makes the caller replace it
   await client.post(account, account.url);
-  await keepToLimits(attempt);
+  await enforceRateLimits(attempt);
   const key = newKey();
-  const request = await requestFor(host.startsWith("*.") ? [host, host.slice(2)] : [host], key);
+  const request = await createCsr(host.startsWith("*.") ? [host, host.slice(2)] : [host], key);
   const chain = await order({
     ...{ domain, directory, ca: settings.acmeCa, email: settings.acmeEmail, accountKey: account.key },
     ...{ request: request.toString("pem"), signal: context.signal },
@@ -134,13 +134,13 @@ function issuedThisWeek(attempt: Attempt): Millis[] {
     : [];
 }
 
-/** Throws if a new order has to wait. */
-async function keepToLimits(attempt: Attempt): Promise<void> {
+/** Throws `rateLimited` if a new order would exceed the CA's known rate limits. */
+async function enforceRateLimits(attempt: Attempt): Promise<void> {
   const { directory, context, accounts } = attempt;
   const { signed, directory: previous } = storedOf(attempt);
   const isRenewal = signed !== undefined && previous === directory;
   const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
-  // Let's Encrypt does not count a renewal that it has asked for, and says so itself if it counts another
+  // Renewals are not throttled here: Let's Encrypt exempts those that it suggested, and reports the limit itself for others.
   const waitUntil =
     isRenewal || !hasKnownLimits(directory)
       ? undefined
@@ -155,17 +155,18 @@ async function keepToLimits(attempt: Attempt): Promise<void> {
   }
 }
 
-async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
+async function placeOrder(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
   const { host, directory, client } = attempt;
   const { newOrder, renewalInfo } = await client.directory();
-  await keepToLimits(attempt);
+  await enforceRateLimits(attempt);
   const { signed, directory: previous } = storedOf(attempt);
   const replaces = signed && previous === directory && renewalInfo ? certificateId(signed.chain) : undefined;
   const identifiers = [{ type: "dns", value: host }];
   const { location } = await client
     .post(account, newOrder, { identifiers, replaces })
     .catch((error: unknown) => {
-      // an order whose answer was lost has replaced it, or it is another account's
+      // Retry without `replaces`: an order whose response was lost may have replaced the certificate, or another account may
+      // own it.
       if (!replaces || !(error instanceof AcmeError) || error.status === 429 || error.status >= 500)
         throw error;
       return client.post(account, newOrder, { identifiers });
@@ -175,7 +176,7 @@ async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
   return order;
 }
 
-/** Has the nodes answer the order's challenge, and the authority ask them. Throws if the order has failed. */
+/** Publishes the challenge on the nodes, then requests its validation. Throws if the order has failed. */
 async function authorize(
   attempt: Attempt,
   account: Signer,
@@ -197,29 +198,29 @@ async function authorize(
   if (storedOf(attempt).order?.answer !== answer)
     await store(attempt, { order: { ...order, token, answer } });
   if (challenge.status !== "pending") return;
-  await sleep(context.clock, BLIND_SPREAD_MS, context.signal);
+  await sleep(context.clock, PROPAGATION_DELAY_MS, context.signal);
   await awaitAnswer(attempt, { token, answer });
   await client.post(account, challenge.url, {}).catch((error: unknown) => {
-    // the leader before may just have asked for it
+    // the previous leader may already have requested the validation
     if (!(error instanceof AcmeError && error.type === "malformed")) throw error;
   });
 }
 
-/** Waits for a while until all addresses of the name answer the challenge, and returns how they answer then. */
+/** Polls until every address of the name serves the challenge or the wait times out, and returns the last result. */
 export async function awaitAnswer(
   { host, settings, context, web }: Attempt,
   challenge: ProxyChallenge,
 ): Promise<NameCheck> {
   if (settings.acmeSkipCheck) return { answered: "all", problem: "" };
   const { clock, signal } = context;
-  const end = clock.now() + SPREAD_MS;
+  const deadline = clock.now() + PROPAGATION_TIMEOUT_MS;
   for (let tries = 1; ; tries++) {
-    const pause = backoff(200, SPREAD_MS, tries);
+    const pause = backoff(200, PROPAGATION_TIMEOUT_MS, tries);
     const check = await checkName(web, host, challenge);
     if (
       check.answered === "all" ||
       check.answered === "no-address" ||
-      clock.now() + pause > end ||
+      clock.now() + pause > deadline ||
       signal.aborted
     )
       return check;
@@ -227,7 +228,7 @@ export async function awaitAnswer(
   }
 }
 
-async function requestFor(hosts: string[], pem: string): Promise<x509.Pkcs10CertificateRequest> {
+async function createCsr(hosts: string[], pem: string): Promise<x509.Pkcs10CertificateRequest> {
   const spki = createPublicKey(pem).export({ type: "spki", format: "der" });
   const publicKey = await webcrypto.subtle.importKey(
     "spki",

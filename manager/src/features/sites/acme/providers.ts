@@ -1,4 +1,4 @@
-// Which DNS providers the manager's lego has.
+// Detects which DNS providers the installed lego supports.
 
 import { execFile } from "node:child_process";
 import { createReadStream } from "node:fs";
@@ -9,9 +9,9 @@ import { findProgram } from "@creel/shared/local-files";
 import { nearest } from "@creel/shared/text";
 
 const TIMEOUT_MS = 30_000;
-/** Longer than the path of a provider's package. */
+/** Characters carried over between chunks; longer than any provider's package path. */
 const OVERLAP = 100;
-/** Codes that lego takes for the same provider, of which its help names one. */
+/** Groups of aliases for one provider. lego's help lists only one code of each group. */
 const SYNONYMS: string[][] = [
   ["acme-dns", "acmedns"],
   ["dnsupdate", "rfc2136"],
@@ -22,16 +22,16 @@ const SYNONYMS: string[][] = [
 ];
 
 export interface DnsProviders {
-  /** The codes that lego's help names. */
+  /** The codes that `lego dnshelp` lists. */
   listed: string[];
-  /** The providers' packages that the program contains. Debian leaves many out, and still lists them. */
+  /** The provider packages compiled into the binary. Debian's build omits many providers but still lists them. */
   built: string[];
 }
 
-/** Undefined without lego. A list that cannot be found out is empty. */
+/** Returns undefined if lego is not installed. A list that cannot be determined is empty. */
 export type FindDnsProviders = () => Promise<DnsProviders | undefined>;
 
-/** The last result, which holds until lego is replaced. */
+/** Valid until the lego binary changes. */
 let cached: { version: string; providers: DnsProviders } | undefined;
 
 export const legoProviders: FindDnsProviders = async () => {
@@ -48,7 +48,7 @@ async function providersOf(program: string): Promise<DnsProviders> {
   return { listed: codes?.match(/[\w-]+/g) ?? [], built: await packagesIn(program) };
 }
 
-/** A program of Go has the names of its functions, also if it is stripped. */
+/** Scans the binary for provider package paths. Go binaries contain their function names even when stripped. */
 async function packagesIn(program: string): Promise<string[]> {
   const names = new Set<string>();
   let text = "";
@@ -59,14 +59,14 @@ async function packagesIn(program: string): Promise<string[]> {
   return [...names];
 }
 
-/** Refuses a provider that lego is known to lack. Returns warnings. */
+/** Rejects a provider that lego is known to lack. Returns warnings. */
 export function checkDnsProvider(provider: string, known: DnsProviders | undefined): string[] {
   if (!known) return ["no certificate is ordered until every manager has the program lego: apt install lego"];
   const codes = SYNONYMS.find((each) => each.includes(provider)) ?? [provider];
   const lacks = (list: string[]): boolean => list.length > 0 && !codes.some((code) => list.includes(code));
   if (lacks(known.listed)) {
-    const meant = nearest(provider, known.listed);
-    const advice = meant ? `did you mean ${meant}?` : "lego dnshelp lists them, and a newer lego has more";
+    const suggestion = nearest(provider, known.listed);
+    const advice = suggestion ? `did you mean ${suggestion}?` : "lego dnshelp lists them, and a newer lego has more";
     throw invalid(`the manager's lego has no provider ${JSON.stringify(provider.slice(0, 50))}: ${advice}`);
   }
   if (lacks(known.built))
