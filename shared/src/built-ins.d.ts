@@ -1,7 +1,7 @@
-// What the language promises and TypeScript's own declarations leave out.
+// Guarantees of the language that TypeScript's built-in declarations omit.
 
 interface String {
-  /** A separator that is not empty leaves at least one part. */
+  /** Splitting by a non-empty separator yields at least one part. */
   split<S extends string>(
     separator: S extends "" ? never : string extends S ? never : S,
     limit?: number,

@@ -9,19 +9,19 @@ export interface HttpRoute {
   Path: string;
   ServiceID: string;
   ServiceName: string;
-  /** Absent if the service is of no stack. */
+  /** Absent if the service belongs to no stack. */
   Stack?: string;
   /** The redirect target, if the route redirects instead of forwarding to tasks. */
   Redirect?: string;
   /** Present while its visitors get status 503, except those from the subnets in `Allow`. `Since` is RFC 3339. */
   Maintenance?: { Since: string; Allow: string[] };
-  /** Of a wildcard: those of its hosts that are in maintenance by themselves. */
+  /** For a wildcard route: the hosts that are individually in maintenance. */
   HostsInMaintenance?: string[];
   /** The tasks that get requests, and the number that the service should have. */
   Tasks: { Serving: number; Desired: number };
-  /** Its service sleeps, and the next request wakes it. */
+  /** The service is scaled to zero, and the next request wakes it. */
   Asleep?: boolean;
-  /** Absent if the host has no HTTPS, and in the first moments of a route. */
+  /** Absent if the host has no HTTPS, and briefly after the route is created. */
   Certificate?: HostCertificate;
   /** Why the route is not served as configured. */
   Error?: string;
@@ -42,19 +42,24 @@ export interface HostCertificate {
   NotAfter: string;
   /** RFC 3339; absent for certificates from secrets. */
   RenewAt?: string;
-  /** A renewal that a user has asked for is in progress. */
+  /** A user-requested renewal is in progress. */
   Renewing?: boolean;
   /** Why the latest attempt to get or renew a certificate has failed. Absent after a success. */
   Failure?: { Message: string; Since: string; Attempts: number; RetryAt: string };
 }
 
-/** Counters of one route on one node, since its proxy has begun to serve the route. A request counts on the node where it arrives. */
+/**
+ * Counters of one route on one node, since its proxy started serving the route. A request counts on the node where it arrives.
+ */
 export interface RouteMetrics {
   /** {@link HttpRoute.ID} */
   Route: string;
-  /** Responses by the first digit of their status: 1xx to 5xx. Errors are the last. */
+  /** Response counts by status class, 1xx to 5xx. The last class counts as errors. */
   Responses: number[];
-  /** Responses by the time until their header: one count for each of {@link LATENCY_BOUNDS}, and one for the slower ones. Not cumulative. */
+  /**
+   * A non-cumulative histogram of the time to response headers: one bucket for each of {@link LATENCY_BOUNDS}, and one for
+   * slower responses.
+   */
   Latencies: number[];
   LatencySeconds: number;
   /** Requests retried on another task or connection. */
@@ -63,7 +68,7 @@ export interface RouteMetrics {
   Abandoned?: number;
   /** Responses below 500 for scripts, styles, images and the like. Absent from nodes up to 0.4.0. */
   Assets?: number;
-  /** Requests that have no response yet, without uploads. Absent from nodes up to 0.4.0. */
+  /** Requests still awaiting a response, excluding uploads. Absent from nodes up to 0.4.0. */
   Waiting?: number;
 }
 
@@ -78,9 +83,9 @@ export interface ProxyStatus {
   Hostname: string;
   /** Why the node could not be queried. */
   Error?: string;
-  /** What the proxy cannot do, such as opening port 80. */
+  /** The proxy's problems, such as being unable to bind port 80. */
   Problems: string[];
-  /** Whether a balancer has asked it within the last two minutes if it is ready. */
+  /** Whether a load balancer has probed the proxy's readiness within the last two minutes. */
   HasBalancer?: boolean;
   Routes: RouteMetrics[];
 }
@@ -91,13 +96,13 @@ export interface NodeExposure {
   Hostname: string;
   /** Absent if the node does not know one, as behind a cloud's NAT. */
   PublicAddress?: string;
-  /** The ports of routes that should be open to everybody, and are as far as the cluster can tell. */
+  /** The route ports that should be public and, as far as the cluster can determine, are. */
   Open: number[];
-  /** Those that its firewall closes, or to which another node cannot connect. */
+  /** The route ports that the node's firewall blocks, or that another node cannot connect to. */
   Closed: number[];
   /** The node has not responded, so nothing is known. */
   Unchecked?: boolean;
-  /** What closes them, and how to open them. */
+  /** Why the ports are closed, and how to open them. */
   Cause?: string;
 }
 
@@ -150,7 +155,7 @@ export interface HttpSettings {
   TrustedProxies: string[];
 }
 
-/** A change of {@link HttpSettings}: absent fields stay as they are. */
+/** A partial update of {@link HttpSettings}: absent fields are unchanged. */
 export const HttpSettingsSchema = Type.Object({
   AcmeEmail: maybe(Type.String({ maxLength: 254 })),
   AcmeDirectory: maybe(Type.String({ maxLength: 2_000 })),
@@ -169,7 +174,7 @@ export interface DnsDomain {
   /** The names of the provider's variables. Their values are never shown. */
   Variables: string[];
   Resolvers: string[];
-  /** Whether its hosts get their certificates by DNS-01. Absent from older managers, where they do. */
+  /** Whether its hosts get their certificates by DNS-01. Older managers omit the field, which means true. */
   Certificates?: boolean;
 }
 
@@ -179,7 +184,7 @@ export const DnsDomainSchema = Type.Object({
   Provider: Type.String({ maxLength: 100 }),
   /** The provider's credentials and settings. */
   Env: maybe(Type.Record(Type.String(), Type.String())),
-  /** Name servers to ask in place of the manager's own. */
+  /** Name servers to query instead of the manager's own. */
   Resolvers: maybe(Type.Array(Type.String())),
   /** False: the provider is only for published records. */
   Certificates: maybe(Type.Boolean()),
@@ -188,7 +193,7 @@ export const DnsDomainSchema = Type.Object({
 /** The body of POST /creel/routes/renew. */
 export const RenewalSchema = Type.Object({
   Host: Type.String({ maxLength: 300 }),
-  /** Afterwards, the present certificate is revoked. */
+  /** Revokes the current certificate after the renewal. */
   Revoke: maybe(Type.Boolean()),
 });
 
@@ -210,11 +215,11 @@ export const PauseSchema = Type.Object({
 
 /** The REST routes about HTTP routes. */
 export interface HttpRouteApi {
-  /** Lists the routes, by host and path. With `check`, the nodes' proxies are asked for their errors too. */
+  /** Lists the routes, by host and path. With `check`, also queries the nodes' proxies for errors. */
   "GET /creel/routes": { query: { check?: boolean }; response: HttpRoute[] };
-  /** Asks the proxies of all nodes for their state and counters. Empty while there are no routes. */
+  /** Returns the state and counters of every node's proxy. Empty while there are no routes. */
   "GET /creel/routes/proxies": { response: ProxyStatus[] };
-  /** Reads the nodes' firewalls, and has the nodes connect to each other's ports 80 and 443. Empty while there are no routes. */
+  /** Inspects the nodes' firewalls, and probes ports 80 and 443 between nodes. Empty while there are no routes. */
   "GET /creel/routes/exposure": { response: NodeExposure[] };
   /** Returns the access log of all nodes, oldest first. `Missing` lists the nodes that did not respond. */
   "GET /creel/routes/log": {

@@ -19,7 +19,7 @@ export interface ImageEntry {
   /** In seconds since 1970. */
   Created: number;
   Size: number;
-  /** -1 unless it was asked for. */
+  /** -1 unless requested with `shared-size`. */
   SharedSize: number;
   Labels: Labels | null;
   Containers: number;
@@ -53,7 +53,7 @@ export interface RemovedImage {
   Deleted?: string;
 }
 
-/** A repository that a registry has found. */
+/** A result of a registry search. */
 export interface SearchResult {
   name: string;
   description: string;
@@ -62,7 +62,7 @@ export interface SearchResult {
   is_automated: boolean;
 }
 
-/** What an image's name means now. */
+/** The image that a name currently resolves to. */
 export interface ResolvedImage {
   Descriptor: { mediaType: string; digest: string; size: number };
   Platforms: { architecture: string; os: string; "os.version"?: string; variant?: string }[];
@@ -71,7 +71,7 @@ export interface ResolvedImage {
   Warnings?: string[];
   /** With `details`: the paths of its VOLUME instructions. */
   Volumes?: string[];
-  /** With `details`: when it got the tag on a node, in seconds since the epoch. */
+  /** With `details`: when the image was tagged on a node, in seconds since the epoch. */
   TaggedAt?: number;
   /** With `details`: other digests under which services run the same image with this tag. */
   Identical?: string[];
@@ -97,7 +97,7 @@ export interface NodeProgress {
   /** Bytes of the layers whose download has begun. */
   Total: number;
   Error?: string;
-  /** The node has another architecture than the image. */
+  /** Set if the node's architecture differs from the image's. */
   Warning?: string;
 }
 
@@ -174,7 +174,7 @@ export interface ImageApi {
   };
   "POST /grpc": { status: 101 };
   "POST /session": { status: 101 };
-  /** Reads images of this node, by default all, and compares them with their digests. `Repair` deletes what is damaged. */
+  /** Verifies this node's images, by default all, against their digests. `Repair` deletes corrupt content. */
   "POST /creel/images/verify": {
     body: Static<typeof VerifySchema>;
     response: { Images: number; Bytes: number; Faults: { Image: string; Digest: string; Text: string }[] };

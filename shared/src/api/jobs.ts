@@ -1,25 +1,28 @@
-/** How a run of a job has ended. `skipped`: the previous run had not ended, or the job is scaled to 0. `missed`: the managers were away at its time. */
+/**
+ * The result of a job run. `skipped`: the previous run was still active, or the job is scaled to 0. `missed`: the managers were
+ * unavailable at the scheduled time.
+ */
 export type JobResult = "running" | "succeeded" | "failed" | "timed out" | "replaced" | "skipped" | "missed";
 
 /** One run of a job. Times are RFC 3339. */
 export interface JobRun {
   /** The `JobIteration` of its tasks; 0 if it was skipped or missed. */
   Iteration: number;
-  /** The time of the schedule that it is for; absent if it was started by a user or a deployment. */
+  /** The scheduled time; absent if a user or a deployment started the run. */
   ScheduledAt?: string;
   StartedAt: string;
   EndedAt?: string;
   Result: JobResult;
-  /** The cause, unless it runs or has succeeded. */
+  /** The reason for the result; empty while running and on success. */
   Message: string;
 }
 
 /** An item of `GET /creel/jobs`, and the response of `GET /creel/jobs/{id}`. */
 export interface Job {
-  /** Of the service. */
+  /** The service id. */
   ID: string;
   Name: string;
-  /** Empty if it belongs to none. */
+  /** Empty if the job belongs to no stack. */
   Stack: string;
   /** Empty for a job that runs when it is deployed. */
   Schedule: string;
@@ -27,7 +30,7 @@ export interface Job {
   NextRun?: string;
   /** Its schedule is paused. */
   Paused?: boolean;
-  /** The last ones, newest first. */
+  /** The most recent runs, newest first. */
   Runs: JobRun[];
 }
 

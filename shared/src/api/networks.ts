@@ -63,7 +63,7 @@ export interface Network {
   Internal: boolean;
   Attachable: boolean;
   Ingress: boolean;
-  /** Creel's own: its packets between nodes are encrypted, by its option or the cluster's setting. */
+  /** Creel extension: traffic between nodes is encrypted, by the network's option or the cluster's setting. */
   Encrypted?: boolean;
   ConfigFrom: { Network: string };
   ConfigOnly: boolean;
@@ -73,7 +73,7 @@ export interface Network {
   >;
   Options: Labels;
   Labels: Labels;
-  /** With `verbose`: the services on a network of the cluster by their names, with their running tasks. */
+  /** With `verbose`: the services on a cluster network, by name, with their running tasks. */
   Services?: Record<string, NetworkService>;
 }
 

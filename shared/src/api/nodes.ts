@@ -11,7 +11,7 @@ export const NodeSpecSchema = Type.Object({
   Availability: maybe(Type.String()),
 });
 
-/** What users set of a node. */
+/** The user-configurable settings of a node. */
 export interface NodeSpec {
   Name?: string;
   Labels: Labels;
@@ -39,20 +39,23 @@ export interface PathCheck {
   To: string;
   /** Whether its port accepts TCP connections. */
   Connects: boolean;
-  /** The address of its proxy, if a firewall is in front of that. */
+  /** The address of the other node's proxy, if a firewall blocks it. */
   BlockedProxy?: string;
-  /** The MTU of the ingress network, and the largest packet that came back (0: none). Undefined: the node does not know the other there. */
+  /**
+   * The ingress network's MTU, and the largest ping that got a reply (0: none). Absent if the other node is not a known overlay
+   * peer.
+   */
   Overlay?: {
     MTU: number;
     Passed: number;
-    /** Nothing came back, but packets pass in both directions: a firewall drops pings. */
+    /** No ping got a reply although packets pass in both directions, so a firewall drops pings. */
     PingsDropped?: boolean;
   };
-  /** The address of its end of encrypted networks, if it shares one with the node and nothing comes back there. */
+  /** The other node's tunnel endpoint, if the nodes share an encrypted network and the endpoint does not respond. */
   BlockedTunnel?: string;
 }
 
-/** What `POST /creel/paths` reports of a node. */
+/** One node's result in `POST /creel/paths`. */
 export interface NodeCheck {
   ID: string;
   Hostname: string;
@@ -63,14 +66,14 @@ export interface NodeCheck {
   DataPath: string;
   /** The address from which the leader sees it connect. */
   SeenFrom: string;
-  /** Why it could not be queried. Then it has no paths. */
+  /** Why the node could not be queried. `Paths` is then empty. */
   Error?: string;
   /** The node responds, but its release cannot test connectivity. */
   Unsupported?: boolean;
   BehindNAT: boolean;
   /** The IPv4 addresses of its machine. Empty for nodes up to 0.4.0. */
   Addresses?: string[];
-  /** How far its clock is ahead of that of the manager that responds. */
+  /** How far the node's clock is ahead of the responding manager's. */
   ClockOffsetMs?: number;
   Paths: PathCheck[];
 }

@@ -10,7 +10,7 @@ export interface NodeSummary {
   State: "ready" | "down" | "unknown";
   Availability: "active" | "pause" | "drain";
   Addr: string;
-  /** Of Creel. */
+  /** The Creel version. */
   Version: string;
   CPUs: number;
   MemoryBytes: number;
@@ -36,21 +36,21 @@ export type ServiceState =
 export interface ServiceSummary {
   ID: string;
   Name: string;
-  /** Empty if it belongs to none. */
+  /** Empty if the service belongs to no stack. */
   Stack: string;
   Mode: "replicated" | "global" | "replicated-job" | "global-job";
   /** Without its digest. */
   Image: string;
   State: ServiceState;
-  /** Replicas; of a job, completions. */
+  /** The desired number of replicas or, for a job, completions. */
   Desired: number;
-  /** Replicas; of a job, the tasks that have completed. */
+  /** The number of running replicas or, for a job, completed tasks. */
   Running: number;
   /** `8080:80/tcp` */
   Ports: string[];
   /** The URLs of its sites, the main one first. Absent from managers before 0.6.0. */
   Addresses?: string[];
-  /** Of each task, in bytes. Absent if it has none. */
+  /** The limit per task, in bytes. Absent if there is none. */
   MemoryLimit?: number;
   Labels: Record<string, string>;
   /** Whether it has a previous spec. */
@@ -71,12 +71,12 @@ export interface TaskSummary {
   State: string;
   /** RFC 3339 */
   Since: string;
-  /** Of its slot, in a row. */
+  /** The number of consecutive restarts of the task's slot. */
   Restarts: number;
   Error?: string;
 }
 
-/** Something that has happened in the cluster. */
+/** An entry in the cluster's activity feed. */
 export interface Activity {
   /** RFC 3339 */
   At: string;
@@ -86,10 +86,10 @@ export interface Activity {
   Failure: boolean;
 }
 
-/** Changes of a table: the new values by id, and null for what is gone. */
+/** Changes to a table: new values by id, and null for removed entries. */
 export type TableChanges<T> = Record<string, T | null>;
 
-/** One line of `GET /creel/watch`: what has changed since the line before. The first has everything but usage. */
+/** One line of `GET /creel/watch`: the changes since the previous line. The first line is a full snapshot, except for usage. */
 export interface OverviewChanges {
   /** The manager's time, RFC 3339. A line comes at least every five seconds. */
   Now: string;

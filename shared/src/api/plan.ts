@@ -15,15 +15,15 @@ export type PlannedRequest = Static<typeof RequestSchema>;
 /** The body of POST /creel/plan. */
 export const PlanSchema = Type.Object({ Requests: Type.Array(RequestSchema) });
 
-/** What a change does to one task; `wait` if no node can run it. */
+/** The effect of a change on one task; `wait` if no node can run it. */
 export type PlannedAction = "create" | "keep" | "replace" | "move" | "stop" | "wait";
 
-/** What a change does to one service. */
+/** The effect of a change on one service. */
 export interface ServicePlan {
   ID: string;
   Name: string;
   Change: "create" | "update" | "remove" | "none";
-  /** The number of tasks by action, also of those that are not listed. */
+  /** The number of tasks by action, including those omitted from `Tasks`. */
   Counts: Record<string, number>;
   Tasks: {
     Action: PlannedAction;
@@ -31,16 +31,16 @@ export interface ServicePlan {
     TaskID?: string;
     /** The node after the change. */
     Node?: NodeName;
-    /** The current node, if it is another. */
+    /** The current node, if different. */
     From?: NodeName;
     /** Why no node can run the task. */
     Reason?: string;
   }[];
 }
 
-/** What a change to the cluster would do. */
+/** The predicted effect of a change to the cluster. */
 export interface PlanResponse {
-  /** That of the state from which the plan was computed. */
+  /** The version of the state from which the plan was computed. */
   Version: { Index: number };
   At: string;
   Services: ServicePlan[];
@@ -48,7 +48,7 @@ export interface PlanResponse {
   Routes?: { ID: string; Change: "create" | "update" | "remove"; ServiceName: string }[];
   /** Whether more tasks change than are listed. */
   Truncated: boolean;
-  /** Whether the change leaves no further task without a node. */
+  /** True if the change makes no additional task unschedulable. */
   Fits: boolean;
   /** Whether all tasks would still fit after the loss of any single node. */
   WithoutANode: {

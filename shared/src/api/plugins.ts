@@ -36,7 +36,7 @@ export const PluginConfigSchema = Type.Object({
 /** A plugin's config.json. */
 export type PluginConfig = Static<typeof PluginConfigSchema>;
 
-/** The privileges that a user grants to a plugin. They must be those that it asks for. */
+/** The privileges that a user grants to a plugin. They must match those that it requests. */
 export const PrivilegesSchema = Type.Array(
   Type.Object({ Name: Type.String(), Description: Text, Value: Strings }),
 );
@@ -52,14 +52,14 @@ export const ClusterPluginSchema = Type.Object({
   Settings: maybe(PluginSettingsSchema),
 });
 
-/** Something of the host that a plugin needs. */
+/** A kind of host access that a plugin requires. */
 export interface Privilege {
   Name: string;
   Description: string;
   Value: string[];
 }
 
-/** What a plugin runs with: its configuration's defaults, and what was set. */
+/** A plugin's effective settings: the defaults of its configuration, plus overrides. */
 export interface PluginSettings {
   Mounts: NonNullable<PluginConfig["Mounts"]>;
   Env: string[];
@@ -79,7 +79,7 @@ export interface Plugin {
   Config: PluginConfig;
 }
 
-/** A plugin that every node is to have. */
+/** A plugin to be installed on every node. */
 export interface ClusterPlugin {
   Name: string;
   PluginReference: string;

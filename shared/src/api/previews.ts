@@ -1,6 +1,6 @@
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 
-/** What the names of a project's previews begin with. It leaves room for theirs, and for those of their services. */
+/** A valid prefix for a project's preview stacks. The length limit leaves space for the preview and service names. */
 export const PREVIEW_PREFIX = /^(?=.{1,30}$)[a-z0-9]+(?:[_-][a-z0-9]+)*$/;
 /** {@link PREVIEW_PREFIX} in words. */
 export const PREVIEW_PREFIX_RULE = "at most 30 lowercase letters and digits, with single dashes between them";
@@ -9,27 +9,27 @@ export const MAX_PREVIEW_NAME = 1_000;
 
 const Name = Type.String({ maxLength: 255 });
 
-/** The body of POST /creel/previews/{name}, and a part of that of a deployment. */
+/** The body of POST /creel/previews/{name}; also part of a deployment request. */
 export const OpenPreviewSchema = Type.Object({
   /** Any text, such as the name of a branch. */
   Name: Type.String({ maxLength: MAX_PREVIEW_NAME }),
-  /** The stack's name goes on from it with a dash. */
+  /** The stack's name starts with this prefix and a dash. */
   Prefix: Name,
-  /** How long it lasts after this request; absent: 7 days. */
+  /** The preview's lifetime from this request; absent: 7 days. */
   Lifetime: Nanos,
-  /** The repositories of the images that are built for it. They go with it, and have to begin with `STACK_`. */
+  /** The repositories of the images built for the preview. They must start with `STACK_`, and are removed with it. */
   Repositories: maybe(Type.Array(Name)),
-  /** The stack from whose last backups its first deployment fills its volumes. */
+  /** The stack whose latest backups seed the preview's volumes on its first deployment. */
   CopyFrom: maybe(Name),
-  /** Refuses the request if the preview does not exist, as when it was removed during its builds. */
+  /** Rejects the request if the preview does not exist, for example because it was removed during its builds. */
   MustExist: maybe(Type.Boolean()),
 });
-/** What makes a stack a preview. */
+/** The request that registers a stack as a preview. */
 export type OpenPreviewBody = Static<typeof OpenPreviewSchema>;
 
 const CopySchema = Type.Object({ Prefix: Name, Stack: Name });
 
-/** The body of POST /creel/preview-settings. What is absent stays as it is. */
+/** The body of POST /creel/preview-settings. Absent fields are unchanged. */
 export const PreviewSettingsSchema = Type.Object({
   MaxPreviews: maybe(Type.Integer({ minimum: 0, maximum: 10_000 })),
   MaxTasks: maybe(Type.Integer({ minimum: 1, maximum: 10_000 })),
@@ -42,18 +42,18 @@ export const PreviewSettingsSchema = Type.Object({
   DenyCopies: maybe(Type.Array(CopySchema)),
 });
 
-/** What an admin has set for all previews. */
+/** The cluster-wide settings for previews. */
 export interface PreviewSettings {
   MaxPreviews: number;
-  /** Of each preview. */
+  /** The limit per preview. */
   MaxTasks: number;
-  /** Of each task. */
+  /** The limit per task. */
   MemoryBytes: number;
-  /** Of each task. */
+  /** The limit per task. */
   NanoCPUs: number;
   /** Nanoseconds. */
   MaxLifetime: number;
-  /** The prefixes under which deployers make nothing but previews. */
+  /** The prefixes under which deployers may create only previews. */
   Reserved: string[];
   /** The previews with the prefix may start from the backups of the stack. */
   Copies: { Prefix: string; Stack: string }[];
@@ -62,17 +62,17 @@ export interface PreviewSettings {
 /** An environment or a preview of a project. Times are RFC 3339. */
 export interface ProjectStack {
   Project: string;
-  /** Of the environment or the preview. */
+  /** The name of the environment or preview. */
   Name: string;
   Stack: string;
   /** The URLs of its sites, the main one first. */
   Addresses: string[];
-  /** Of the last deployment that has completed. */
+  /** The commit of the last completed deployment. */
   Commit?: { ID: string; Subject: string; Dirty: boolean };
   /** When the last deployment has completed. */
   DeployedAt?: string;
   CreatedAt: string;
-  /** Only of a preview. */
+  /** Set only for previews. */
   ExpiresAt?: string;
 }
 
@@ -80,13 +80,13 @@ export interface ProjectStack {
 export interface Preview extends ProjectStack {
   Prefix: string;
   ExpiresAt: string;
-  /** `empty`: it has no services. `failed`: its last deployment has. */
+  /** `empty`: the preview has no services. `failed`: its last deployment failed. */
   State: "empty" | "copying" | "deploying" | "deployed" | "asleep" | "failed" | "removing";
-  /** While it is being removed: the nodes that may still have something of it. */
+  /** During removal: the nodes that may still have its resources. */
   Remains: { Node: string; Down: boolean; Obstacle?: string }[];
 }
 
-/** The REST routes of previews. `:name` is that of the stack. */
+/** The REST routes of previews. `:name` is the stack's name. */
 export interface PreviewApi {
   /** Lists the previews of all projects. */
   "GET /creel/previews": { response: Preview[] };

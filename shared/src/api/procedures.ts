@@ -4,7 +4,7 @@ import { StackTargetSchema } from "./stack-records.ts";
 const Flag = maybe(Type.Boolean());
 const Names = maybe(Type.Array(Type.String({ maxLength: 255 })));
 
-/** A removal of a stack, a drain or a retirement, which the leader runs. Times are RFC 3339. */
+/** A long-running operation of the leader: a stack removal, drain, retirement or Docker migration. Times are RFC 3339. */
 export interface Procedure {
   /** Such as `drain-3`. */
   ID: string;
@@ -16,11 +16,11 @@ export interface Procedure {
   State: "running" | "succeeded" | "failed";
   /** The current step, or the one that has failed. */
   Step: string;
-  /** What it waits for, or why it has failed. */
+  /** The reason for the current wait, or the cause of the failure. */
   Message: string;
-  /** What it has done so far. The list only grows. */
+  /** An append-only progress log. */
   Notes: { Text: string; Warning: boolean }[];
-  /** It waits for nodes that are down. */
+  /** The procedure is waiting for nodes that are down. */
   Stalled: boolean;
   CreatedAt: string;
   EndedAt?: string;
@@ -34,11 +34,11 @@ export const RemoveStackSchema = Type.Object({
   AllVolumes: Flag,
   /** The volumes that the compose file declares as the stack's own. They are removed unless another stack owns or uses them. Default: those of the last deployment. */
   DeclaredVolumes: Names,
-  /** Volumes that stay in any case, such as external ones. */
+  /** Volumes that are always retained, such as external ones. */
   KeptVolumes: Names,
   Target: maybe(StackTargetSchema),
 });
-/** What to remove with a stack. */
+/** The options of a stack removal. */
 export type RemoveStackBody = Static<typeof RemoveStackSchema>;
 
 /** The volumes that a removal would delete, and a warning for each that stays unexpectedly. */
@@ -53,9 +53,9 @@ export interface RemovalPlan {
 export const DrainSchema = Type.Object({
   /** Moves the volumes of services to other nodes first. */
   MoveVolumes: Flag,
-  /** Ends only when the node has no task. */
+  /** Waits until the node has no tasks. */
   Wait: Flag,
-  /** Implies both, and then removes the node from the cluster. */
+  /** Implies `MoveVolumes` and `Wait`, and then removes the node from the cluster. */
   Retire: Flag,
   /** With `Retire`: the worker that becomes a manager. */
   Successor: maybe(Type.String()),

@@ -30,12 +30,12 @@ import type { VolumeApi } from "./volumes.ts";
 import type { WhyApi } from "./why.ts";
 
 /**
- * The contract of the REST API: each route by its method and path. In a path, `:id` stands for one segment, and `*name` for a
- * name that may contain slashes. A route has those of these fields that apply:
- * - `query`: its parameters
- * - `body`: the request's JSON, or `upload`: the type of its stream of bytes
- * - `response`: the response's JSON, or `lines`: each line of a stream of JSON, or `media`: the type of a stream of bytes
- * - `status`: that of success, unless it is 200
+ * The contract of the REST API, keyed by method and path. In a path, `:id` matches one segment, and `*name` a name that may
+ * contain slashes. Each route declares the fields that apply:
+ * - `query`: the query parameters
+ * - `body`: the JSON request, or `upload`: the media type of a binary request
+ * - `response`: the JSON response, or `lines`: one line of a JSON stream, or `media`: the media type of a binary response
+ * - `status`: the success status, unless it is 200
  */
 export interface RestApi
   extends AlertApi,

@@ -1,8 +1,8 @@
 import { isObject } from "../util/objects.ts";
 
-/** An invalid value. */
+/** A validation failure. Schemas return it instead of throwing. */
 export class Wrong {
-  /** What the value must be. */
+  /** The violated requirement, such as "must be string". */
   readonly text: string;
   /** The path of the field; `""` for the value itself. */
   readonly place: string;
@@ -45,9 +45,9 @@ interface ObjectSchema<F extends Fields> extends Schema<Flat<ObjectOf<F>>> {
   readonly fields: F;
 }
 
-const within = (step: string, { text, place, unsupported }: Wrong): Wrong =>
+const prefixPath = (step: string, { text, place, unsupported }: Wrong): Wrong =>
   new Wrong(text, place === "" ? step : `${step}.${place}`, unsupported);
-const only = <T>(text: string, test: (value: unknown) => boolean): Schema<T> => ({
+const fromPredicate = <T>(text: string, test: (value: unknown) => boolean): Schema<T> => ({
   read: (value) => (test(value) ? (value as T) : new Wrong(text)),
 });
 
@@ -88,7 +88,7 @@ function list<T>(item: Schema<T>): Schema<T[]> {
       const items: T[] = [];
       for (const each of value) {
         const found = item.read(each);
-        if (found instanceof Wrong) return within(`${items.length}`, found);
+        if (found instanceof Wrong) return prefixPath(`${items.length}`, found);
         items.push(found);
       }
       return items;
@@ -97,15 +97,12 @@ function list<T>(item: Schema<T>): Schema<T[]> {
 }
 
 /**
- * Folds the case of a field's name as Go's encoding/json, with which dockerd reads JSON. Besides letters in the other case,
- * only the long s and the Kelvin sign are equal to letters of ASCII, which all names consist of.
+ * Case-folds a field name like Go's encoding/json, which dockerd uses. Schema names are ASCII, and the only other characters
+ * that fold to ASCII are the long s and the Kelvin sign, which `toLowerCase` already handles.
  */
 const fold = (name: string) => name.replaceAll("\u017f", "s").toLowerCase();
 
-/**
- * An object with at least these fields. Clients write their names in any case; of two fields with the same name, the last
- * one counts. Other fields are left out of the result.
- */
+/** An object with the given fields. Names are case-insensitive, the last duplicate wins, and unknown fields are dropped. */
 function object<F extends Fields>(fields: F): ObjectSchema<F> {
   const names = new Map(Object.keys(fields).map((name) => [fold(name), name]));
   const required = Object.entries(fields).flatMap(([name, { optional }]) => (optional ? [] : name));
@@ -118,7 +115,7 @@ function object<F extends Fields>(fields: F): ObjectSchema<F> {
         const name = Object.hasOwn(fields, key) ? key : names.get(fold(key));
         if (name === undefined || each === undefined) continue;
         const found = fields[name]!.read(each);
-        if (found instanceof Wrong) return within(name, found);
+        if (found instanceof Wrong) return prefixPath(name, found);
         if (found !== undefined) result[name] = found;
       }
       const missing = required.find((name) => result[name] === undefined);
@@ -136,9 +133,9 @@ function record<T>(key: Schema<string>, item: Schema<T>): Schema<Record<string, 
       for (const [name, each] of Object.entries(value)) {
         const badName = key.read(name);
         if (badName instanceof Wrong)
-          return within(name.slice(0, 64), new Wrong(`as a name ${badName.text}`));
+          return prefixPath(name.slice(0, 64), new Wrong(`as a name ${badName.text}`));
         const found = item.read(each);
-        if (found instanceof Wrong) return within(name, found);
+        if (found instanceof Wrong) return prefixPath(name, found);
         entries.push([name, found]);
       }
       return Object.fromEntries(entries);
@@ -159,7 +156,7 @@ function unsupported(reason: string): OptionalSchema<undefined> {
   };
 }
 
-/** One of several schemas. The error is that of the schema that accepts the largest part of the value. */
+/** Accepts the first matching schema. If none matches, reports the failure with the longest field path. */
 function union<S extends Schema[]>(schemas: [...S]): Schema<Static<S[number]>> {
   return {
     read(value) {
@@ -187,10 +184,10 @@ export const Type = {
   Union: union,
   Number: (limits: Limits = {}) => numeric("number", limits),
   Integer: (limits: Limits = {}) => numeric("integer", limits),
-  Boolean: () => only<boolean>("must be boolean", (value) => typeof value === "boolean"),
+  Boolean: () => fromPredicate<boolean>("must be boolean", (value) => typeof value === "boolean"),
   Literal: <const T extends string | number | boolean>(literal: T) =>
-    only<T>(`must be ${JSON.stringify(literal)}`, (value) => value === literal),
-  Null: () => only<null>("must be null", (value) => value === null),
+    fromPredicate<T>(`must be ${JSON.stringify(literal)}`, (value) => value === literal),
+  Null: () => fromPredicate<null>("must be null", (value) => value === null),
   Unknown: (): Schema<unknown> => ({ read: (value) => value }),
   Unsupported: unsupported,
   Optional: <T>(schema: Schema<T>): OptionalSchema<T> => ({ read: schema.read, optional: true }),

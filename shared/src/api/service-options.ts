@@ -1,7 +1,7 @@
-// The options of `docker run` that Creel's services have and Docker's lack. A row makes the flag, the key of compose files, the
-// field of the API, its check, the role that it needs, and the releases that know it.
+// The `docker run` options that Creel's services support and Docker's do not. Each row defines the CLI flag, compose key, API
+// field, validation, required role and minimum release.
 
-/** The types of options, as the API has their values. `numbers` is a list such as `0-1,3`. */
+/** The API value type of each kind of option. `numbers` is a list such as `0-1,3`. */
 export interface OptionValues {
   flag: boolean;
   bytes: number;
@@ -12,14 +12,14 @@ export interface OptionValues {
 
 interface Row {
   type: keyof OptionValues;
-  /** A text must be one of these. */
+  /** The allowed values of a `text` option. */
   choice?: { name: string; values: readonly string[] };
-  /** Of `creel service create` and `update`: without dashes, its argument, and its help. */
+  /** The flag of `creel service create` and `update`. The name has no leading dashes. */
   flag: readonly [name: string, argument: string, help: string];
   composeKey: string;
-  /** The least role that may set it. What gives root is always for admins. */
+  /** The minimum role that may set the option. Values that grant root always require an admin. */
   role: "deployer" | "admin";
-  /** It gives root on a node: with any value, or with this one. */
+  /** The option grants root on a node: with any value (`true`), or with the given value. */
   givesRoot?: true | string;
   /** For an option that a supported older release lacks. See `Feature`. */
   feature?: { what: string; level: number };
@@ -27,7 +27,7 @@ interface Row {
 
 const HOST_ACCESS = "(requires swarm update --host-access)";
 
-/** By their names in the API's `ContainerSpec`. They are stored under the same names with a small first letter. */
+/** Keyed by the field name in the API's `ContainerSpec`. The stored name is the same with a lowercase first letter. */
 const ROWS = {
   Privileged: {
     type: "flag",
@@ -94,10 +94,10 @@ export const SERVICE_OPTIONS = Object.entries<Row>(ROWS).map(([name, row]) => ({
   stored: name.charAt(0).toLowerCase() + name.slice(1),
 })) as readonly ServiceOption[];
 
-/** An object with an entry for each option of which `entry` makes one. */
+/** Builds an object from the entry that `entry` returns for each option, skipping undefined. */
 export function byOption<T>(entry: (option: ServiceOption) => [string, T] | undefined): Record<string, T> {
   return Object.fromEntries(SERVICE_OPTIONS.map(entry).filter((each) => each !== undefined));
 }
 
-/** Whether a value is more than an option's default. */
+/** Whether a value differs from an option's empty default. */
 export const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : Boolean(value));

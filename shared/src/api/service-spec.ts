@@ -32,7 +32,7 @@ export const OWN_CONTAINER_FIELDS = {
   SentFiles: maybe(Type.Array(SentFilesSchema)),
 };
 
-/** Docker's fields, which an update replaces. New ones of Creel's belong above. */
+/** Docker's fields, which an update replaces. Add Creel's extensions to `OWN_CONTAINER_FIELDS`. */
 const ServiceContainerSchema = Type.Object({
   Image: Text,
   Labels: maybe(StringMap),
@@ -78,7 +78,7 @@ const ServiceContainerSchema = Type.Object({
       ),
       NoNewPrivileges: Flag,
       Seccomp: maybe(Type.Object({ Mode: Text, Profile: Text })),
-      // without an effect, as for dockerd without `selinux-enabled`
+      // accepted but ignored, as by dockerd without `selinux-enabled`
       SELinuxContext: maybe(Type.Object({ Disable: Flag, User: Text, Role: Text, Type: Text, Level: Text })),
       AppArmor: maybe(Type.Object({ Mode: Text })),
     }),

@@ -31,7 +31,7 @@ export interface TaskSpec extends Template {
   Networks?: Attachment[];
 }
 
-/** A service's spec as responses have it, which an update can send back. */
+/** A service spec as it appears in responses. It can be sent back in an update. */
 export interface ServiceSpec extends Spec {
   Name: string;
   TaskTemplate: TaskSpec;
@@ -55,26 +55,26 @@ export interface Service extends Stored {
     RunningTasks: number;
     DesiredTasks: number;
     CompletedTasks: number;
-    /** Creel's own: it sleeps, and no tasks are desired until it wakes. */
+    /** Creel extension: the service is scaled to zero, and no tasks are desired until it wakes. */
     Asleep?: boolean;
   };
 }
 
-/** What the daemon says about a change of a service. */
+/** Warnings and details about a change to a service. */
 export interface ServiceNotes {
   Warnings: string[] | null;
   /** With `details`: where the image is from. */
   ImageSource?: string;
 }
 
-/** Creel's own parameters of a change of a service. */
+/** Creel's additional query parameters for creating or updating a service. */
 export type ImageQuery = {
   /** When the image's tag is looked up; by default if the image has changed. */
   resolveImage?: "always" | "changed" | "never";
   details?: boolean;
 };
 
-/** One thing that Creel has concluded about a service. The texts are for people. */
+/** One human-readable item of a service's resolved policy. */
 export interface PolicyFact {
   /** Such as `updates`. It repeats for each volume, check and dependency. */
   Name: string;
@@ -103,7 +103,7 @@ export interface ServiceApi {
     body: ServiceBody;
     response: ServiceNotes;
   };
-  /** Returns what Creel has concluded about a service, and why. */
+  /** Returns a service's resolved policy, with the reason for each item. */
   "GET /creel/services/:id/policy": { response: PolicyFact[] };
   /** Replaces the service's tasks, and changes nothing else. */
   "POST /creel/services/:id/restart": { status: 204 };
@@ -112,9 +112,9 @@ export interface ServiceApi {
   "DELETE /services/:id": { status: 200 };
   "GET /services/:id/logs": { query: LogQuery; media: Output };
   /**
-   * The logs of a service or task, or of a stack's services, in the order of their times: also those that the nodes keep of
-   * removed tasks. `service` may end with a slot, as in `web.2`. `grep` is a regular expression that lines must match. The
-   * output is always in frames, and `details` has the task's name too. A line without a task says what is missing.
+   * Returns the logs of a service, task or stack in time order, including the retained logs of removed tasks. `service` may end
+   * with a slot, as in `web.2`. `grep` is a regular expression that lines must match. The output is always multiplexed, and
+   * `details` includes the task's name. A line without a task reports missing logs.
    */
   "GET /creel/logs": {
     query: LogQuery & { service?: string[]; stack?: string; grep?: string };

@@ -3,13 +3,13 @@ import { maybe, type Static, Type } from "./schema.ts";
 /** The body of POST /creel/stacks/{name}/env. */
 export const EnvChangeSchema = Type.Object({
   Set: maybe(Type.Array(Type.Object({ Name: Type.String(), Value: Type.String() }))),
-  /** Names. */
+  /** The names of the variables to remove. */
   Remove: maybe(Type.Array(Type.String())),
-  /** Who sets them, unless the connection says so. */
+  /** The author, used if the connection does not identify a user. */
   Author: maybe(Type.String({ maxLength: 200 })),
 });
 
-/** A variable for which the cluster keeps a value. */
+/** A variable whose value is stored in the cluster. */
 export interface EnvVariable {
   Stack: string;
   Name: string;

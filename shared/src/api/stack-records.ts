@@ -5,27 +5,30 @@ const Path = Type.String({ maxLength: 4_096 });
 const RecordedPathSchema = Type.Object({
   /** The same for all clients: ./data, ~/data, /srv/data. */
   Path,
-  /** If the file has it as an absolute path. */
+  /** Set if the compose file gives an absolute path. */
   Absolute: maybe(Path),
-  /** `mixed`: a folder in a volume; sent files follow the client, and what tasks write is data. */
+  /** `mixed`: a directory in a volume, where uploaded files are synced from the client and files written by tasks are data. */
   Kind: Type.Union([Type.Literal("configuration"), Type.Literal("data"), Type.Literal("mixed")]),
   Volume: maybe(Path),
   Subpath: maybe(Path),
   NodePath: maybe(Path),
-  /** The nodes that have `NodePath`; none: all, or none yet. In answers, those on which tasks have had it, if any has. */
+  /**
+   * The nodes that have `NodePath`; empty means all nodes, or none yet. In responses, the nodes where tasks have mounted it, if
+   * any.
+   */
   NodeIDs: maybe(Type.Array(Type.String({ maxLength: 64 }))),
 });
-/** What a path of the compose file is, and where. Without `Volume` and `NodePath`, each task gets a copy. */
+/** The kind and location of a path in the compose file. Without `Volume` and `NodePath`, each task gets a copy. */
 export type RecordedPath = Static<typeof RecordedPathSchema>;
 
 const StackSourceSchema = Type.Object({
-  /** The compose files, from the project's folder. */
+  /** The compose files, relative to the project directory. */
   Files: Type.Array(Path),
   /** HOST:PATH */
   Folder: Path,
   /** The git repository, and the folder within it. */
   Repository: maybe(Path),
-  /** Of a project with a creel.yaml: its name, and that of the environment. */
+  /** For a project with a creel.yaml: the names of the project and the environment. */
   Project: maybe(Path),
   Environment: maybe(Path),
   /** The names and paths that its environments may have in common. */
@@ -34,31 +37,31 @@ const StackSourceSchema = Type.Object({
 /** Where a deployment comes from. */
 export type StackSource = Static<typeof StackSourceSchema>;
 
-/** What a deployment adds to its stack's record. */
+/** A deployment's update to its stack's record. */
 export const RecordSchema = Type.Object({
   Source: StackSourceSchema,
-  /** It is refused if the record has one of them as data in another place. */
+  /** The deployment is rejected if one of these paths is recorded as data in a different location. */
   Paths: Type.Array(RecordedPathSchema),
-  /** The paths that the record is to forget first. */
+  /** Paths to remove from the record first. */
   Reset: maybe(Type.Array(Path)),
-  /** The record forgets which environment the stack was. */
+  /** Clears the stack's recorded environment. */
   ResetEnvironment: maybe(Type.Boolean()),
 });
 
-/** The files that were last sent for a path. */
+/** The files that were last uploaded for a path. */
 export interface SentListing {
-  /** As the compose file names the path. */
+  /** The path as written in the compose file. */
   Source: string;
   Parts: string[];
-  /** `Tracked`: git had the file. */
+  /** `Tracked`: the file was tracked by git. */
   Entries: { Path: string; Digest: string; Mode: number; Tracked: boolean }[];
-  /** The paths among and beside them that are data. */
+  /** The paths among or next to the entries that hold data. */
   Kept: string[];
-  /** Files that were sent earlier, and have stayed although a client lacked them. */
+  /** Previously uploaded files that were retained although a client lacked them. */
   Left?: string[];
 }
 
-/** What the cluster remembers of a stack. */
+/** The cluster's stored record of a stack. */
 export interface StackMemory {
   Source?: StackSource;
   Paths: RecordedPath[];
@@ -73,15 +76,15 @@ export interface StackMemory {
 
 /** How a command has chosen its stack. Without either field, the user has named the stack itself. */
 export const StackTargetSchema = Type.Object({
-  /** The request is refused if the stack is another environment. */
+  /** The request is rejected if the stack is a different environment. */
   Environment: maybe(Path),
-  /** The name is from a folder or compose file. The request is refused if the stack is an environment. */
+  /** The name was inferred from a directory or compose file. The request is rejected if the stack is an environment. */
   Inferred: maybe(Type.Boolean()),
 });
 /** See {@link StackTargetSchema}. */
 export type StackTarget = Static<typeof StackTargetSchema>;
 
-/** An object of the cluster, and what it is to one stack. */
+/** A cluster object and its relation to one stack. */
 export interface ScopedObject {
   /** A node's folder with data counts as a volume, with its path as the name. */
   Kind: "service" | "volume" | "network" | "secret" | "config";

@@ -13,7 +13,7 @@ export const MAX_IGNORED = { count: 20, length: 500 };
 
 const Text = maybe(Type.String({ maxLength: 4_096 }));
 const Flag = maybe(Type.Boolean());
-/** With `Data`, or with the id of one of the stack's values. */
+/** A secret or config, given inline as `Data` or by the id of one of the stack's values. */
 const FileSchema = Type.Object({ ...DataSpecSchema.fields, Value: Text });
 
 const DependencySchema = Type.Object({
@@ -21,27 +21,29 @@ const DependencySchema = Type.Object({
   Condition: Type.Union([Type.Literal("started"), Type.Literal("healthy"), Type.Literal("completed")]),
   /** The dependent's tasks are replaced when that service changes. */
   Restart: Flag,
-  /** The dependent goes on if that service fails. */
+  /** The dependent is deployed even if that service fails. */
   Optional: Flag,
 });
 
 const StackServiceSchema = Type.Object({
-  /** It names networks, secrets and configs by name. */
+  /** Refers to networks, secrets and configs by name. */
   Spec: ServiceSpecSchema,
   DependsOn: maybe(Type.Array(DependencySchema)),
   /** File and line, for errors. */
   Origin: Text,
   /** The image that this manager has just built for the service. */
   ImageID: Text,
-  /** A digest of what went into that build. If an earlier deployment has the same, its image is taken instead. */
+  /** A digest of the build's inputs. If an earlier deployment has the same digest, its image is reused. */
   BuildInputs: Text,
-  /** The project has the source of the image. If it fails, it is rolled back even after it has written to its volumes. */
+  /**
+   * The image is built from the project's source. On failure, the service is rolled back even if it has written to its volumes.
+   */
   OwnImage: Flag,
   /** As in the header X-Registry-Auth. */
   RegistryAuth: maybe(Type.String()),
-  /** A job that may turn out to be a server: it is waited for only for a minute. */
+  /** A job that may turn out to be a server, so the deployment waits at most a minute for it. */
   MayKeepRunning: Flag,
-  /** A task that ends with status 0 is done, although the service has no restart policy. */
+  /** A task that exits with code 0 counts as done, although the service has no restart policy. */
   MayEnd: Flag,
   /** The settings that the client has left out of `Spec`, each with the cause. They become risks in the status. */
   Ignored: maybe(Type.Array(Type.String({ maxLength: MAX_IGNORED.length }))),
@@ -52,18 +54,18 @@ export type StackService = Static<typeof StackServiceSchema>;
 const CommitSchema = Type.Object({
   ID: Type.String({ maxLength: 64 }),
   Subject: Type.String({ maxLength: 200 }),
-  /** The folder had changes that are not in the commit. */
+  /** The working tree had uncommitted changes. */
   Dirty: Type.Boolean(),
 });
 /** The git commit of a project's folder. */
 export type Commit = Static<typeof CommitSchema>;
 
 const common = {
-  /** Who deploys, unless the connection says so. */
+  /** The author, used if the connection does not identify a user. */
   Author: maybe(Type.String({ maxLength: 200 })),
-  /** How long a service may be without progress; 0: for ever. */
+  /** How long a service may make no progress; 0 means no limit. */
   Timeout: Nanos,
-  /** How long new versions have to prove themselves, unless a service has a `Monitor`; absent: 20 s. */
+  /** How long new versions are monitored, unless a service sets `Monitor`; absent: 20 s. */
   Probation: Nanos,
 };
 
@@ -75,17 +77,17 @@ export const DeploySchema = Type.Object({
   Services: Type.Array(StackServiceSchema),
   /** Base 64. The id of each is STACK/SHA256 of its data. */
   Values: maybe(Type.Array(Type.String())),
-  /** The stacks whose values of `creel env` replace the placeholders in `Services` and in `Data`; the first one's come first. */
+  /** The stacks whose `creel env` values replace the placeholders in `Services` and `Data`. Earlier stacks take precedence. */
   ValuesFrom: maybe(Type.Array(Type.String({ maxLength: 63 }))),
   /** Removes the stack's other services. */
   Prune: Flag,
-  /** Cancels the deployments ahead, has no probation, and is not undone if it fails. */
+  /** Cancels earlier deployments, skips the probation, and does not roll back on failure. */
   Now: Flag,
-  /** Refuses the deployment if a setting cannot take effect. */
+  /** Rejects the deployment if a setting cannot take effect. */
   Strict: Flag,
-  /** Deploys on Creel's outdated volumes of a stack that has gone back to Docker. */
+  /** Allows deploying onto Creel's outdated volumes after the stack was migrated back to Docker. */
   AcceptOutdated: Flag,
-  /** These are only some of the stack's services. */
+  /** `Services` is only a subset of the stack's services. */
   Partial: Flag,
   /** Other services of the stack that are removed, also with `Partial`. */
   Remove: maybe(Type.Array(Type.String())),
@@ -96,11 +98,11 @@ export const DeploySchema = Type.Object({
   Record: maybe(RecordSchema),
   Target: maybe(StackTargetSchema),
   Commit: maybe(CommitSchema),
-  /** The stack is a preview, or does not exist and becomes one. This renews it. */
+  /** Creates the stack as a preview, or renews an existing preview. */
   Preview: maybe(OpenPreviewSchema),
   ...common,
 });
-/** All that a deployment consists of. */
+/** A complete deployment request. */
 export type DeployBody = Static<typeof DeploySchema>;
 
 /** The body of POST /creel/stacks/{name}/rollback. */
@@ -127,14 +129,14 @@ export const StackValueSchema = Type.Object({ Data: Type.String() });
 /** The body of POST /creel/stacks/{name}/paths. */
 export const PathsSchema = Type.Object({ Paths: Type.Array(Type.String({ maxLength: 4_096 })) });
 
-/** What a client has to know of the nodes before it deploys. */
+/** The information about the nodes that a client needs before deploying. */
 export interface StackPaths {
-  /** `Paths`: those of the request that the node has; absent if it cannot tell. A deployer is told only of those that are granted. */
+  /** `Paths`: the requested paths that exist on the node; absent if unknown. A deployer sees only granted paths. */
   Nodes: {
     ID: string;
     Hostname: string;
     Paths?: string[];
-    /** By path: empty if it has no content, and the same on nodes that share it. */
+    /** A fingerprint for each path: empty if the path has no content, and equal on nodes that share it. */
     Contents?: Record<string, string>;
   }[];
   /** The volumes of any node whose names begin with the stack's. */
@@ -150,24 +152,24 @@ export interface StackPaths {
   Memory: StackMemory;
 }
 
-/** One thing that a deployment changes. */
+/** One change that a deployment makes. */
 export interface StackChange {
   Kind: "network" | "secret" | "config" | "service";
   Name: string;
-  /** Of a service that is updated. */
+  /** The id of an updated service. */
   ID?: string;
   /** `replace`: a service is removed and created again, since it becomes a job or stops being one. */
   Action: "create" | "update" | "replace" | "remove";
-  /** What differs: fields, the image, files, secrets and configs. */
+  /** The differences: fields, image, files, secrets and configs. */
   Details: string[];
-  /** The same with the keys of the compose file, such as `environment.DEBUG`. Releases before 0.4.0 have not recorded them. */
+  /** The differences as compose keys, such as `environment.DEBUG`. Not recorded before release 0.4.0. */
   Keys?: string[];
 }
 
-/** What a deployment does with one service. */
+/** The progress of one service in a deployment. */
 export interface DeploymentStep {
   Service: string;
-  /** `waiting`: for its dependencies. `due`: it is about to get its spec. `undone`: it has got its earlier spec back. */
+  /** `waiting`: for its dependencies. `due`: its spec is about to be applied. `undone`: it was rolled back. */
   State: "waiting" | "due" | "running" | "done" | "failed" | "skipped" | "undone";
   /** Whether the deployment changes the service. */
   Changes: boolean;
@@ -194,9 +196,9 @@ export interface Deployment {
   State: "queued" | "running" | "completed" | "failed";
   /** The number of the earlier deployment that this one waits for. */
   Behind?: number;
-  /** What it waits for, and how to get past that. */
+  /** Why the deployment is waiting, and how to unblock it. */
   Waiting?: string;
-  /** It was cancelled. Its last state is then `failed`. */
+  /** The deployment was cancelled. Its final state is then `failed`. */
   Cancelled?: boolean;
   /** It was requested with `Now`. */
   Now?: boolean;
@@ -216,20 +218,20 @@ export interface Deployment {
 /** The response to a deployment or rollback. */
 export interface DeployResponse {
   Deployment: Deployment;
-  /** False if this is the last deployment, which does or did the same. */
+  /** False if the request matched the latest deployment, which is returned instead of a new one. */
   New: boolean;
   /** The settings that cannot take effect. Absent before release 0.6.0. */
   Ineffective?: string[];
   Warnings: string[];
 }
 
-/** What a deployment would do. */
+/** The predicted effect of a deployment. */
 export interface StackPlan extends PlanResponse {
-  /** Those of the warnings that are about data which Docker has, and the stack would lack. */
+  /** The warnings about data that exists in Docker and that the stack would lack. */
   DockerData?: string[];
   /** The settings that cannot take effect. Absent before release 0.6.0. */
   Ineffective?: string[];
-  /** By the names of the services. Absent before release 0.6.0. */
+  /** The resolved policies, by service name. Absent before release 0.6.0. */
   Policies?: Record<string, PolicyFact[]>;
   Changes: StackChange[];
 }
@@ -244,7 +246,7 @@ export interface StackApi {
   "POST /creel/stacks/:name/rollback": { body: Static<typeof RollbackSchema>; response: DeployResponse };
   /** Shows what a rollback would do (dry run). */
   "POST /creel/stacks/:name/rollback/plan": { body: Static<typeof RollbackSchema>; response: StackPlan };
-  /** Cancels deployments, and returns them, the oldest first. What they have updated is rolled back. */
+  /** Cancels deployments, rolls back their changes, and returns them, oldest first. */
   "POST /creel/stacks/:name/cancel": {
     body: Static<typeof CancelSchema>;
     response: { Deployments: Deployment[]; Warnings: string[] };

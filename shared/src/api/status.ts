@@ -1,4 +1,4 @@
-/** What a problem is, for programs. */
+/** The machine-readable type of a problem. */
 export type ProblemKind =
   | "no-leader"
   | "quorum-at-risk"
@@ -47,7 +47,7 @@ export type Severity = "critical" | "warning" | "pending";
 /** The object that a problem or an event is about. */
 export interface Subject {
   Kind: "cluster" | "node" | "service" | "stack" | "route" | "backups";
-  /** For a route, that of its service. */
+  /** For a route, the id of its service. */
   ID: string;
   Name: string;
 }
@@ -61,18 +61,18 @@ export interface Problem {
   Subject: Subject;
   /** One line. */
   Summary: string;
-  /** What `creel why` says, the newest first. */
+  /** The causes that `creel why` reports, newest first. */
   Causes: string[];
   /** RFC 3339 */
   Since: string;
-  /** The ID of the problem from which this one follows. */
+  /** The ID of the problem that caused this one. */
   CausedBy?: string;
 }
 
 /** The ID of the problem whose causes name users, which only admins may see. */
 export const EXPIRING_USERS_ID = "expiring/users";
 
-/** What a risk is, for programs. */
+/** The machine-readable type of a risk. */
 export type RiskKind =
   | "two-managers"
   | "shared-hostname"
@@ -93,7 +93,7 @@ export interface Risk {
   Subject: Subject;
   /** One line. */
   Summary: string;
-  /** What to do, with the command. */
+  /** The recommended action, with its command. */
   Advice: string;
 }
 
@@ -105,7 +105,7 @@ export interface Tally {
 
 /** The cluster's health, according to one manager. */
 export interface ClusterStatus {
-  /** There are no problems but pending ones. */
+  /** True if there are no problems, or only pending ones. */
   Healthy: boolean;
   /** The cluster's name, as `creel cluster create` gave it. */
   Name: string;
@@ -118,7 +118,7 @@ export interface ClusterStatus {
   Tasks: Tally;
   /** The most severe first. */
   Problems: Problem[];
-  /** They do not change `Healthy`. Absent from managers before 0.4.0. */
+  /** Risks do not affect `Healthy`. Absent from managers before 0.4.0. */
   Risks?: Risk[];
 }
 

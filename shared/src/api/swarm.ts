@@ -17,7 +17,7 @@ export const SwarmSpecSchema = Type.Object({
   Orchestration: maybe(
     Type.Object({
       TaskHistoryRetentionLimit: maybe(Type.Integer()),
-      // Creel's own
+      // Creel extension
       SpreadAfter: Nanos,
     }),
   ),
@@ -38,9 +38,9 @@ export const SwarmSpecSchema = Type.Object({
     }),
   ),
   EncryptionConfig: maybe(Type.Object({ AutoLockManagers: maybe(Type.Boolean()) })),
-  // Creel's own
+  // Creel extension
   ServiceConfig: maybe(Type.Object({ AllowHostAccess: maybe(Type.Boolean()) })),
-  // Creel's own. The pool is only for updates: the cluster shows it beside its spec
+  // Creel extension. The pool is only accepted in updates; responses show it outside the spec
   NetworkConfig: maybe(
     Type.Object({
       EncryptTraffic: maybe(Type.Boolean()),
@@ -65,7 +65,7 @@ export const SwarmInitSchema = Type.Object({
   AutoLockManagers: maybe(Type.Boolean()),
   Availability,
   Spec: maybe(SwarmSpecSchema),
-  // Creel's own: the node follows the addresses when its machine gets others, as if it had chosen them
+  // Creel extension: update these addresses when the machine's addresses change, as if they had been auto-detected
   FollowAddress: maybe(Type.Boolean()),
 });
 
@@ -78,7 +78,7 @@ export const SwarmJoinSchema = Type.Object({
   RemoteAddrs: maybe(Type.Array(Type.String())),
   JoinToken: maybe(Type.String()),
   Availability,
-  // Creel's own: the node follows the addresses when its machine gets others, as if it had chosen them
+  // Creel extension: update these addresses when the machine's addresses change, as if they had been auto-detected
   FollowAddress: maybe(Type.Boolean()),
 });
 
@@ -133,7 +133,10 @@ export interface SwarmApi {
   "POST /swarm/unlock": { body: Static<typeof SwarmUnlockSchema> };
   /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
   "GET /creel/backup": { media: "application/octet-stream" };
-  /** Makes this node the only manager of the cluster in such a file. The header X-Unlock-Key has the key of an encrypted one, and X-Backup-Password, in base64, the password of the repository that it is from. */
+  /**
+   * Restores a cluster from a state file, with this node as its only manager. The header X-Unlock-Key holds the key of an
+   * encrypted file, and X-Backup-Password the password of its source repository, in base64.
+   */
   "POST /creel/restore": {
     query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
     upload: "application/octet-stream";

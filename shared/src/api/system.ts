@@ -9,20 +9,20 @@ import type { Volume } from "./volumes.ts";
 export const API_VERSION = "1.51";
 
 /**
- * In Docker's protocol, a broken connection looks like the end of a container's output. If the request and the response of an
- * attach or exec have this header, whole output ends with an empty frame of stream 0.
+ * In Docker's protocol, a broken connection is indistinguishable from the end of a container's output. If both the request and
+ * the response of an attach or exec carry this header, complete output ends with an empty frame on stream 0.
  */
 export const END_MARK_HEADER = "x-creel-end-mark";
 
 /** With `POST /build` and `POST /session`: the id of the build node that runs the steps. */
 export const BUILD_NODE_HEADER = "x-creel-build-node";
 
-/** A node's part in its cluster. */
+/** A node's cluster membership. */
 export interface SwarmInfo {
   NodeID: string;
   NodeAddr: string;
   LocalNodeState: "inactive" | "pending" | "active" | "error" | "locked";
-  /** Whether the node is a manager. Only then the last three are present. */
+  /** Whether the node is a manager. Only managers report `Nodes`, `Managers` and `Cluster`. */
   ControlAvailable: boolean;
   Error: string;
   RemoteManagers: { NodeID: string; Addr: string }[] | null;
@@ -31,7 +31,7 @@ export interface SwarmInfo {
   Cluster?: Cluster;
 }
 
-/** What a node says of itself, without the fields that only Docker's clients read. */
+/** A node's system information, without the fields that only Docker's clients read. */
 export interface Info {
   ID: string;
   Name: string;
@@ -95,10 +95,10 @@ export interface Event {
   timeNano: number;
 }
 
-/** What a node's objects take on disk. The kinds that were not asked for are null. */
+/** The disk usage of a node's objects. Types that were not requested are null. */
 export interface DiskUsage {
   LayersSize: number;
-  /** What removing unused images would free; dockerd does not report it. */
+  /** The bytes that removing unused images would free; dockerd does not report this. */
   ImagesReclaimable?: number;
   Images: ImageEntry[] | null;
   Containers: ContainerEntry[] | null;
@@ -110,7 +110,7 @@ export interface DiskUsage {
 
 /** The bytes of everything else in the data root. */
 export interface OwnFiles {
-  /** Of containers, removed tasks, routes and Creel itself, and the audit log. */
+  /** The logs of containers, removed tasks, routes and Creel itself, and the audit log. */
   Logs: number;
   /** The Raft log, its snapshots and its reserve. */
   ClusterState: number;

@@ -28,7 +28,7 @@ export const RunOptionsSchema = Type.Object({
   MemorySwappiness: integer(0, 100),
   OomKillDisable: Flag,
   BlkioWeight: integer(0, 1000),
-  /** This and the four limits count on the nodes that have the disk. */
+  /** This weight and the four rate limits apply only on nodes that have the device. */
   BlkioWeightDevice: Type.Optional(
     Type.Array(Type.Object({ Path: Type.String(), Weight: Type.Integer({ minimum: 0, maximum: 1000 }) })),
   ),
@@ -48,15 +48,15 @@ export const RunOptionsSchema = Type.Object({
   NoNetwork: Flag,
   /** The socket of its node's API is mounted at /var/run/docker.sock. */
   ApiSocket: Flag,
-  /** A service: the task runs beside one of its tasks, shares its network, and ends with it. */
+  /** A service: the task runs alongside one of that service's tasks, shares its network, and exits with it. */
   NetworkOf: Text,
   PidOf: Text,
   IpcOf: Text,
   /** The node creates the container; a client attaches to it and starts it. */
   StartedByClient: Flag,
-  /** `NAME:ALIAS`: further names, for this task alone, of what it finds on its networks. */
+  /** `NAME:ALIAS`: aliases for names on the task's networks, visible only to this task. */
   Links: Type.Optional(Type.Array(Type.String())),
-  /** The task runs once these have succeeded. */
+  /** The task counts as running once these hooks have succeeded. */
   PostStart: Type.Optional(Type.Array(HookSchema)),
   /** These run before the stop signal. */
   PreStop: Type.Optional(Type.Array(HookSchema)),
@@ -64,9 +64,9 @@ export const RunOptionsSchema = Type.Object({
 /** The field `RunOptions` of a service's container. */
 export type RunOptions = Static<typeof RunOptionsSchema>;
 
-/** A file or folder that was sent with a stack. If a volume is mounted at its target, it is kept there. */
+/** A file or directory uploaded with a stack. If a volume is mounted at its target, it is stored there. */
 export const SentFilesSchema = Type.Object({
-  /** As the compose file names it. */
+  /** The path as written in the compose file. */
   Source: Type.String(),
   Target: Type.String(),
   /** The ids of the stack's values that make up its FileTree (proto/creel/cluster/v1/task_options.proto). */

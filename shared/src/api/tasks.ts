@@ -16,7 +16,7 @@ export interface Task extends Stored {
     State: string;
     Message: string;
     Err?: string;
-    /** Creel's own: whether the error is only an exit status other than 0. Absent without an error, and from nodes of 0.3.0. */
+    /** Creel extension: whether the error is only a non-zero exit code. Absent without an error, and from nodes of 0.3.0. */
     Exited?: boolean;
     ContainerStatus?: { ContainerID: string; PID: number; ExitCode: number };
     PortStatus: { Ports?: PortConfig[] };
@@ -24,7 +24,7 @@ export interface Task extends Stored {
   DesiredState: string;
   NetworksAttachments: { Network: { ID: string; Version: Stored["Version"] }; Addresses: string[] }[];
   GenericResources?: GenericResource[];
-  /** The same, by its name in Docker's specification. */
+  /** An alias of `GenericResources`, as named in Docker's specification. */
   AssignedGenericResources?: GenericResource[];
   JobIteration?: { Index: number };
 }
@@ -48,7 +48,7 @@ export interface TaskMove {
 export interface TaskApi {
   "GET /tasks": { query: FilterQuery; response: Task[] };
   "GET /tasks/:id": { response: Task };
-  /** `hideValues`: without the values of `creel env`, for lines that become part of an error. */
+  /** `hideValues` redacts the values of `creel env`, for lines that become part of an error. */
   "GET /tasks/:id/logs": { query: LogQuery & { hideValues?: boolean }; media: Output };
   /** Upgrades the connection to a tunnel to the API of the task's node, for requests about the task's container. */
   "POST /creel/tasks/:id/connect": { status: 101 };

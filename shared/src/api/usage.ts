@@ -48,19 +48,19 @@ export interface ClusterStats {
   Missing: MissingNode[];
 }
 
-/** What plots show. */
+/** The metrics that the usage history records. */
 export interface PlottedUsage extends Usage {
   /** Requests to routes per second. */
   Requests: number;
-  /** Of these, responses with a status of 500 or more. */
+  /** Responses per second with a status of 500 or more. */
   Errors: number;
-  /** The sum of their durations: divided by `Requests`, the mean latency in seconds. */
+  /** The total request duration. Divided by `Requests`, it gives the mean latency in seconds. */
   RequestSeconds: number;
 }
 
-/** What a scaling rule goes by, for all replicas of a service together. */
+/** The inputs of an autoscaling rule, summed over a service's replicas. */
 export interface PlottedLoad {
-  /** Those that are ready. */
+  /** The number of ready replicas. */
   Replicas: number;
   /** Requests in flight. */
   InFlight: number;
@@ -70,7 +70,7 @@ export interface PlottedLoad {
   Reported: number;
 }
 
-/** Usage at regular times. */
+/** A time series of resource usage. */
 export interface UsageHistory {
   /** The time of the first values, in seconds since 1970. */
   Start: number;

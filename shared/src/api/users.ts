@@ -1,6 +1,6 @@
 import { maybe, type Static, Type } from "./schema.ts";
 
-/** What a user may do, least first. */
+/** The user roles, least privileged first. */
 export const ROLES = ["viewer", "deployer", "admin"] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -18,7 +18,7 @@ export const GrantsChangeSchema = Type.Object({
   Remove: maybe(Type.Object({ ...GRANTS, Stacks: names() })),
 });
 
-/** What an admin allows a deployer besides the role's own rights. */
+/** The permissions that an admin grants a deployer in addition to the role's. */
 export interface Grants {
   /** Image names without a tag, which they may build, tag, load, pull, push and remove. A trailing `*` is a wildcard. */
   Images: string[];
@@ -27,7 +27,7 @@ export interface Grants {
   Capabilities: string[];
   /** Host names reserved for their routes. A leading `*.` matches all subdomains. */
   Hostnames: string[];
-  /** Volumes that they may mount, whoever has made them. */
+  /** Volumes that they may mount, regardless of who created them. */
   Volumes: string[];
 }
 
@@ -35,7 +35,7 @@ export interface Grants {
 export interface Owner {
   Kind: "service" | "network" | "secret" | "config" | "volume" | "image" | "container-name";
   Name: string;
-  /** Empty: to none. */
+  /** Empty if no stack owns the object. */
   Stack: string;
 }
 
@@ -43,7 +43,7 @@ export const UserCreateSchema = Type.Object({
   Name: Type.String(),
   Role: Type.String(),
   Stacks: maybe(Type.Array(Type.String())),
-  /** Default: with `Replace`, those that a deployer of the same stacks had; otherwise none. */
+  /** Default: with `Replace`, the previous grants if the deployer's stacks are unchanged; otherwise none. */
   Grants: maybe(Type.Object(GRANTS)),
   /** The key of the user's certificate, PEM. The private key stays with the client. */
   PublicKey: Type.String({ maxLength: 4096 }),
@@ -51,16 +51,16 @@ export const UserCreateSchema = Type.Object({
   LifetimeSeconds: maybe(Type.Integer()),
   /** HOST or HOST:PORT at which the user reaches managers. Default: the addresses that they advertise. */
   Addresses: maybe(Type.Array(Type.String({ maxLength: 300 }))),
-  /** Replaces a user of that name, whose certificate is refused from then on. */
+  /** Replaces a user of that name, whose certificate is rejected from then on. */
   Replace: maybe(Type.Boolean()),
 });
 
 export interface User {
   Name: string;
   Role: Role;
-  /** Those that a deployer may change. A `*` at the end stands for letters, digits and `-`. */
+  /** The stacks that a deployer may change. A trailing `*` matches letters, digits and `-`. */
   Stacks: string[];
-  /** Only of a deployer. */
+  /** Set only for deployers. */
   Grants?: Grants;
   /** RFC 3339 */
   CreatedAt: string;
@@ -68,7 +68,7 @@ export interface User {
   ExpiresAt: string;
 }
 
-/** What a new user needs to connect, besides the private key. */
+/** The connection details of a new user, except for the private key. */
 export interface UserCredentials extends User {
   /** PEM */
   Certificate: string;
@@ -78,7 +78,7 @@ export interface UserCredentials extends User {
   Hosts: string[];
 }
 
-/** A request that changed something, or was refused. */
+/** A request that changed something, or was rejected. */
 export interface AuditEntry {
   /** RFC 3339 */
   Time: string;
@@ -88,13 +88,13 @@ export interface AuditEntry {
   Via: string;
   /** The client's address, where it has one. */
   From?: string;
-  /** The host name of the node that was asked. */
+  /** The host name of the node that received the request. */
   Node: string;
   /** For example `service update`. */
   Action: string;
-  /** The name of what it was about; may be empty. */
+  /** The name of the affected object; may be empty. */
   Object: string;
-  /** What was changed, or why it was refused. Never a secret or the value of a variable. */
+  /** The change, or the reason for the rejection. Never includes a secret or the value of a variable. */
   Detail?: string;
   /** `ok`, `refused`, or `failed`. A stream counts as `ok` once it has begun. */
   Result: "ok" | "refused" | "failed";

@@ -12,21 +12,21 @@ export interface ServiceVerdict {
   Cause?: { Code: VerdictCode; Text: string; TaskID?: string | undefined } | undefined;
   /** It has converged, but a task does not listen on one of its ports. */
   Warning?: string | undefined;
-  /** The number of replicas; of a job: completions. */
+  /** The desired number of replicas or, for a job, completions. */
   Desired: number;
-  /** The replicas that have a task which is ready, whatever its spec; of a job: those that run. At most `Desired`. */
+  /** The replicas with a ready task of any spec version or, for a job, a running task. At most `Desired`. */
   Ready: number;
-  /** The replicas whose task has done its work. */
+  /** The replicas whose task has completed. */
   Completed: number;
-  /** While its tasks are replaced: in which direction, how many replicas are ready with the spec that they get. */
+  /** During an update: whether it is a rollback, and how many replicas are ready with the target spec. */
   Update?: { Rollback: boolean; Ready: number } | undefined;
-  /** What `UpdateStatus` of the service says, if the state is `paused` or `rolled-back`. */
+  /** From the service's `UpdateStatus`, if the state is `paused` or `rolled-back`. */
   UpdateFailure?: { Rollback: boolean; Message: string } | undefined;
-  /** While members are missing: which, and the nodes of the others, which must not be disturbed. */
+  /** While members are missing: their description, and the nodes of the remaining members, which must not be disrupted. */
   MissingMembers?: { Text: string; NodeIDs: string[] } | undefined;
 }
 
-/** One line of `GET /creel/verdicts`. It has everything that was asked for, but what does not exist. */
+/** One line of `GET /creel/verdicts`. It includes every requested object that exists. */
 export interface Verdicts {
   Services: ServiceVerdict[];
   Deployment?: Deployment | undefined;
@@ -34,18 +34,18 @@ export interface Verdicts {
   Since: number;
 }
 
-/** Which verdicts are wanted. Without `service` and `stack`: those of all services. */
+/** Selects the verdicts. Without `service` and `stack`, all services are included. */
 export interface VerdictQuery {
-  /** Ids. */
+  /** Service ids. */
   service?: string[];
   stack?: string;
   /** The number of one of the stack's deployments, which then is part of each line. */
   deployment?: number;
-  /** Waits for a change: a line follows whenever something differs, and at least every five seconds. Without it there is one line. */
+  /** Streams a line on every change, and at least every five seconds. Otherwise the response is a single line. */
   follow?: boolean;
   /** With `follow`: the milliseconds that a service may be without progress. Default: no limit. */
   timeout?: number;
-  /** With `follow`: the change is a rollback, so that one is no failure. */
+  /** With `follow`: a rollback is expected, and does not count as a failure. */
   rollback?: boolean;
   since?: number | undefined;
 }

@@ -24,7 +24,7 @@ export interface Volume {
   Scope: string;
   Labels: Labels | null;
   Options: Labels | null;
-  /** What its plugin says of it. */
+  /** The status reported by the volume's plugin. */
   Status?: Record<string, unknown>;
   /** Only in GET /system/df. */
   UsageData?: { Size: number; RefCount: number };

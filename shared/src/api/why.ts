@@ -11,7 +11,7 @@ export interface TaskEndpoint {
 
 /** One cause in the chain that explains a state. */
 export interface Cause {
-  /** The kind of cause, for programs. */
+  /** The machine-readable type of the cause. */
   Code: string;
   /** When it occurred. */
   At?: string;
@@ -22,7 +22,7 @@ export interface Cause {
   Tasks?: string[];
   /** The number of all affected tasks. */
   Count?: number;
-  /** The task whose log may tell more. */
+  /** The task whose log may have details. */
   FailedTaskID?: string;
   Endpoint?: TaskEndpoint;
 }
@@ -41,9 +41,9 @@ export interface Explanation {
   Causes: Cause[];
 }
 
-/** The REST routes that explain. */
+/** The REST routes of `creel why`. */
 export interface WhyApi {
-  /** Explains the state of one service, task or node, what the routes of a host lack, or where connections to a name or address go. */
+  /** Explains the state of a service, task, node or a host's routes, or where connections to a name or address go. */
   "GET /creel/why": {
     query: { service?: string; task?: string; node?: string; endpoint?: string; route?: string };
     response: Explanation;

@@ -2,12 +2,12 @@ import { isOutOfSequence } from "../errors/error.ts";
 import type { Millis } from "../time/clock.ts";
 import type { Random } from "../util/random.ts";
 
-/** The wait after so many failures in a row: `first`, and `factor` times as long after each further one, up to `longest`. */
+/** Exponential backoff: `first` after one failure, multiplied by `factor` for each further failure, and capped at `longest`. */
 export function backoff(first: Millis, longest: Millis, failures: number, factor = 2): Millis {
   return Math.min(first * factor ** (failures - 1), longest);
 }
 
-/** Counts the failures for {@link backoff}. With `random`, half of each wait is random. */
+/** A stateful {@link backoff}. With `random`, each delay is jittered to between 50% and 100%. */
 export class Backoff {
   readonly #first: Millis;
   readonly #longest: Millis;
@@ -20,7 +20,7 @@ export class Backoff {
     this.#random = random;
   }
 
-  /** The wait after one more failure. */
+  /** Records a failure and returns the delay before the next attempt. */
   next(): Millis {
     const wait = backoff(this.#first, this.#longest, ++this.#failures);
     return this.#random ? wait / 2 + (this.#random.next() * wait) / 2 : wait;
@@ -31,7 +31,7 @@ export class Backoff {
   }
 }
 
-/** Runs `change` again while another has written its objects between its read and its write. */
+/** Retries a read-modify-write that fails with a version conflict. */
 export async function retryOutOfSequence<T>(change: () => Promise<T>, attempts = 10): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {

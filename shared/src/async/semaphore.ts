@@ -1,6 +1,6 @@
 import { CreelError } from "../errors/error.ts";
 
-/** Runs at most `permits` jobs at a time; up to `maxQueued` more wait in order, others are refused (`queue_full`). */
+/** Runs at most `permits` jobs concurrently. Up to `maxQueued` more wait in order; the rest are rejected with `queue_full`. */
 export class Semaphore {
   readonly #permits: number;
   readonly #maxQueued: number;
@@ -12,7 +12,7 @@ export class Semaphore {
     this.#maxQueued = maxQueued;
   }
 
-  /** Rejects with the reason of `signal` if that aborts before the job's turn. */
+  /** Rejects with the signal's reason if it aborts before the job starts. */
   async run<T>(job: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     if (this.#running < this.#permits) this.#running++;

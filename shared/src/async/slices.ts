@@ -1,26 +1,26 @@
-// Many short pieces of work on the main thread, which also serves Raft and heartbeats. For long ones, see thread.ts.
+// Time-slices many short jobs on the main thread, so that they do not starve Raft and heartbeats. For long jobs, see thread.ts.
 import { setImmediate, setTimeout } from "node:timers/promises";
 
-/** After so much work of all callers together, the thread turns to other things. */
+/** The work budget, shared by all callers, before yielding to the event loop. */
 const SLICE_MS = 10;
 
-/** The work since the last pause. */
+/** Time spent working since the last yield. */
 let busyMs = 0;
 let pause: Promise<void> | undefined;
 
-/** Runs work that is short enough by itself, but may come many times in a row. */
+/** Runs a short synchronous job, first yielding to the event loop if the current slice is used up. */
 export async function inTurn<T>(work: () => T): Promise<T> {
-  while (busyMs >= SLICE_MS) await rest();
-  const began = performance.now();
+  while (busyMs >= SLICE_MS) await yieldToEventLoop();
+  const startedAt = performance.now();
   try {
     return work();
   } finally {
-    busyMs += performance.now() - began;
+    busyMs += performance.now() - startedAt;
   }
 }
 
-/** After a slice that was too long, other work gets as much time. */
-function rest(): Promise<void> {
+/** After a badly overrun slice, pauses for as long as the slice took. */
+function yieldToEventLoop(): Promise<void> {
   pause ??= (busyMs > 3 * SLICE_MS ? setTimeout(busyMs) : setImmediate()).then(() => {
     [pause, busyMs] = [undefined, 0];
   });

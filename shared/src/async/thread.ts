@@ -11,7 +11,7 @@ const CHECK_MS = 50;
 const IDLE_MS = 30_000;
 /** Polled, because one large allocation beyond a worker's `resourceLimits` aborts the whole process. */
 const MAX_HEAP_BYTES = 256 << 20;
-/** The main thread decodes a result in one piece, with a copy of each string for every place that has it. */
+/** Results are limited because the main thread deserializes them synchronously, copying a string for every reference to it. */
 const MAX_RESULT_VALUES = 2_000_000;
 const MAX_RESULT_TEXT = 128 << 20;
 
@@ -27,7 +27,7 @@ type Reply =
 export class JobThread<T extends Jobs> {
   readonly #module: URL;
   readonly #maxCpuMs: number;
-  readonly #turns = new Semaphore(1);
+  readonly #mutex = new Semaphore(1);
   #worker: Worker | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -39,14 +39,14 @@ export class JobThread<T extends Jobs> {
 
   /** Throws `too_complex` for `what` if the job exceeds a limit. The job's own errors keep their fields, but not their subclass. */
   async run<K extends keyof T>(what: string, job: K, ...args: Parameters<T[K]>): Promise<ReturnType<T[K]>> {
-    const reply = await this.#turns.run(() => this.#ask(serialize([job, args])));
+    const reply = await this.#mutex.run(() => this.#execute(serialize([job, args])));
     if (reply.kind === "result") return reply.value as ReturnType<T[K]>;
     if (reply.kind === "too-complex") throw new CreelError("too_complex", { what });
     const { error, fields } = reply;
     throw fields ? Object.assign(CreelError.withText(fields.code, error.message), fields) : error;
   }
 
-  async #ask(request: Buffer): Promise<Reply> {
+  async #execute(request: Buffer): Promise<Reply> {
     clearTimeout(this.#idleTimer);
     try {
       // the garbage of a large job must not count against the next one
@@ -67,7 +67,7 @@ export class JobThread<T extends Jobs> {
 
   async #start(): Promise<Worker> {
     const worker = new Worker(this.#module);
-    // a job that waits gets the error too
+    // a running job also receives the error, through `once`
     worker.on("error", () => this.#worker === worker && this.#stop());
     await once(worker, "message");
     return worker;

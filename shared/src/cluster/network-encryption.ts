@@ -6,12 +6,12 @@ export function isEncryptionRequested({ spec, encrypted }: Network): boolean {
   return encrypted || spec?.options.encrypted !== undefined;
 }
 
-/** Whether the node can encrypt networks. A node that has not described itself yet is not known to. */
+/** Whether the node can encrypt networks. False until it has reported its description. */
 export function canEncrypt({ description }: Pick<Node, "description">): boolean {
   return (description?.tunnelKey.length ?? 0) > 0;
 }
 
-/** Why packets of encrypted networks cannot be encrypted: the nodes that cannot do it; undefined if all can. */
+/** A message that names the nodes that cannot encrypt; undefined if all can. */
 export function encryptionProbeFailure(nodes: Node[]): string | undefined {
   const names = nodes.filter((node) => !canEncrypt(node)).map(hostnameOf);
   if (names.length === 0) return undefined;

@@ -1,5 +1,5 @@
-// The managers allocate only IPv4 addresses. On a network with IPv6, each comes with the IPv6 address at the same position of its
-// subnet; the engine derives it in the same way.
+// The managers allocate only IPv4 addresses. On a network with IPv6, each is paired with the IPv6 address at the same offset in
+// its subnet. The engine derives the pair in the same way.
 import ipaddr from "ipaddr.js";
 import type { NetworkSpec } from "../gen/creel/cluster/v1/objects.ts";
 
@@ -9,17 +9,17 @@ interface Subnets {
   spec?: Partial<Pick<NetworkSpec, "subnet6" | "noIpv4">> | undefined;
 }
 
-/** A network's subnets of IPv4. */
+/** A network's IPv4 subnets. */
 export function subnetsOf({ subnet, secondSubnet }: Subnets): string[] {
   return secondSubnet ? [subnet, secondSubnet] : [subnet];
 }
 
-/** The IPv6 address that comes with an IPv4 address; empty if there is none. */
+/** The IPv6 address paired with an IPv4 address; empty if there is none. */
 export function ipv6Of(network: Subnets, address: string): string {
   return translate(address, subnetsOf(network), [network.spec?.subnet6 ?? ""]);
 }
 
-/** The IPv4 address that an IPv6 address comes with; empty if there is none. */
+/** The IPv4 address paired with an IPv6 address; empty if there is none. */
 export function ipv4Of(network: Subnets, address: string): string {
   return translate(address, [network.spec?.subnet6 ?? ""], subnetsOf(network));
 }
@@ -41,16 +41,16 @@ export function isInSubnet(address: string, subnet: string): boolean {
   return translate(address, [subnet], [subnet]) !== "";
 }
 
-/** A subnet of either version of IP, as numbers. */
+/** An IPv4 or IPv6 subnet in numeric form. */
 export interface AddressRange {
   /** Its address as it was written, which may have host bits. */
   first: bigint;
   count: bigint;
-  /** The length of an address. */
+  /** The address length: 4 or 16. */
   bytes: number;
 }
 
-/** Undefined if the text is no subnet. */
+/** Parses CIDR notation; undefined if invalid. */
 export function parseRange(subnet: string): AddressRange | undefined {
   if (subnet === "" || subnet.includes("%") || !ipaddr.isValidCIDR(subnet)) return undefined;
   const [address, prefix] = ipaddr.parseCIDR(subnet);
@@ -58,7 +58,7 @@ export function parseRange(subnet: string): AddressRange | undefined {
   return { first: toNumber(address), count: 1n << BigInt(8 * bytes - prefix), bytes };
 }
 
-/** The subnet as it should be written, if its address has host bits; else undefined. */
+/** The subnet with its host bits cleared; undefined if none were set. */
 export function withoutHostBits(subnet: string): string | undefined {
   const { first = 0n, count = 1n, bytes = 0 } = parseRange(subnet) ?? {};
   if (first % count === 0n) return undefined;
@@ -76,7 +76,7 @@ function toNumber(address: ipaddr.IPv4 | ipaddr.IPv6): bigint {
   return address.toByteArray().reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
 }
 
-/** The subnets of each list count as one. */
+/** Maps an address to the same offset in other subnets. Each list is treated as one contiguous range. */
 function translate(address: string, fromSubnets: string[], toSubnets: string[]): string {
   if (toSubnets[0] === "" || !ipaddr.isValid(address)) return "";
   const [from = [], to = []] = [fromSubnets, toSubnets].map((all) =>

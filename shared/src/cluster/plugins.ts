@@ -13,10 +13,10 @@ export const PLUGIN_KINDS = {
   volumedriver: "Volume",
 } as const;
 
-/** A kind of plugins. */
+/** A plugin's capability, such as `volumedriver`. */
 export type PluginKind = keyof typeof PLUGIN_KINDS;
 
-/** A call of a plugin: a managed one that is enabled, or one that runs by itself. */
+/** A call to an enabled managed plugin, or to an unmanaged one. */
 export interface PluginCall {
   name: string;
   kind: PluginKind;
@@ -27,12 +27,12 @@ export interface PluginCall {
   timeoutMs: number;
 }
 
-/** For the engine to report that the plugin is late. */
+/** Extra time, so that the engine reports the plugin's timeout before the gRPC deadline. */
 const MARGIN_MS = 5_000;
 
 /**
- * Calls a plugin, and resolves with its answer. Rejects with `no_such_plugin`, or with `plugin_failed` if it is away, late,
- * or answers with an error or no JSON object.
+ * Calls a plugin and returns its response. Rejects with `no_such_plugin`, or with `plugin_failed` if the plugin is unreachable,
+ * times out, or returns an error or anything but a JSON object.
  */
 export async function callPlugin(
   plugins: Pick<PromiseClient<PluginsServer>, "call">,
@@ -50,7 +50,7 @@ export function pluginsOfKind(plugins: AvailablePlugin[], kind: string): string[
     .sort();
 }
 
-/** The plugins as a node's description has them: `Volume/rclone:latest`. */
+/** Formats plugins for a node's description, as in `Volume/rclone:latest`. */
 export function describePlugins(plugins: AvailablePlugin[]): string[] {
   return Object.entries(PLUGIN_KINDS).flatMap(([kind, shown]) =>
     pluginsOfKind(plugins, kind).map((name) => `${shown}/${name}`),

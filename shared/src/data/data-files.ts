@@ -1,34 +1,34 @@
-// How clients and nodes recognize the files that programs keep their data in.
+// Heuristics by which clients and nodes recognize application data files.
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 
 const DATA_NAME = /(\.(db|sqlite\d?|rdb|aof|log|mdb|duckdb)|-(wal|shm|journal)|acme\.json)$/i;
-const DATA_START = /^(SQLite format 3\0|REDIS\d{4})/;
-/** Files that make their whole folder a database's: PostgreSQL, MySQL, MongoDB, Redis, LevelDB. */
+const DATA_MAGIC = /^(SQLite format 3\0|REDIS\d{4})/;
+/** Files that mark their whole directory as a database: PostgreSQL, MySQL, MongoDB, Redis, LevelDB. */
 const DATABASE_MARK = /^(PG_VERSION|ibdata1|aria_log_control|WiredTiger|.*\.aof\.manifest|MANIFEST-\d{6})$/;
-/** The paths of a machine that programs mount to work with it, and not to keep data in. */
+/** Host paths that are mounted for access to the system rather than to store data. */
 const SYSTEM_PATH =
   /^\/$|\.sock$|^\/(dev|proc|sys|run|tmp|etc|lib|boot|usr|var\/(run|log|tmp))$|^\/(dev|proc|sys|run|etc|lib|var\/(run|log))\//;
 
-/** So many bytes at its start tell a database. */
+/** The number of leading bytes needed to recognize a database file. */
 export const DATA_START_BYTES = 16;
 
 /** Whether a file is a database, a log or the like, by its name or its first bytes. */
 export function isDataFile(name: string, content: Buffer | undefined): boolean {
-  return DATA_NAME.test(name) || DATA_START.test(content?.toString("latin1", 0, DATA_START_BYTES) ?? "");
+  return DATA_NAME.test(name) || DATA_MAGIC.test(content?.toString("latin1", 0, DATA_START_BYTES) ?? "");
 }
 
-/** Whether a folder with these names is a database's. */
+/** Whether a directory with these entries holds a database. */
 export function isDatabaseFolder(names: string[]): boolean {
   return names.some((name) => DATABASE_MARK.test(name));
 }
 
-/** Whether a path of a node belongs to its system, so that that of another node does as well. */
+/** Whether a host path belongs to the operating system, and is therefore interchangeable between nodes. */
 export function isSystemPath(path: string): boolean {
   return SYSTEM_PATH.test(path);
 }
 
-/** Whether a path with slashes is `folder`, or within it. The empty path has all others within it. */
+/** Whether a POSIX path is `folder` or inside it. An empty `folder` contains every path. */
 export function isWithin(folder: string, path: string): boolean {
   return folder === "" || path === folder || path.startsWith(`${folder}/`);
 }
@@ -42,12 +42,12 @@ export function dataPathsIn(entries: { path: string; type: string; data: Buffer 
   });
 }
 
-/** What an entry of a tree is compared by. */
+/** The fingerprint by which file tree entries are compared. */
 export function entryDigest(type: string, data: Buffer | undefined): string {
   return type === "folder" || !data ? type : `${type} ${createHash("sha256").update(data).digest("hex")}`;
 }
 
 const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);
 
-/** Whether a file only makes git keep its folder. */
+/** Whether a file is only a placeholder, such as `.gitkeep`. */
 export const isPlaceholder = (path: string): boolean => PLACEHOLDERS.has(posix.basename(path));

@@ -1,28 +1,28 @@
-// Which times base backups and the pieces of their logs reach. Lists, restores and the retention all go by this.
+// Computes recovery windows from base backups and WAL ranges. Listings, restores and retention all use this.
 
 import type { BaseBackup, LogPiece } from "../gen/creel/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "../gen/creel/cluster/v1/volumes.ts";
 import type { Millis } from "../time/clock.ts";
 import { compareIds } from "../util/ids.ts";
 
-/** A snapshot on which a log can be replayed. */
+/** A base backup: a snapshot on which WAL can be replayed. */
 export type Base = RepositorySnapshot & { base: BaseBackup };
 
-/** A time without a gap, to each moment of which a database can be restored. */
+/** A gapless period, to any point of which a database can be restored. */
 export interface Span {
   from: Millis;
-  /** Before `from` for a moment after the first base backup: then only the end of the log can be restored. */
+  /** Briefly earlier than `from` after the first base backup. Only the end of the WAL can be restored then. */
   until: Millis;
-  /** Oldest first; the first is of `from`. */
+  /** Oldest first; the first was taken at `from`. */
   bases: Base[];
-  /** The whole of its log. */
+  /** The window's contiguous WAL range. */
   log: LogPiece;
 }
 
-/** Joins the pieces that touch each other. */
-export function joinPieces(pieces: LogPiece[]): LogPiece[] {
+/** Merges adjacent or overlapping WAL ranges of the same chain. */
+export function joinPieces(ranges: LogPiece[]): LogPiece[] {
   const joined: LogPiece[] = [];
-  const sorted = pieces.toSorted((a, b) => compareIds(a.chainId, b.chainId) || a.from - b.from);
+  const sorted = ranges.toSorted((a, b) => compareIds(a.chainId, b.chainId) || a.from - b.from);
   for (const { chainId, from, to, sure, until } of sorted) {
     const last = joined.at(-1);
     if (last?.chainId !== chainId || from > last.to) joined.push({ chainId, from, to, sure, until });
@@ -35,12 +35,12 @@ export function joinPieces(pieces: LogPiece[]): LogPiece[] {
   return joined;
 }
 
-/** The spans, by their ends. A base backup whose log is not there from its start to its end is in none. */
-export function spansOf(snapshots: RepositorySnapshot[], pieces: LogPiece[]): Span[] {
+/** The recovery windows, sorted by end time. A base backup is excluded unless the WAL covers it from start to end. */
+export function spansOf(snapshots: RepositorySnapshot[], ranges: LogPiece[]): Span[] {
   const all = snapshots
     .filter((each): each is Base => each.base !== undefined)
     .sort((a, b) => a.time - b.time);
-  return joinPieces(pieces)
+  return joinPieces(ranges)
     .flatMap((log): Span[] => {
       const bases = all.filter(({ base }) => covers(log, base));
       const [first] = bases;
@@ -50,12 +50,12 @@ export function spansOf(snapshots: RepositorySnapshot[], pieces: LogPiece[]): Sp
     .sort((a, b) => a.until - b.until);
 }
 
-/** Whether the log goes on from the base backup. */
+/** Whether the WAL range covers the base backup from start to end. */
 export function covers(log: LogPiece, { chainId, start, end }: BaseBackup): boolean {
   return log.chainId === chainId && log.from <= start && log.to >= end;
 }
 
-/** The base backup from which a time is reached with the least log; before the span, its first. */
+/** The base backup that needs the least WAL replay to reach `time`; the first one if `time` precedes the window. */
 export function baseFor({ bases }: Span, time: Millis): Base | undefined {
   return bases.findLast((each) => each.time <= time) ?? bases[0];
 }

@@ -17,7 +17,7 @@ export const DATA_ROOT = "";
 /** Kernel interfaces and sockets. */
 const NO_DISK = /^\/(dev(?!\/shm\/)|proc|sys|run(?!\/media\/)|var\/run)(\/|$)|\.sock(et)?$/;
 
-/** What is about to be done with a place. */
+/** The intended use of a place. */
 export type Access = "read" | "write" | "restore";
 
 const ALLOWED: Record<Place["condition"], Access[]> = {
@@ -28,12 +28,12 @@ const ALLOWED: Record<Place["condition"], Access[]> = {
   replaced: ["restore"],
 };
 
-/** A condition of a newer release allows nothing. */
+/** Applies the table above. An unknown condition, from a newer release, allows nothing. */
 export function allows({ condition }: Place, access: Access): boolean {
   return ALLOWED[condition]?.includes(access) ?? false;
 }
 
-/** What a container does with the mount's place. */
+/** The access that a mount needs. */
 export const accessOf = ({ readOnly }: Mount): Access => (readOnly ? "read" : "write");
 
 /** The path or volume name of the mount's place. */
@@ -44,7 +44,7 @@ export function placeNameOf(mount: Mount): string | undefined {
   return isNamedVolume(mount) && isLocal ? mount.source : undefined;
 }
 
-/** A node reports the places that have a problem, or a disk of their own. */
+/** The places that a node reports: those with a problem or on a separate disk. */
 export function placesOn(node: Node | undefined): Place[] {
   return node?.description?.places?.places ?? [];
 }
@@ -54,7 +54,7 @@ export function placeOn(node: Node | undefined, name: string | undefined): Place
   return placesOn(node).find((place) => place.name === name);
 }
 
-/** What is wrong with a place, and what to do about it. */
+/** Describes a place's condition, with advice on fixing it. */
 export function placeText({ name, condition, mountPoint }: Place, hostname: string): string {
   const subject = `${name === DATA_ROOT ? "the data root" : isFolder(name) ? name : `volume ${name}`} on ${hostname}`;
   const accept =

@@ -1,24 +1,27 @@
 import { invalid } from "../errors/error.ts";
 import type { Repository } from "../gen/creel/cluster/v1/volumes.ts";
 
-/** The variables by which restic gets credentials and its way to the storage. Others could have it run any program. */
+/**
+ * The allowed environment variables: storage credentials and connection settings. Others could make restic run arbitrary
+ * programs.
+ */
 const VARIABLES =
   /^((AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE|RESTIC_REST|RESTIC_AWS)_\w+|RESTIC_(COMPRESSION|PACK_SIZE|CACERT)|SSL_CERT_(FILE|DIR)|(https?|no)_proxy|(HTTPS?|NO)_PROXY)$/;
 const LOCATION = /^(\/|(s3|sftp|rest|b2|azure|gs|swift|rclone):.|local:\/)/;
 const SFTP = /^sftp:(\/\/([\w.-]+@)?([\w.-]+|\[[\da-f:]+\])(:\d+)?\/|([\w.-]+@)?\w[\w.-]*:)/i;
 const MAX_BYTES = 64 << 10;
 
-/** The location of a repository of backups without the password that it may contain. */
+/** A backup repository's location with any password masked. */
 export function shownRepository(location: string): string {
   return location.replace(/(:\/\/[^/:@]*):[^/]*@/, "$1:***@");
 }
 
-/** Whether two ids are those of one key: restic 0.14 prints only their first eight digits, and later releases all. */
+/** Compares key ids by prefix, because restic 0.14 prints only the first eight digits. */
 export function isSameKey(a = "", b = ""): boolean {
   return a.slice(0, 8) === b.slice(0, 8);
 }
 
-/** Throws unless restic can be given this repository. */
+/** Throws unless the repository's settings are valid and safe to pass to restic. */
 export function checkRepository(repository: Repository): void {
   const { location, password, env, sshKey, sshKnownHosts } = repository;
   const refuse = (message: string) => invalid(message);
@@ -36,7 +39,9 @@ export function checkRepository(repository: Repository): void {
     throw refuse(`${unknown} is not one of restic's variables for credentials, such as AWS_ACCESS_KEY_ID`);
 }
 
-/** Has restic's ssh use the stored key and host keys, instead of those of the node's root. `write` makes a file, and returns its path. */
+/**
+ * restic options that make ssh use the stored key and host keys instead of root's. `write` creates a file and returns its path.
+ */
 export function sshOptions(
   { location, sshKey, sshKnownHosts }: Repository,
   write: (name: string, content: string) => string,
@@ -67,7 +72,7 @@ export function resticMinor(output: string): number {
   return Number(major) > 0 ? Number.POSITIVE_INFINITY : Number(minor);
 }
 
-/** Why Creel does not use the restic that prints this version; undefined if it does. An update of the system must not stop backups. */
+/** Why this restic version is unsupported, if it is. Newer versions are accepted, so that a system update cannot stop backups. */
 export function resticProblem(output: string): string | undefined {
   const { oldest } = RESTIC_MINORS;
   if (resticMinor(output) >= oldest) return undefined;

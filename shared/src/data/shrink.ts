@@ -1,7 +1,10 @@
-/** Data of at least `bytes` is nearly empty below `share` of its size, until it has grown back to `regrown`. */
+/**
+ * Data of at least `bytes` counts as nearly empty once it falls below `share` of its size, until it regains the fraction
+ * `regrown`.
+ */
 export const SHRINK = { bytes: 4 << 20, share: 0.1, regrown: 0.5 };
 
-/** Whether data has lost so much that backups and standby copies suspect an accident. */
+/** Whether data has shrunk enough for backups and standby copies to suspect accidental deletion. */
 export function hasShrunk(before: number, after: number): boolean {
   return before >= SHRINK.bytes && after < SHRINK.share * before;
 }

@@ -6,7 +6,7 @@ import { digestOf } from "../services/image-reference.ts";
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 2_000;
 
-/** How the names of the volumes begin that a restore or a move fills. */
+/** The name prefix of the temporary volumes that a restore or move writes to. */
 export const SCRATCH_PREFIX = "creel-scratch-";
 
 /** Whether the mount is that of a named volume. */
@@ -36,44 +36,44 @@ export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = [])
   return writtenVolumes(a).find((name) => others.includes(name));
 }
 
-/** The label of a volume with the path of the compose file that it keeps. */
+/** The volume label that records which compose file path the volume stores. */
 export const PATH_LABEL = "creel.path";
-/** The label of a volume that `creel up` has named, so that it outlasts its task. Its value is where that mounts it. */
+/** Marks an anonymous volume that `creel up` has named so that it outlasts its task. The value is the mount target. */
 export const ANONYMOUS_LABEL = "creel.anonymous";
 
-/** The label with the name of the volume whose former content a volume has. */
+/** Marks a volume that holds another volume's replaced content. The value is that volume's name. */
 export const REPLACED_LABEL = "creel.replaced";
 
-/** A restore can be undone for so long. */
+/** How long a restore can be undone. */
 export const UNDO_MS = 30 * 24 * 3_600_000;
 
-/** Whether the name of something that is backed up is that of a folder or file on a node: its path, which no volume can have. */
+/** Whether a backup subject is a host directory or file. Those are named by absolute path, which is never a valid volume name. */
 export function isFolder(name: string): boolean {
   return name.startsWith("/");
 }
 
-/** The path on the node that a mount gives a task: of a bind mount, or of a local volume with `o: bind`. */
+/** The host path behind a bind mount, or behind a local volume with `o: bind`. */
 export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount): string | undefined {
   const isBound = ["", "local"].includes(volumeDriver) && /(^|,)r?bind(,|$)/.test(volumeOptions.o ?? "");
   const path = type === "bind" ? source : type === "volume" && isBound ? volumeOptions.device : undefined;
   return path !== undefined && isFolder(path) ? posix.resolve(path) : undefined;
 }
 
-/** Whether a volume's label means nothing to Creel or Docker. Only such a one changes later: the others can decide what is pruned. */
+/** Whether a volume label is user-defined. Only these can be updated, because Creel's and Docker's labels can affect pruning. */
 export const isUsersLabel = (name: string): boolean => !/^(creel|com\.docker)\./.test(name);
 
-/** What belongs to one run or one image: handed on, it would hide the new version's. */
+/** Paths whose content is specific to one run or image. Carrying it over to the next task would hide the new version's files. */
 export const NOT_HANDED_ON: RegExp =
   /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;
 
-/** By its digest, as each service has its own tag for an image that several build. */
+/** Identifies a task's image by digest, because services that build the same image each have their own tag. */
 export const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
 
 /** The volumes and directories that hold a task's data. */
 export const dataOf = ({ container }: TaskSpec): string[] =>
   dataMounts(container.mounts).map(({ source }) => source);
 
-/** The data that `after` takes over from another image, and may convert to a format that this cannot read. */
+/** The data that `after` inherits from a different image, and may convert to a format that the old image cannot read. */
 export function dataOfOtherImage(before: TaskSpec, after: TaskSpec): string[] {
   if (imageOf(before) === imageOf(after)) return [];
   return dataOf(after).filter((source) => dataOf(before).includes(source));

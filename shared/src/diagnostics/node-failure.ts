@@ -1,4 +1,4 @@
-// The texts of a node's what-if plan, which the CLI and the dashboard share.
+// Formats the predicted impact of a node failure, for the CLI and the dashboard.
 import type { DataImpact, NodeFailure } from "../api/failover.ts";
 import { humanDuration } from "../time/duration.ts";
 

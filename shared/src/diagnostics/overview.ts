@@ -9,7 +9,7 @@ import type {
 import type { ClusterStatus } from "../api/status.ts";
 import type { MissingNode, NodeUsage, Usage } from "../api/usage.ts";
 
-/** How many entries of the activity a manager keeps, and a client. */
+/** The number of activity entries that managers and clients retain. */
 export const MAX_ACTIVITY = 300;
 
 /** A client's copy of the cluster, built from the lines of `GET /creel/watch`. Also runs in browsers. */
@@ -71,7 +71,7 @@ export function addUsage(a: Usage | undefined, b: Usage): Usage {
   };
 }
 
-/** "no figures from node2, node3: it is down": one line for each reason. */
+/** One line per reason, such as "no metrics from node2, node3: it is down". */
 export function missingTexts(missing: MissingNode[]): string[] {
   const byReason = new Map<string, string[]>();
   for (const { Node, Reason } of missing) byReason.set(Reason, [...(byReason.get(Reason) ?? []), Node]);

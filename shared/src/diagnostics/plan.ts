@@ -16,7 +16,7 @@ export interface PlannedTask {
   reason: string;
 }
 
-/** What a change does to one service. */
+/** The effect of a change on one service. */
 export interface PlannedService {
   id: string;
   name: string;
@@ -32,7 +32,7 @@ export interface Unplaced {
   reason: string;
 }
 
-/** What a change to the cluster would do. */
+/** The predicted effect of a change to the cluster. */
 export interface Plan {
   /** The Raft log index of the state from which the plan was computed. */
   index: number;
@@ -42,7 +42,7 @@ export interface Plan {
   routes: { id: string; change: "create" | "update" | "remove"; serviceName: string }[];
   /** The host names of the nodes in the plan, by id. */
   nodeNames: Record<string, string>;
-  /** Whether the change leaves no further task without a node. */
+  /** True if the change makes no additional task unschedulable. */
   fits: boolean;
   /** Whether all tasks would still fit after the loss of any single node. */
   withoutANode: {

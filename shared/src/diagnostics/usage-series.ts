@@ -1,6 +1,6 @@
 import type { PlottedLoad, PlottedUsage } from "../api/usage.ts";
 
-/** What nodes keep a history of. */
+/** The metrics in each node's usage history. */
 export const PLOTTED = [
   "CPU",
   "Memory",
@@ -13,13 +13,13 @@ export const PLOTTED = [
   "RequestSeconds",
 ] as const satisfies (keyof PlottedUsage)[];
 
-/** The columns of the loads of a scaling rule. */
+/** The history column for each kind of autoscaling metric. */
 export const LOAD_NAMES = { requests: "InFlight", cpu: "Cores", metric: "Reported" } as const;
 
-/** What the leader's node keeps a history of, for each service that scales by its load. */
+/** The metrics that the leader's node records for each autoscaled service. */
 export const LOAD_COLUMNS: readonly (keyof PlottedLoad)[] = ["Replicas", ...Object.values(LOAD_NAMES)];
 
-/** The resolutions of the history: seconds between two values, and their number. */
+/** The resolutions of the history: seconds per sample, and the number of samples. */
 export const RESOLUTIONS = [
   { step: 5, count: 180 },
   { step: 60, count: 360 },

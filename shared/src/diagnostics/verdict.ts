@@ -1,16 +1,16 @@
 /**
- * How a service stands with its spec.
+ * Whether a service has converged to its spec.
  *
- * - `converged`: every slot has a task of the current spec that is ready, or has done its work.
- * - `converging`: not yet, but it may get there by itself.
- * - `stuck`: it does not get there unless somebody changes something.
- * - `paused`: its update or rollback has stopped at a failure.
- * - `rolled-back`: the change that was expected has failed, and the service goes back, or has.
- * - `timed-out`: the change that was expected has made no progress in its time.
+ * - `converged`: every slot has a task of the current spec that is ready or has completed.
+ * - `converging`: it may still converge without intervention.
+ * - `stuck`: it cannot converge without intervention.
+ * - `paused`: its update or rollback has stopped after a failure.
+ * - `rolled-back`: the expected change has failed, and is being or has been rolled back.
+ * - `timed-out`: the expected change has made no progress within its timeout.
  */
 export type VerdictState = "converged" | "converging" | "stuck" | "paused" | "rolled-back" | "timed-out";
 
-/** What is wrong with a task. */
+/** The type of a task's error. */
 export type TaskErrorCode =
   | "no-address"
   | "no-place"
@@ -46,7 +46,7 @@ export type VerdictCode =
   | "updating"
   | "settling";
 
-/** Whether waiting longer is of no use. */
+/** Whether the state is a failure, so that a client should stop waiting. */
 export function isFailure(state: VerdictState): boolean {
   return state !== "converged" && state !== "converging";
 }

@@ -1,6 +1,6 @@
 import type { Millis } from "../time/clock.ts";
 
-/** The kind of a cause, for programs. */
+/** The machine-readable type of a cause. */
 export type WhyCode =
   | "running"
   | "completed"
@@ -59,10 +59,10 @@ export interface WhyCause {
   /** When it ends by itself; 0 if unknown. */
   until: Millis;
   text: string;
-  /** The names of the first few affected tasks, and the number of all. */
+  /** The names of the first few affected tasks; `count` is the total. */
   tasks: string[];
   count: number;
-  /** The task whose log may tell more. */
+  /** The task whose log may have details. */
   failedTaskId?: string;
 }
 

@@ -30,7 +30,7 @@ export class CreelError extends Error {
   }
 }
 
-/** The error for input that cannot be used. */
+/** Creates an `invalid_parameter` error. */
 export function invalid(message: string, cause?: unknown): CreelError {
   return new CreelError("invalid_parameter", { message }, cause === undefined ? undefined : { cause });
 }
@@ -40,7 +40,7 @@ export function isCreelError(error: unknown, code?: ErrorCode): error is CreelEr
   return error instanceof CreelError && (code === undefined || error.code === code);
 }
 
-/** Whether an update was refused because its object has changed since it was read. A client of the REST API gets only the text. */
+/** Whether an update failed with a version conflict. Also matches the message, which is all that REST clients receive. */
 export function isOutOfSequence(error: unknown): boolean {
   return (
     isCreelError(error, "out_of_sequence") ||
@@ -48,7 +48,7 @@ export function isOutOfSequence(error: unknown): boolean {
   );
 }
 
-/** For `catch`: throws an error again, unless it has one of these codes, which are Creel's or the system's. */
+/** A `catch` handler that ignores errors with the given Creel or errno codes, and rethrows all others. */
 export function unless(...codes: (ErrorCode | `E${Uppercase<string>}`)[]): (error: unknown) => undefined {
   return (error) => {
     if (!codes.some((code) => (error as { code?: unknown } | undefined)?.code === code)) throw error;

@@ -27,14 +27,14 @@ export function toGrpc(
   return { code: grpc, details: text, message: text, metadata };
 }
 
-/** A gRPC method from an async function. */
+/** Wraps an async function as a unary gRPC handler. */
 export function unary<Q, A>(
   work: (request: Q, call: ServerUnaryCall<Q, A>) => Promise<A>,
   toStatus: (error: unknown) => Partial<ServiceError> = toGrpc,
 ): handleUnaryCall<Q, A> {
   return (call, callback) => {
     work(call.request, call).then(
-      (answer) => callback(null, answer),
+      (response) => callback(null, response),
       (error: unknown) => callback(toStatus(error)),
     );
   };

@@ -468,7 +468,7 @@ export const ERRORS = {
   out_of_sequence: {
     ...INVALID,
     status: 500,
-    // Clients of Docker compare this whole text, to know that they should try again.
+    // Docker clients match this exact text to decide whether to retry.
     text: "rpc error: code = Unknown desc = update out of sequence",
   },
   node_not_down: { ...PRECONDITION, status: 400, text: "node {id} is not down and can't be removed" },

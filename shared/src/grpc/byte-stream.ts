@@ -7,7 +7,7 @@ export interface ByteCall extends Pick<Readable, "on" | "once" | "pause" | "resu
   cancel?(): void;
 }
 
-/** Presents a call as a connection. Closing it ends the call. */
+/** Wraps a call as a duplex byte stream. Closing the stream ends the call. */
 export function byteStream(call: ByteCall): Duplex {
   const connection = new Duplex({
     allowHalfOpen: true,

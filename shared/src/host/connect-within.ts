@@ -4,7 +4,7 @@ import { CreelError } from "../errors/error.ts";
 
 const TIMEOUT_MS = 30_000;
 
-/** Connects to the first of the addresses that accepts, and passes the socket to its parent without having read from it. */
+/** A child script that connects to the first reachable address, and passes the unread socket to its parent over IPC. */
 const CONNECT = `
 const [port, ...hosts] = process.argv.slice(1);
 const next = () => {
@@ -16,13 +16,13 @@ next();
 process.on("disconnect", () => process.exit());
 process.on("message", () => {});`;
 
-/** Opens a connection in the network namespace of a process, which creeld's own thread cannot enter. */
+/** Opens a TCP connection in a process's network namespace. creeld's thread cannot enter it, so a child does under `nsenter`. */
 export function connectWithin(pid: number, port: number, hosts: string[], name: string): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const fail = (cause: string) =>
       reject(new CreelError("conflict", { message: `cannot connect to port ${port} of ${name}: ${cause}` }));
-    const words = [`--net=/proc/${pid}/ns/net`, process.execPath, "-e", CONNECT, `${port}`, ...hosts];
-    const child = spawn("nsenter", words, {
+    const args = [`--net=/proc/${pid}/ns/net`, process.execPath, "-e", CONNECT, `${port}`, ...hosts];
+    const child = spawn("nsenter", args, {
       stdio: ["ignore", "ignore", "ignore", "ipc"],
       timeout: TIMEOUT_MS,
     });

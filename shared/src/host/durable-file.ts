@@ -7,12 +7,12 @@ interface WriteOptions {
   mode?: number;
 }
 
-/** The name is fixed, so that the next write removes what a crash has left. */
+/** The name is fixed, so that the next write cleans up after a crash. */
 const temporaryOf = (path: string): string => `${path}.tmp`;
 
 /**
- * Replaces a file in an existing directory. A power cut leaves the old or the new content, and the new one once this has returned.
- * Writes to one path must not overlap.
+ * Atomically replaces a file in an existing directory. After a power failure the file has either the old or the new content,
+ * and the new content once this has returned. Writes to one path must not overlap.
  */
 export async function writeDurably(
   path: string,
@@ -32,7 +32,7 @@ export async function writeDurably(
   await directory.sync();
 }
 
-/** Like {@link writeDurably}, but blocks the thread until the disk has answered. */
+/** The blocking version of {@link writeDurably}. */
 export function writeDurablySync(path: string, data: string | Uint8Array, { mode }: WriteOptions = {}): void {
   const temporary = temporaryOf(path);
   rmSync(temporary, { force: true });

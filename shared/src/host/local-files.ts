@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-/** Where a program is; undefined if it is not installed. */
+/** Looks up a program in PATH; undefined if it is not installed. */
 export function findProgram(name: string, path = process.env.PATH ?? ""): string | undefined {
   const extensions = process.platform === "win32" ? [".exe", ".com", ".cmd", ".bat"] : [""];
   return path

@@ -13,7 +13,7 @@ export function isPublic(address: string): boolean {
 /** On a node: the addresses at which visitors reach it, or `none`. */
 export const PUBLIC_ADDRESS_LABEL = "creel.public-address";
 
-/** One spelling for each IP address; undefined if the text is none. */
+/** The canonical form of an IP address; undefined if the text is not an address. */
 export function canonicalAddress(text: string): string | undefined {
   if (isIPv4(text)) return text;
   return isIPv6(text) ? URL.parse(`http://[${text}]`)?.hostname.slice(1, -1) : undefined;

@@ -1,4 +1,4 @@
-// The only recursive removal in Creel's TypeScript. Node's own goes on into a folder that is mounted below, and deletes its files.
+// The only recursive removal in Creel's TypeScript. Node's `rm` alone would descend into mounts and delete their files.
 import { realpathSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -7,21 +7,21 @@ import { readMounts } from "./mounts.ts";
 
 const OPTIONS = { recursive: true, force: true, maxRetries: 5 };
 
-/** Removes a file, or a folder with its content, if it exists. Removes nothing if something is mounted at it or below. */
+/** Removes a file or directory tree if it exists. Throws without removing anything if there is a mount at or below the path. */
 export async function removeTree(path: string): Promise<void> {
   refuseMounts(path);
   await rm(path, OPTIONS);
 }
 
-/** Like {@link removeTree}. */
+/** The blocking version of {@link removeTree}. */
 export function removeTreeSync(path: string): void {
   refuseMounts(path);
   rmSync(path, OPTIONS);
 }
 
 /**
- * Throws if something is mounted at the path or below. It comes before every program that deletes there, such as rsync: their own checks
- * go by device numbers, and a bind mount has that of its source.
+ * Throws if there is a mount at or below the path. Call it before running any program that deletes there, such as rsync. Such
+ * programs detect mounts by device number, which a bind mount shares with its source.
  */
 export function refuseMounts(path: string): void {
   if (process.platform !== "linux") return;
@@ -36,7 +36,7 @@ export function refuseMounts(path: string): void {
   if (mount !== undefined) throw new CreelError("mount_in_the_way", { path, mount });
 }
 
-/** All that this process sees. */
+/** All mount points that this process sees. */
 export function mountPoints(): string[] {
   return readMounts().map(({ mountPoint }) => mountPoint);
 }

@@ -8,11 +8,11 @@ const MAX = { entries: 2_000, bytes: 16 << 20 };
 /** The SHA-256 of a file, or of the names and contents of a folder's files. Undefined if it is large or cannot be read. */
 export function treeDigest(root: string): string | undefined {
   const hash = createHash("sha256");
-  const left = { ...MAX };
+  const budget = { ...MAX };
   const add = (path: string, name: string): boolean => {
     const stats = name === "" ? statSync(path) : lstatSync(path);
-    left.bytes -= stats.isFile() ? stats.size : 0;
-    if (--left.entries < 0 || left.bytes < 0) return false;
+    budget.bytes -= stats.isFile() ? stats.size : 0;
+    if (--budget.entries < 0 || budget.bytes < 0) return false;
     if (stats.isFile()) hash.update(name && `\0${name}\0`).update(readFileSync(path));
     const children = stats.isDirectory() ? readdirSync(path).sort() : [];
     return children.every(
@@ -22,7 +22,7 @@ export function treeDigest(root: string): string | undefined {
   try {
     return add(root, "") ? hash.digest("hex") : undefined;
   } catch {
-    // callers treat it as different from any other
+    // callers treat a missing digest as a mismatch
     return undefined;
   }
 }

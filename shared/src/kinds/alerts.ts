@@ -14,10 +14,10 @@ export const ALERT_SILENCES = defineKind("alert-silence", AlertSilence);
 export const ALERTS = defineKind("alert", AlertRecord);
 export const ALERT_MESSAGES = defineKind("alert-message", QueuedAlertMessage);
 
-/** The id of the silence of all subjects. */
+/** The id of the silence that covers all subjects. */
 export const EVERYTHING = "*";
 
-/** The number of the newest message, also if all receivers have it and it is gone. */
+/** The number of the newest message, even if it has been delivered and removed from the queue. */
 export function lastMessageNumber(view: { of<T extends Stored>(kind: Kind<T>): Objects<T> }): number {
   const queued = view.of(ALERT_MESSAGES).list();
   const receivers = view.of(ALERT_RECEIVERS).list();

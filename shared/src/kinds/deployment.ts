@@ -12,9 +12,9 @@ import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from 
 
 /** The deployments of stacks: the last ten of each. */
 export const DEPLOYMENTS = defineKind("deployment", Deployment);
-/** What deployments consist of, by the digest of its data. */
+/** Content-addressed blobs that hold the content of deployments. */
 export const STACK_VALUES = defineKind("stack-value", StackValue);
-/** The services that users have changed while a deployment was queued or under way. */
+/** The services that users have changed while a deployment was queued or running. */
 export const MANUAL_CHANGES = defineKind("manual-change", ManualChange);
 
 interface View {
@@ -27,7 +27,10 @@ export function deploymentsOf(view: View, stack: string | undefined): WithMeta<D
   return all.filter((each) => each.stack === stack).sort((a, b) => a.number - b.number);
 }
 
-/** The newest deployment of each stack. One that has not ended counts as newer than those that were cancelled behind it. */
+/**
+ * The newest deployment of each stack. An unfinished deployment takes precedence over later ones that were cancelled in the
+ * queue.
+ */
 export function latestDeployments(view: View): Deployment[] {
   const all = view.of(DEPLOYMENTS).list();
   return [
@@ -44,12 +47,12 @@ export function hasEnded({ state }: Deployment): boolean {
   return state === "completed" || state === "failed";
 }
 
-/** The deployment of a stack that is under way; later ones wait for it. */
+/** A stack's oldest unfinished deployment; later ones wait for it. */
 export function currentDeployment(view: View, stack: string | undefined): Deployment | undefined {
   return deploymentsOf(view, stack).find((each) => !hasEnded(each));
 }
 
-/** The services of the deployment that is under way, or else of the last completed one, or else of the last attempt. */
+/** The services of the current deployment, or else of the last completed one, or else of the last attempt. */
 export function deployedServices(view: View, stack: string | undefined): StackService[] {
   const history = deploymentsOf(view, stack);
   const deployment =
@@ -59,7 +62,10 @@ export function deployedServices(view: View, stack: string | undefined): StackSe
   return contentOf(view, deployment?.content ?? "").services;
 }
 
-/** The last completed deployment before the newest one. After a rollback, that is one before the deployment it has restored. */
+/**
+ * The last completed deployment before the newest. If the newest is a rollback, the search starts from the deployment it
+ * restored.
+ */
 export function previousDeployment(history: Deployment[]): Deployment | undefined {
   const original = (each: Deployment | undefined): Deployment | undefined =>
     each?.rollbackTo && each.state === "completed"
@@ -72,12 +78,12 @@ export function previousDeployment(history: Deployment[]): Deployment | undefine
   );
 }
 
-/** The deployment that a rollback restores: the one with this number, or with 0 the one before that which runs. */
+/** The deployment that a rollback restores: the given number or, for 0, the predecessor of the running release. */
 export function rollbackTarget(view: View, stack: string, number: number): Deployment {
   const history = deploymentsOf(view, stack);
   const begun = history.filter((each) => each.startedAt > 0 || !hasEnded(each));
   const last = begun.at(-1);
-  // a rollback that has not completed is tried again
+  // an incomplete rollback is retried
   const wanted = number || (last?.state !== "completed" && last?.rollbackTo);
   const target = wanted ? history.find((each) => each.number === wanted) : previousDeployment(begun);
   if (!target) {
@@ -97,30 +103,30 @@ export function rollbackTarget(view: View, stack: string, number: number): Deplo
   throw new CreelError("conflict", { message: lines.join("\n") });
 }
 
-/** Whether the deployment has failed, and the services that ran before it are as they were, apart from jobs. */
+/** Whether the deployment failed and left all existing services unchanged, apart from jobs. */
 function hasLeftNoChange(view: View, { state, steps, changes, content }: Deployment): boolean {
-  const isKept = (name: string): boolean =>
+  const staysUpdated = (name: string): boolean =>
     steps.some((step) => step.service === name && step.attempts > 0 && step.state !== "undone") &&
     changes.some((each) => each.kind === "service" && each.name === name && each.action !== "create");
   const servers = contentOf(view, content).services.filter(
     ({ spec: { mode } }) => mode?.$case !== "replicatedJob" && mode?.$case !== "globalJob",
   );
-  return state === "failed" && !servers.some(({ spec }) => isKept(spec.name));
+  return state === "failed" && !servers.some(({ spec }) => staysUpdated(spec.name));
 }
 
-/** Data as a value of a stack. */
+/** Wraps data as a content-addressed stack value. */
 export function stackValue(stack: string, data: Buffer): StackValue {
   return { id: `${stack}/${createHash("sha256").update(data).digest("hex")}`, meta: undefined, data };
 }
 
-/** The objects of a stack as a value. */
+/** Encodes a stack's objects as a stack value. */
 export function contentValue(stack: string, content: StackContent): StackValue {
   return stackValue(stack, Buffer.from(StackContent.encode(content).finish()));
 }
 
 const contents = new WeakMap<StackValue, StackContent>();
 
-/** The objects in a value; none if there is no such value. The result must not be changed. */
+/** Decodes the objects in a stack value; empty if the value is missing. The result is cached and must not be mutated. */
 export function contentOf(view: View, valueId: string): StackContent {
   const value = view.of(STACK_VALUES).get(valueId);
   if (!value) return StackContent.fromPartial({});
@@ -128,6 +134,6 @@ export function contentOf(view: View, valueId: string): StackContent {
   return contents.get(value)!;
 }
 
-/** Whether a deployment under way has nothing more to do for the step. */
+/** Whether a running deployment has finished with the step. */
 export const isStepOver = ({ state }: Pick<DeploymentStep, "state">): boolean =>
   state === "done" || state === "failed" || state === "skipped";

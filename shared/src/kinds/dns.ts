@@ -6,5 +6,5 @@ import { defineKind, type Kind } from "./kind.ts";
 export const PUBLISHED_HOSTS: Kind<PublishedHost> = defineKind("published-host", PublishedHost);
 /** Nodes whose return to DNS is delayed. */
 export const DNS_HOLD_DOWNS: Kind<DnsHoldDown> = defineKind("dns-hold-down", DnsHoldDown);
-/** What the managers must know for both. */
+/** The feature level that managers need for both kinds. */
 export const DNS_RECORDS: Feature = { what: "publishing DNS records", level: 4 };

@@ -10,15 +10,15 @@ import type { Feature } from "../release/features.ts";
 import { SENT_SUBPATH } from "../stacks/stack.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
-/** For each stack that came from Docker, how its containers were. */
+/** The original container state of each stack that was migrated from Docker. */
 export const DOCKER_ORIGINS: Kind<DockerOrigin> = defineKind("docker-origin", DockerOrigin);
 /** Docker's containers that write to the databases of services. */
 export const SECOND_WRITERS: Kind<SecondWriter> = defineKind("second-writer", SecondWriter);
 
-/** Nodes that look at the dockerd beside them. */
+/** The feature level at which nodes can inspect their local dockerd. */
 export const MIGRATING: Feature = { what: "a migration from or to Docker", level: 4, everywhere: true };
 
-/** Migrations of several stacks, with their proxy and the check of their sites. */
+/** The feature level for migrating several stacks together, including their proxy and site checks. */
 export const MIGRATING_GROUPS: Feature = {
   what: "a migration of connected projects",
   level: 5,
@@ -33,10 +33,12 @@ export function stacksOf(subject: string, { plan, deploymentId, connected }: Mig
   return [{ stack: subject, plan, deploymentId }, ...connected];
 }
 
-/** Nodes that report Docker's `inspect`, and hand over writable layers. */
+/** The feature level at which nodes report Docker's `inspect` output and transfer writable layers. */
 export const EXACT_MIGRATION: Feature = { what: "migrating a container's files", level: 5, everywhere: true };
 
-/** The writable files of a container that the service gets from the client. Of writable mounts, only files have a digest. */
+/**
+ * A container's writable file mounts that the client uploads for the service. Among writable mounts, only files have a digest.
+ */
 export function uploadedFiles({ task }: ServiceSpec, { mounts }: DockerContainer): UploadedFile[] {
   return mounts.flatMap(({ target, path, writable, digest }) => {
     const ours = task.container.mounts.find(

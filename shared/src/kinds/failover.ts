@@ -1,7 +1,7 @@
 import { Failover, Lease } from "../gen/creel/cluster/v1/failover.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
-/** The leases that the label `creel.failover` asks for. */
+/** The leases of services with the label `creel.failover`. */
 export const LEASES: Kind<Lease> = defineKind("lease", Lease);
 
 /** The failovers that nobody has acknowledged. */

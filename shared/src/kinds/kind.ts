@@ -1,7 +1,7 @@
 import type { ObjectWrite, WriteObjects } from "../gen/creel/cluster/v1/control.ts";
 import type { Meta } from "../gen/creel/cluster/v1/objects.ts";
 
-/** What every stored message has. `meta` is written by the store. */
+/** The fields of every stored message. The store sets `meta`. */
 export interface Stored {
   id: string;
   meta: Meta | undefined;
@@ -14,11 +14,11 @@ export type WithMeta<T> = T & { meta: Meta };
 export const ABSENT = -1;
 
 /**
- * A kind of object that the managers store. The store keeps the encoded bytes, so managers need not know a kind, or all of its
- * fields, to keep it whole. A write with `ifVersion` fails with `out_of_sequence` unless the object has that version.
+ * A kind of object that the managers store. The store keeps the encoded bytes, so a manager preserves kinds and fields that it
+ * does not know. A write with `ifVersion` fails with `out_of_sequence` unless the object has that version.
  */
 export interface Kind<T extends Stored> {
-  /** Part of the stored data: it never changes. */
+  /** Persisted, so it must never change. */
   readonly name: string;
   decode(bytes: Uint8Array): T;
   put(object: T, ifVersion?: number): ObjectWrite & { value: Buffer };
@@ -50,7 +50,7 @@ export function defineKind<T extends Stored>(name: string, codec: Codec<T>): Kin
   };
 }
 
-/** Makes all of the writes or none. The result is an action for a loop or controller, and a request for `control`. */
+/** Combines writes into one atomic action, usable by a loop or controller, or as a request to `control`. */
 export function write(writes: ObjectWrite[]): { kind: { $case: "writeObjects"; value: WriteObjects } } {
   return { kind: { $case: "writeObjects", value: { writes } } };
 }

@@ -3,19 +3,19 @@ import { defineKind } from "./kind.ts";
 
 export const NODE_TROUBLES = defineKind("node-trouble", NodeTrouble);
 
-/** Whether containers notice it. */
+/** Whether the symptom affects overlay traffic between containers. */
 export function isOnOverlay({ kind }: Pick<Symptom, "kind">): boolean {
   const { SYMPTOM_OVERLAY, SYMPTOM_LARGE_PACKETS, SYMPTOM_ENCRYPTED } = SymptomKind;
   return kind === SYMPTOM_OVERLAY || kind === SYMPTOM_LARGE_PACKETS || kind === SYMPTOM_ENCRYPTED;
 }
 
-/** Whether it is about the machine's disk, CPU or clock, rather than the network. */
+/** Whether the symptom concerns the machine's disk, CPU or clock, rather than the network. */
 export function isOfMachine({ kind }: Pick<Symptom, "kind">): boolean {
   const { SYMPTOM_SLOW_DISK, SYMPTOM_STARVED, SYMPTOM_CLOCK } = SymptomKind;
   return kind === SYMPTOM_SLOW_DISK || kind === SYMPTOM_STARVED || kind === SYMPTOM_CLOCK;
 }
 
-/** The UDP port of encrypted networks, as the engine derives it from that of VXLAN. */
+/** The UDP port of encrypted networks, derived from the VXLAN port as in the engine. */
 export function tunnelPort(dataPathPort: number): number {
   return dataPathPort === 65535 ? dataPathPort - 1 : dataPathPort + 1;
 }

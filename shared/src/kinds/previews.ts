@@ -4,7 +4,7 @@ import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from 
 
 /** The stacks that were made as previews, by their names. */
 export const PREVIEWS: Kind<Preview> = defineKind("preview", Preview);
-/** What an admin has set for all previews. */
+/** The cluster-wide settings for previews. */
 export const PREVIEW_SETTINGS: Kind<PreviewSettings> = defineKind("preview-settings", PreviewSettings);
 
 const DAY_MS = 86_400_000;
@@ -15,7 +15,7 @@ interface View {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;
 }
 
-/** What previews may take. See `PreviewSettings`. */
+/** The resource limits of previews. See `PreviewSettings`. */
 export type PreviewLimits = Record<
   "maxPreviews" | "maxTasks" | "memory" | "nanoCpus" | "maxLifetime",
   number
@@ -26,13 +26,13 @@ export function previewOf(view: View, stack: string | undefined): WithMeta<Previ
   return stack === undefined ? undefined : view.of(PREVIEWS).get(stack);
 }
 
-/** The settings as they are stored; without `meta` if they are not. */
+/** The stored settings, or empty settings without `meta`. */
 export function previewSettings(view: View): PreviewSettings {
   const id = "previews";
   return view.of(PREVIEW_SETTINGS).get(id) ?? PreviewSettings.fromPartial({ id });
 }
 
-/** The limits that are set, and the defaults of the others. */
+/** The configured limits, with defaults applied. */
 export function previewLimits(view: View): PreviewLimits {
   const {
     maxPreviews = 20,
@@ -49,7 +49,7 @@ export function expiryOf(view: View, { renewedAt, lifetime }: Preview): Millis {
   return renewedAt + Math.min(lifetime, previewLimits(view).maxLifetime);
 }
 
-/** The prefix that keeps this name of a stack for previews: an admin has reserved it, or it has previews. */
+/** The prefix that reserves this stack name for previews, because an admin has configured it or previews already use it. */
 export function reservingPrefix(view: View, stack: string): string | undefined {
   const { reserved, copies } = previewSettings(view);
   const inUse = [...copies, ...view.of(PREVIEWS).list()].map(({ prefix }) => prefix);

@@ -1,7 +1,7 @@
 import { Overlap, Probation, SiteWatch, UpdatePlan } from "../gen/creel/cluster/v1/probation.ts";
 import { defineKind, type Kind, type Objects } from "./kind.ts";
 
-/** How far a deployment has come with one service. The stored message keeps its released name. */
+/** One service's progress in a deployment. The protobuf message keeps its released name. */
 export type Rollout = Probation;
 
 /** The rollouts by the ids of their services. */
@@ -13,7 +13,7 @@ export const ROLLOUTS: Kind<Rollout> = defineKind("probation", {
 /** The sites that deployments watch, by stack. */
 export const SITE_WATCHES: Kind<SiteWatch> = defineKind("site-watch", SiteWatch);
 
-/** Whether a deployment is replacing or judging the service's tasks. */
+/** Whether a deployment is replacing or monitoring the service's tasks. */
 export function isRollingOut(
   view: { of(kind: Kind<Rollout>): Objects<Rollout> },
   serviceId: string,
@@ -21,7 +21,7 @@ export function isRollingOut(
   return view.of(ROLLOUTS).get(serviceId)?.plan.isSupervised ?? false;
 }
 
-/** Whether new tasks start beside the old ones. */
+/** Whether new tasks start while the old ones still run. */
 export function startsBeside({ overlap, baseline }: Rollout): boolean {
   if (overlap !== Overlap.OVERLAP_IF_HTTP) return overlap === Overlap.OVERLAP_ALWAYS;
   return Object.values(baseline?.answers ?? {}).some(({ answers }) =>
@@ -29,7 +29,7 @@ export function startsBeside({ overlap, baseline }: Rollout): boolean {
   );
 }
 
-/** A leader of 0.4.0 stores neither phase nor plan. These leave all tasks and traffic as they are until the next transition. */
+/** Fills in the phase and plan, which a 0.4.0 leader does not store. These defaults change nothing until the next transition. */
 function withPhase(rollout: Rollout): Rollout {
   if (rollout.phase !== "") return rollout;
   const { passed, hasChecks, earlier, admitted } = rollout;

@@ -9,7 +9,7 @@ import {
 } from "../gen/creel/cluster/v1/routes.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
-/** The id of the only {@link HTTP_SETTINGS}, and of the only {@link SITE_AUTHORITY}. */
+/** The id of the singleton {@link HTTP_SETTINGS} and {@link SITE_AUTHORITY} objects. */
 export const ONLY = "cluster";
 
 export const HTTP_SETTINGS: Kind<HttpSettings> = defineKind("http-settings", HttpSettings);
@@ -30,12 +30,12 @@ export function httpSettings(view: { of<T extends Stored>(kind: Kind<T>): Object
   return view.of(HTTP_SETTINGS).get(ONLY) ?? DEFAULTS;
 }
 
-/** The port on which a node's proxy serves the other proxies, by the port on which the node serves other nodes. */
+/** The port for proxy-to-proxy traffic, derived from the node's cluster port. */
 export function proxyPort(clusterPort: number): number {
   return clusterPort > 65_525 ? clusterPort - 10 : clusterPort + 10;
 }
 
-/** The same for a node's `HOST:PORT`. */
+/** Applies {@link proxyPort} to a node's `HOST:PORT`. */
 export function proxyAddress(addr: string): string {
   return addr.replace(/(?<!\d)\d+$/, (port) => String(proxyPort(Number(port))));
 }

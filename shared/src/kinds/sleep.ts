@@ -9,7 +9,7 @@ export const SLEEPS: Kind<Sleep> = defineKind("sleep", Sleep);
 /** The services that a client's command keeps awake, by their ids. */
 export const WAKE_LEASES: Kind<WakeLease> = defineKind("wake-lease", WakeLease);
 
-/** Whether the service sleeps and all is well with that: nothing is about to wake it, and its latest wake has not failed. */
+/** Whether the service is asleep, with no pending wake and no failed last wake. */
 export function sleepsSoundly(
   view: { of<T extends Stored>(kind: Kind<T>): Objects<T> },
   service: Service,
@@ -19,7 +19,10 @@ export function sleepsSoundly(
   return !hasChangedIn(sleep, service) && !isRollingOut(view, service.id);
 }
 
-/** Whether the service has changed during this phase of its sleep. Any change wakes it: Docker's client waits for its tasks after each. */
+/**
+ * Whether the service has changed during this sleep phase. Any change wakes it, because Docker's client then waits for its
+ * tasks.
+ */
 export function hasChangedIn(sleep: Sleep, { meta, specVersion }: Service): boolean {
   return sleep.specVersion !== specVersion || (meta?.version ?? 0) > (sleep.meta?.version ?? 0);
 }

@@ -6,10 +6,9 @@ import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from 
 /** The values of `creel env`, by STACK/NAME. They outlast their stack, as its volumes do. */
 export const STACK_ENV = defineKind("env-value", EnvValue);
 
-/** What stands for a value that is not shown. */
 const HIDDEN = "<hidden>";
-/** A shorter value, such as `1`, is a part of many texts that have nothing to do with it. */
-const MIN_HIDDEN = 4;
+/** Shorter values, such as `1`, are not redacted, because they occur in many unrelated texts. */
+const MIN_REDACTED_LENGTH = 4;
 
 interface View {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;
@@ -29,11 +28,14 @@ export function valuesInUse(view: View, stack: string | undefined): string[] {
   return [...new Set([...envOf(view, stack).map(({ value }) => value), ...deployed])];
 }
 
-/** A function that takes these values out of a text: also where they are quoted, and each of their lines alone. */
+/**
+ * Returns a function that redacts the values from a text. Each line of a value is matched separately, both raw and
+ * JSON-escaped.
+ */
 export function hiding(values: string[]): (text: string) => string {
   const lines = values.flatMap((value) => value.split("\n")).map((line) => line.trim());
   const forms = lines
-    .filter((line) => line.length >= MIN_HIDDEN)
+    .filter((line) => line.length >= MIN_REDACTED_LENGTH)
     .flatMap((line) => [line, JSON.stringify(line).slice(1, -1)]);
   const longestFirst = [...new Set(forms)].sort((a, b) => b.length - a.length);
   const hide = (parts: string[], form: string): string[] => parts.flatMap((part) => part.split(form));
@@ -44,7 +46,7 @@ export function hiding(values: string[]): (text: string) => string {
       .join(HIDDEN);
 }
 
-/** The same error, without these values in its message. */
+/** Redacts the values from a Creel error's message. */
 export function withoutValues(error: unknown, values: string[]): unknown {
   if (!isCreelError(error)) return error;
   const text = hiding(values)(error.message);

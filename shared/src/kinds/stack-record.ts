@@ -3,7 +3,7 @@ import { PathKind, type StackPath, StackRecord } from "../gen/creel/cluster/v1/s
 import { deploymentsOf } from "./deployment.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
-/** What the cluster remembers of each stack that `creel up` has deployed, by its name. */
+/** The record of each stack that `creel up` has deployed, by stack name. */
 export const STACK_RECORDS = defineKind("stack-record", StackRecord);
 
 interface View {
@@ -11,12 +11,12 @@ interface View {
   nodes(): Node[];
 }
 
-/** Whether the path is data in a folder or file of nodes, and not in a volume. */
+/** Whether the path is data in a host directory or file, rather than in a volume. */
 export function isNodeData({ kind, nodePath }: StackPath): boolean {
   return kind === PathKind.PATH_KIND_DATA && nodePath !== "";
 }
 
-/** A stack's record. Of a stack that was removed, only the data that is still there counts; undefined if there is none. */
+/** A stack's record. For a removed stack, it lists only the data that still exists, and is undefined if none does. */
 export function recordOf(view: View, stack: string): StackRecord | undefined {
   const record = view.of(STACK_RECORDS).get(stack);
   if (!record || deploymentsOf(view, stack).length > 0) return record;

@@ -22,7 +22,7 @@ import type { LabelTable } from "./values.ts";
 const timeout = single(timeoutSeconds, "a duration such as 90s or 10m, or none");
 const service = single(serviceUrl, "the URL of a service of the cluster, such as http://SERVICE:8080/path");
 
-/** Where a route leads, and how. */
+/** Labels that define which requests a route matches and how they are forwarded. */
 export const ROUTE_LABELS = {
   "creel.http.hosts": {
     value: several(routeHost, "a host name such as shop.example, *.shop.example or *"),
@@ -112,7 +112,7 @@ export const ROUTE_LABELS = {
   },
 } satisfies LabelTable;
 
-/** What the proxy does to a route's requests and responses. */
+/** Labels that modify a route's requests and responses. */
 export const ROUTE_RULE_LABELS = {
   "creel.http.hsts": {
     value: keyword(...Object.keys(HSTS)),

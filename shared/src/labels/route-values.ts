@@ -4,7 +4,7 @@ import { fieldName, fieldValue, type RedirectRule, redirectRule } from "../servi
 import { sizeInBytes } from "../text/size.ts";
 import { boolean, oneOf, type ValueType } from "./values.ts";
 
-/** The host of the routes that get the requests which no other route has. */
+/** The catch-all host, whose routes get the requests that no other route matches. */
 export const ANY_HOST = "*";
 
 const MAX_LIST_LENGTH = 1_000;
@@ -13,7 +13,7 @@ const MAX_REDIRECTS = 20;
 
 type Parser<T> = (text: string) => T | undefined;
 
-const isNot = (label: string, text: string, expected: string): string =>
+const invalidValueText = (label: string, text: string, expected: string): string =>
   `label ${label}: ${JSON.stringify(text.trim().slice(0, 100))} is not ${expected}`;
 
 /** A single value. */
@@ -21,7 +21,7 @@ export function single<T>(parse: Parser<T>, expected: string): ValueType<T> {
   return {
     expected,
     parse: (text) => parse(text.trim()),
-    explain: (label, text) => isNot(label, text, expected),
+    explain: (label, text) => invalidValueText(label, text, expected),
   };
 }
 
@@ -39,7 +39,7 @@ export function several<T>(parse: Parser<T>, expected: string): ValueType<T[]> {
     explain(label, text) {
       const items = split(text);
       if (items.length > MAX_LIST_LENGTH) return `label ${label}: the list is too long`;
-      return isNot(label, items.find((item) => parse(item) === undefined) ?? "", expected);
+      return invalidValueText(label, items.find((item) => parse(item) === undefined) ?? "", expected);
     },
   };
 }
@@ -48,13 +48,13 @@ function anyCase<T>({ parse, choices = [] }: ValueType<T>): ValueType<T> {
   return { ...single((text) => parse(text.toLowerCase()), `one of ${choices.join(", ")}`), choices };
 }
 
-/** One of a few words. */
+/** One of a fixed set of keywords. */
 export const keyword = <const T extends string>(...choices: T[]): ValueType<T> => anyCase(oneOf(...choices));
 
 /** `true` or `false` */
 export const flag: ValueType<boolean> = anyCase(boolean);
 
-/** Its error does not quote the value, which may be a token. */
+/** A header value. The error does not quote it, because it may be a token. */
 export const headerValue: ValueType<string> = {
   expected: "one line of ASCII, of at most 8,000 characters",
   parse: (text) => fieldValue(text.trim()),
@@ -89,7 +89,7 @@ function rulesOrErrors(text: string): (RedirectRule | string)[] {
     : lines.map(redirectRule);
 }
 
-/** The name as clients send it: in lower case, international names in Punycode. Undefined if it is no host name. */
+/** Normalizes a host name to lower case and Punycode, as clients send it. Undefined if invalid. */
 export function hostName(text: string): string | undefined {
   const wildcard = text.startsWith("*.") ? "*." : "";
   const name = text.slice(wildcard.length).replace(/\.$/, "");
@@ -100,7 +100,7 @@ export function hostName(text: string): string | undefined {
   return isValid ? wildcard + ascii : undefined;
 }
 
-/** Like {@link hostName}, with {@link ANY_HOST}. */
+/** Like {@link hostName}, but also accepts {@link ANY_HOST}. */
 export function routeHost(text: string): string | undefined {
   return text === ANY_HOST ? text : hostName(text);
 }
@@ -142,13 +142,13 @@ export function subnet(text: string): string | undefined {
   return `${ipaddr.parse(address).toString()}/${Number(length ?? bits)}`;
 }
 
-/** Bytes. */
+/** Parses a size such as `10m` into bytes. */
 export function bodySize(text: string): number | undefined {
   const bytes = text.length <= 30 ? sizeInBytes(text) : undefined;
   return bytes !== undefined && bytes > 0 && Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 
-/** `100/s` */
+/** Parses a rate such as `100/s`. */
 export function rate(text: string): { requests: number; seconds: number } | undefined {
   const [, requests, unit] = /^([1-9]\d{0,8})\/([smh])$/.exec(text) ?? [];
   const seconds = { s: 1, m: 60, h: 3_600 }[unit ?? ""];

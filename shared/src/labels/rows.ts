@@ -180,7 +180,7 @@ export const MEMBER_LABELS = {
   },
 } satisfies LabelTable;
 
-/** Labels that stand alone. */
+/** Labels that belong to no group. */
 export const OTHER_LABELS = {
   "creel.role": {
     value: oneOf("server", "worker", "job"),

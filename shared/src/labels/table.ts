@@ -1,4 +1,5 @@
-// The table of all labels that Creel reads or sets. It parses, validates and authorizes them, and docs/reference/labels.md is made from it.
+// The table of all labels that Creel reads or sets. It drives parsing, validation and authorization, and generates
+// docs/reference/labels.md.
 import { nearest } from "../text/nearest.ts";
 import { ROUTE_LABELS, ROUTE_RULE_LABELS } from "./route-rows.ts";
 import {
@@ -88,7 +89,7 @@ const ROUTE_KEYS = Object.keys({ ...ROUTE_LABELS, ...ROUTE_RULE_LABELS }).map((n
 );
 const HEADER_KEYS = ["request-header.", "response-header."];
 const MAX_SHOWN_LENGTH = 100;
-/** More than an object other than a service can have of valid labels. */
+/** Bounds the validation work. Only services can have this many valid Creel labels. */
 const MAX_CHECKED = 20;
 
 /** Whether the name is in Creel's namespace. */
@@ -120,7 +121,10 @@ export function rowOf(name: string, labels: Labels): Label | undefined {
   return ROWS.get(ROUTE_LABEL + (header ? `${header}NAME` : key));
 }
 
-/** Unknown labels are for admins, since a later release may give them a meaning. Those of routes and autoscaling fail validation instead. */
+/**
+ * Unknown labels require an admin, since a later release may give them a meaning. Unknown route and autoscaling labels fail
+ * validation instead.
+ */
 export function needsAdmin(name: string): boolean {
   if (!isCreelLabel(name) || name.startsWith(ROUTE_LABEL) || name.startsWith(SCALE_LABEL)) return false;
   return !ROWS.has(name) || ROWS.get(name)?.adminOnly === true;
@@ -145,7 +149,7 @@ function closest(word: string, known: readonly string[]): string | undefined {
   return known.includes(word) ? word : nearest(word, known);
 }
 
-/** Why one of an object's labels has no effect: it is unknown, for other objects, or has an invalid value. */
+/** Why a label has no effect: it is unknown, is meant for another kind of object, or has an invalid value. */
 export function labelError(name: string, labels: Labels, kind: LabelledKind): string | undefined {
   if (!isCreelLabel(name)) return undefined;
   const row = rowOf(name, labels);
@@ -157,20 +161,20 @@ export function labelError(name: string, labels: Labels, kind: LabelledKind): st
   const text = labels[name] ?? "";
   if (value.parse(text) !== undefined) return undefined;
   const error = value.explain?.(shown, text) ?? `${shown} must be ${value.expected}`;
-  const meant = closest(text.trim().toLowerCase(), value.choices ?? []);
-  return meant && meant !== value.expected ? `${error}: did you mean ${meant}?` : error;
+  const suggestion = closest(text.trim().toLowerCase(), value.choices ?? []);
+  return suggestion && suggestion !== value.expected ? `${error}: did you mean ${suggestion}?` : error;
 }
 
 function alternatives(name: string): string {
-  const meant = nearestLabel(name);
-  if (meant) return `: did you mean ${meant}?`;
+  const suggestion = nearestLabel(name);
+  if (suggestion) return `: did you mean ${suggestion}?`;
   if (name.startsWith(ROUTE_LABEL)) return `: the valid route labels are ${ROUTE_KEYS.join(", ")}`;
   const group = `${name.split(".", 2).join(".")}.`;
   const related = [...ROWS.keys()].filter((each) => `${each}.`.startsWith(group));
   return related.length > 0 ? `: the valid labels are ${related.join(", ")}` : "";
 }
 
-/** The errors in the labels of an object other than a service, whose policy has them. */
+/** The label errors of a non-service object. A service's are in its policy's `issues`. */
 export function labelErrors(labels: Labels, kind: LabelledKind): string[] {
   return Object.keys(labels)
     .filter(isCreelLabel)

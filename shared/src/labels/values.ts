@@ -4,7 +4,7 @@ import { messageOf } from "../errors/error.ts";
 import { checkTimes } from "../time/cron.ts";
 import { durationInMillis } from "../time/duration.ts";
 
-/** How a label's text becomes a value. */
+/** A parser for label values, with its error text. */
 export interface ValueType<T> {
   /** Completes "LABEL must be …". */
   expected: string;
@@ -12,7 +12,7 @@ export interface ValueType<T> {
   parse(text: string): T | undefined;
   /** Valid words, to suggest for a misspelt one. */
   choices?: readonly string[] | undefined;
-  /** A more exact message for an invalid text. */
+  /** A more specific error message for an invalid value. */
   explain?(label: string, text: string): string | undefined;
 }
 
@@ -32,13 +32,13 @@ export interface Label<T = unknown> {
   value: ValueType<T>;
   meaning: string;
   default?: string;
-  /** Where it has an effect; by default on services. */
+  /** The kinds of objects that the label applies to; services by default. */
   on?: readonly LabelledKind[];
-  /** It affects more than the object that has it. */
+  /** Requires an admin, because the label affects other objects. */
   adminOnly?: true;
-  /** It may contain passwords, so only its stack's users see the value. */
+  /** The value may contain passwords, so only the stack's users can see it. */
   sensitive?: true;
-  /** It is not read from the labels of a service's containers. */
+  /** Read only from service labels, not from container labels. */
   serviceLevel?: true;
 }
 
@@ -53,7 +53,7 @@ const MAX_NAMES = 100;
 /** Any text. */
 export const text: ValueType<string> = { expected: "a text", parse: (given) => given };
 
-/** One of a few words. */
+/** One of a fixed set of keywords. */
 export function oneOf<const T extends string>(...choices: T[]): ValueType<T> {
   return {
     expected: choices.join(" or "),
@@ -82,7 +82,7 @@ export function keywordOr<const K extends string, T>(keyword: K, other: ValueTyp
   };
 }
 
-/** Milliseconds. The limits are durations too. */
+/** A duration, parsed to milliseconds. `min` and `max` are duration strings. */
 export function duration(o: {
   example: string;
   min?: string;
@@ -127,7 +127,7 @@ export const percentage: ValueType<number> = {
 
 const split = (given: string): string[] => given.split(",").map((item) => item.trim());
 
-/** Any texts, separated by commas. */
+/** A comma-separated list of strings. */
 export const list: ValueType<string[]> = { expected: "a list", parse: split };
 
 /** Names of services, separated by commas. */
@@ -150,7 +150,7 @@ export const containerPaths: ValueType<string[]> = {
   },
 };
 
-/** `:9090/metrics` */
+/** A port and an optional path, such as `:9090/metrics`. */
 export const portAndPath: ValueType<{ port: number; path: string }> = {
   expected: "a port of the tasks and a path, such as :9090/metrics",
   parse(given) {
@@ -173,7 +173,7 @@ function jsonWords(given: string): string[] | undefined {
       Array.isArray(words) && words.length > 0 && words.every((word) => typeof word === "string");
     return isWords ? words : undefined;
   } catch {
-    // `[ -e /primary ]` is for the shell
+    // not JSON, so a shell command such as `[ -e /primary ]`
     return undefined;
   }
 }

@@ -1,4 +1,5 @@
-// Release 0.3.0 gave a deployer each volume that was named after their stack, also one on NFS or of a plugin.
+// Preserves deployers' access from release 0.3.0, which granted every volume named after their stack, including NFS and plugin
+// volumes.
 
 import { isNamedVolume } from "../data/volume-mounts.ts";
 import type { ContainerSpec } from "../gen/creel/cluster/v1/objects.ts";
@@ -7,14 +8,14 @@ import type { Owners } from "./owners.ts";
 import { hasDriver } from "./resources.ts";
 import { matchesStack, type OwnersView } from "./stack-names.ts";
 
-/** Whether a container leaves the volume as it is. Files that are sent to the same place are written into it. */
+/** Whether a mount never modifies its volume. Files uploaded to the same target are written into it even if it is read-only. */
 export function onlyReads({ sent }: ContainerSpec, { readOnly, target }: Mount): boolean {
   return readOnly && !sent?.files.some((files) => files.target === target);
 }
 
 /**
- * The grants by which a deployer of these stacks keeps the volumes with a driver that their services mount by name. If an admin has
- * declared one for a service, they get no more than that service has.
+ * The grants that let a deployer of these stacks keep using the driver-backed volumes that their services mount by name. If an
+ * admin has declared such a volume for a service, the grant gives no more access than that service has.
  */
 export function inheritedVolumes(view: OwnersView, owners: Owners, stacks: readonly string[]): string[] {
   const isOwn = (stack: string | undefined) => stacks.some((given) => stack && matchesStack(given, stack));

@@ -11,10 +11,10 @@ import { type OwnersView, StackNames } from "./stack-names.ts";
 
 const OBJECT_KINDS = ["service", "network", "secret", "config"] as const;
 
-/** What has a record of its owner. */
+/** The kinds of resources that have ownership records. */
 export type OwnedKind = (typeof OBJECT_KINDS)[number] | "volume" | "image" | "container-name";
 
-/** To which stack something belongs; empty: to none. */
+/** A resource's owning stack; empty for none. A `presumed` owner is provisional, and is re-evaluated. */
 export interface Owner extends Pick<Ownership, "id" | "stack" | "presumed"> {
   kind: OwnedKind;
   name: string;
@@ -27,11 +27,12 @@ export function ownershipId(kind: OwnedKind, key: string): string {
   return `${kind}/${key}`;
 }
 
-const firm = (stack: string): Verdict => ({ stack, presumed: false });
+const definite = (stack: string): Verdict => ({ stack, presumed: false });
 
 /**
- * Who owns what in one view of the cluster. A record counts first. What has none gets its owner from labels and from the services
- * that use it, here and in the loop that writes the records, so that no answer depends on whether the loop has run.
+ * Resolves ownership for one view of the cluster. A definite stored record wins. Otherwise the owner is inferred from labels
+ * and from the services that use the resource. The loop that writes the records uses the same inference, so results do not
+ * depend on whether it has run.
  */
 export class Owners {
   readonly names: StackNames;
@@ -39,11 +40,11 @@ export class Owners {
   /** Oldest first. */
   readonly #services: Service[];
   readonly #all = new Map<string, Owner>();
-  /** The stacks of the objects that have this name and no stack's label. */
+  /** The owning stacks of objects without a stack label, by object name. */
   readonly #unlabelled = new Map<string, string[]>();
   readonly #withDriver = new Set<string>();
 
-  /** `more`: stacks that may have nothing yet. */
+  /** `more` lists additional stacks, which may have no objects yet. */
   constructor(view: OwnersView, more: readonly string[] = []) {
     this.#view = view;
     this.names = new StackNames(view, more);
@@ -54,12 +55,12 @@ export class Owners {
     this.#addContainerNames();
   }
 
-  /** The owners of all that exists or is in use. */
+  /** The owners of all resources that exist or are in use. */
   list(): Owner[] {
     return [...this.#all.values()];
   }
 
-  /** The same, with the images and container names that only their records know. */
+  /** Like `list`, plus the images and container names that are known only from stored records. */
   listWithLasting(): Owner[] {
     const lasting = this.#view
       .of(OWNERSHIPS)
@@ -72,7 +73,7 @@ export class Owners {
     return [...this.list(), ...named];
   }
 
-  /** Those that differ from their records. */
+  /** The owners whose stored record is missing or outdated. */
   unrecorded(): Owner[] {
     return this.list().filter(({ id, stack, presumed }) => {
       const record = this.#view.of(OWNERSHIPS).get(id);
@@ -80,7 +81,7 @@ export class Owners {
     });
   }
 
-  /** Undefined for a name that is new. */
+  /** Undefined for an unknown resource. */
   get(kind: OwnedKind, key: string): Verdict | undefined {
     const id = ownershipId(kind, key);
     return this.#all.get(id) ?? this.#view.of(OWNERSHIPS).get(id);
@@ -95,7 +96,7 @@ export class Owners {
     return (others.every((stack) => stack === first) && first) || undefined;
   }
 
-  /** The stack of a volume, or that which a new one of this name is for. */
+  /** The stack that owns a volume, or would own a new volume of this name. */
   stackOfVolume(name: string): string | undefined {
     return (this.get("volume", name)?.stack ?? this.names.of(name)) || undefined;
   }
@@ -105,7 +106,7 @@ export class Owners {
     return this.#withDriver.has(volume);
   }
 
-  /** Whether a node's volume of this name, or a service's mount of it, has the very driver and options of this mount. */
+  /** Whether a node's volume of this name, or a service's mount of it, has exactly this mount's driver and options. */
   isDeclared({ source, volumeDriver, volumeOptions }: Mount): boolean {
     const digest = driverDigest(volumeDriver, volumeOptions);
     const isSame = (other: Mount) =>
@@ -118,7 +119,7 @@ export class Owners {
     );
   }
 
-  /** The services that name this repository, unless they are scaled to nothing. */
+  /** The services that use this image repository, unless they are scaled to 0. */
   runnersOf(repository: string): Service[] {
     return this.#services.filter(
       (service) =>
@@ -127,7 +128,7 @@ export class Owners {
     );
   }
 
-  /** The first call for a key decides. A firm record is never changed. */
+  /** The first owner added for a key wins. A definite record is never overridden. */
   #add(kind: OwnedKind, key: string, name: string, decide: () => Verdict | undefined): void {
     const id = ownershipId(kind, key);
     if (this.#all.has(id)) return;
@@ -136,11 +137,14 @@ export class Owners {
     if (verdict) this.#all.set(id, { id, kind, name, stack: verdict.stack, presumed: verdict.presumed });
   }
 
-  #isOfDeployer({ spec }: Service): boolean {
+  #isDeployerService({ spec }: Service): boolean {
     return this.#view.of(SERVICE_LIMITS).get(spec?.name ?? "") !== undefined;
   }
 
-  /** An admin may make a secret for a stack that comes later, so its name decides for good only when that stack uses it. */
+  /**
+   * An admin may create a secret before its stack exists, so ownership by name is only presumed until that stack uses the
+   * object.
+   */
   #addObjects(kind: (typeof OBJECT_KINDS)[number]): void {
     for (const { id, spec } of this.#view[`${kind}s`]()) {
       if (!spec?.name.includes("_") || STACK_LABEL in spec.labels) continue;
@@ -154,41 +158,44 @@ export class Owners {
     }
   }
 
-  /** A stack owns only volumes whose names begin with its own. One that it has made under another name is the admins'. */
+  /** A stack owns only volumes with its name prefix. A volume that it created under another name belongs to the admins. */
   #addVolumes(): void {
     const add = (name: string, decide: () => Verdict) => {
       if (name.includes("_") && !name.includes("{{")) this.#add("volume", name, name, decide);
     };
-    const madeBy = (stack: string, name: string) => firm(name.startsWith(`${stack}_`) ? stack : "");
+    const createdBy = (stack: string, name: string) => definite(name.startsWith(`${stack}_`) ? stack : "");
     const nodes = this.#view.nodes().flatMap(({ description }) => description ?? []);
     const mounts = this.#services.flatMap(({ spec }) =>
       (spec?.task?.container?.mounts ?? []).filter(isNamedVolume).map((mount) => ({ ...mount, spec })),
     );
     for (const { volumeFacts } of nodes) {
       for (const [name, stack] of Object.entries(volumeFacts?.stacks ?? {}))
-        add(name, () => madeBy(stack, name));
+        add(name, () => createdBy(stack, name));
       for (const name of volumeFacts?.withDriver ?? []) this.#withDriver.add(name);
     }
     for (const { source, volumeLabels, volumeDriver, volumeOptions } of mounts) {
       const stack = volumeLabels[STACK_LABEL];
-      if (stack !== undefined) add(source, () => madeBy(stack, source));
+      if (stack !== undefined) add(source, () => createdBy(stack, source));
       if (hasDriver(volumeDriver, volumeOptions)) this.#withDriver.add(source);
     }
     for (const { source, spec } of mounts)
       add(source, () => {
         const stack = this.stackOf(spec);
         if (stack === undefined) return { stack: "", presumed: true };
-        return firm(stack === this.names.of(source) ? stack : "");
+        return definite(stack === this.names.of(source) ? stack : "");
       });
     for (const name of nodes.flatMap(({ volumes }) => volumes))
       add(name, () => ({ stack: this.names.of(name) ?? "", presumed: true }));
   }
 
-  /** A deployer gets no name by running it: the API records what they build. So this is for what admins and earlier releases deployed. */
+  /**
+   * Infers image owners for services deployed by admins or earlier releases. Deployers gain no ownership by running an image;
+   * the API records their builds instead.
+   */
   #addImages(): void {
     for (const service of this.#services) {
       const repository = repositoryOfService(service);
-      const named = this.#isOfDeployer(service) ? undefined : this.names.ofImage(repository);
+      const named = this.#isDeployerService(service) ? undefined : this.names.ofImage(repository);
       if (!named || named.stack !== this.stackOf(service.spec)) continue;
       this.#add("image", repository, repository, () => {
         const { stack, isPrivate } = named;
@@ -201,18 +208,18 @@ export class Owners {
     }
   }
 
-  /** A name stays with its stack while that is down, unless an admin gives it to another. */
+  /** A stack keeps a container name while it is down, unless an admin assigns the name to another stack. */
   #addContainerNames(): void {
     const nameOf = ({ spec }: Service) => factsIn(spec?.labels).containerName ?? spec?.name ?? "";
     const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? "";
     for (const [name, services] of Map.groupBy(this.#services, nameOf)) {
       if (!services.some(({ spec }) => factsIn(spec?.labels).containerName)) continue;
       const recorded = this.get("container-name", name)?.stack;
-      const [heir] = services.filter((each) => recorded === undefined || !this.#isOfDeployer(each));
+      const [successor] = services.filter((each) => recorded === undefined || !this.#isDeployerService(each));
       const isKept = recorded !== undefined && services.some((each) => stackOf(each) === recorded);
-      const stack = heir && !isKept ? stackOf(heir) : (recorded ?? "");
+      const stack = successor && !isKept ? stackOf(successor) : (recorded ?? "");
       const id = ownershipId("container-name", name);
-      this.#all.set(id, { id, kind: "container-name", name, ...firm(stack) });
+      this.#all.set(id, { id, kind: "container-name", name, ...definite(stack) });
     }
   }
 }

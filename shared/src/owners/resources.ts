@@ -1,12 +1,12 @@
 import { createHash } from "node:crypto";
 import { stackDomain } from "../stacks/stack.ts";
 
-/** Whether a volume with this driver and these options has its data elsewhere than in a folder of its own. */
+/** Whether a volume is backed by a plugin or device, rather than by its own local directory. */
 export function hasDriver(driver: string, options: Record<string, string>): boolean {
   return !["", "local"].includes(driver) || options.device !== undefined;
 }
 
-/** Tells whether two volumes have the same driver and options, without showing a password in those. */
+/** A digest for comparing volumes' drivers and options without exposing passwords in the options. */
 export function driverDigest(driver: string, options: Record<string, string>): string {
   const sorted = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1));
   const name = driver.replace(/:latest$/, "") || "local";
@@ -15,7 +15,7 @@ export function driverDigest(driver: string, options: Record<string, string>): s
     .digest("base64url");
 }
 
-/** Whether the DNS name is in the domain of a stack, and that is not this one. */
+/** Whether the DNS name is in another stack's domain. */
 export function isInOtherDomain(name: string, stack: string | undefined): boolean {
   const plain = name.toLowerCase().replace(/(?<!\.)\.+$/, "");
   return (
@@ -23,5 +23,5 @@ export function isInOtherDomain(name: string, stack: string | undefined): boolea
   );
 }
 
-/** The bridge by which tasks reach the outside. Its containers do not reach each other. */
+/** The bridge for tasks' outbound traffic. Containers on it are isolated from each other. */
 export const GATEWAY_BRIDGE = "creel_gwbridge";

@@ -8,7 +8,7 @@ import { STACK_LABEL } from "../stacks/stack.ts";
 /** The longest name of a stack. */
 const MAX_STACK = 63;
 
-/** What of the cluster's state tells who owns what. */
+/** The part of the cluster state that determines ownership. */
 export interface OwnersView {
   nodes(): Node[];
   services(): Service[];
@@ -18,22 +18,22 @@ export interface OwnersView {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;
 }
 
-/** Whether a user's stack means this one. A `*` at its end stands for letters, digits and `-`: `_` would end the stack in a name. */
+/** Whether a stack name or pattern matches. A trailing `*` matches letters, digits and `-`, but not the separator `_`. */
 export function matchesStack(given: string, stack: string): boolean {
   if (!given.endsWith("*")) return given === stack;
   return stack.startsWith(given.slice(0, -1)) && /^[a-zA-Z0-9-]*$/.test(stack.slice(given.length - 1));
 }
 
-/** In which stack's share of names a name lies. That decides who may make something new, not who owns what exists. */
+/** Maps names to stack namespaces. This decides who may create a resource; `Owners` decides who owns an existing one. */
 export class StackNames {
-  readonly #ofDeployers: string[];
+  readonly #deployerStacks: string[];
   readonly #patterns: string[];
   readonly #known: Set<string>;
 
-  /** `more`: stacks that may have nothing yet. */
+  /** `more` lists additional stacks, which may have no objects yet. */
   constructor(view: OwnersView, more: readonly string[]) {
-    this.#ofDeployers = directoryOf(view)?.users.flatMap(({ stacks }) => stacks) ?? [];
-    const given = [...this.#ofDeployers, ...more];
+    this.#deployerStacks = directoryOf(view)?.users.flatMap(({ stacks }) => stacks) ?? [];
+    const given = [...this.#deployerStacks, ...more];
     this.#patterns = given.filter((stack) => stack.endsWith("*"));
     const objects = [view.services(), view.networks(), view.secrets(), view.configs()].flat();
     const records = view.of(OWNERSHIPS).list();
@@ -45,16 +45,16 @@ export class StackNames {
     ]);
   }
 
-  /** Whether the stack has something, or a deployer. */
+  /** Whether the stack has any resource or a deployer. */
   has(stack: string): boolean {
     return this.#known.has(stack) || this.#patterns.some((pattern) => matchesStack(pattern, stack));
   }
 
   hasDeployer(stack: string): boolean {
-    return this.#ofDeployers.some((given) => matchesStack(given, stack));
+    return this.#deployerStacks.some((given) => matchesStack(given, stack));
   }
 
-  /** The longest stack that begins the name, before a `_`. */
+  /** The longest known stack for which the name starts with `STACK_`. */
   of(name: string): string | undefined {
     for (let end = Math.min(name.length, MAX_STACK); end > 0; end--)
       if (name[end] === "_" && this.has(name.slice(0, end))) return name.slice(0, end);
@@ -62,20 +62,20 @@ export class StackNames {
   }
 
   /**
-   * The stack after which a repository is named, as a whole or in the part after its registry's last `/`. `isPrivate`: it has the
-   * form `STACK_NAME`, which public images do not have.
+   * The stack that an image repository is named after. With a registry, only the last path segment counts. `isPrivate` means
+   * that the repository has the form `STACK_NAME`, which public images never have.
    */
   ofImage(repository: string): { stack: string; isPrivate: boolean } | undefined {
     const name = hasRegistry(repository) ? repository.slice(repository.lastIndexOf("/") + 1) : repository;
     for (let end = Math.min(name.length, MAX_STACK); end > 0; end--) {
-      const stack = /^($|\/|[_-][^/]*$)/.test(name.slice(end)) && this.#inAnyCase(name.slice(0, end));
+      const stack = /^($|\/|[_-][^/]*$)/.test(name.slice(end)) && this.#findIgnoringCase(name.slice(0, end));
       if (stack) return { stack, isPrivate: name === repository && name[end] === "_" };
     }
     return undefined;
   }
 
-  /** Names of images have no capitals. */
-  #inAnyCase(name: string): string | undefined {
+  /** Image names are lowercase, but stack names need not be. */
+  #findIgnoringCase(name: string): string | undefined {
     if (this.has(name)) return name;
     const known = [...this.#known].find((stack) => stack.toLowerCase() === name);
     const pattern = this.#patterns.find((each) => matchesStack(each.toLowerCase(), name));

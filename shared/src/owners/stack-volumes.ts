@@ -10,7 +10,7 @@ import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 import { expandedUsesOf, volumeOwnerOn } from "./uses.ts";
 
-/** Adds what the stack's services and its record declare as its own, and as external. */
+/** Extends a selection with the own and external volumes that the stack's services and record declare. */
 export function withStoredDeclarations(
   view: OwnersView,
   stack: string,
@@ -56,7 +56,7 @@ export function removableVolumes(
   return { volumes, warnings: [...warnings, ...replacedDataWarnings(view, volumes)] };
 }
 
-/** For each volume that something outside the stack uses: what does. */
+/** Maps each volume that is used outside the stack to a description of its user. */
 export function otherUsers(view: OwnersView, stack: string): Map<string, string> {
   const users = new Map<string, string>();
   for (const { id, source, volumes } of view.of(STACK_RECORDS).list())

@@ -1,4 +1,4 @@
-// What services use outside themselves, and which stacks own and use those things. No name is taken apart here.
+// Lists the resources that services use, and their owning stacks. Ownership here comes from labels, never from parsing names.
 
 import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
 import type { Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
@@ -6,20 +6,20 @@ import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 
-/** Something of the cluster that a service uses. */
+/** A cluster resource that a service uses. */
 export interface Use {
   kind: "volume" | "device" | "path" | "network" | "secret" | "config";
-  /** A volume's may have templates. A device's begins with its server. */
+  /** A volume name may contain templates. A device name starts with its server's address. */
   name: string;
   readOnly?: boolean;
-  /** The stack declares it as its own, and not as external. */
+  /** The stack declares the resource as its own rather than external. */
   declared?: boolean;
 }
 
-/** Paths that are the node's own, and no stack's data. */
-const OF_NODE = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
+/** System paths, which are never a stack's data. */
+const SYSTEM_PATH = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
 
-/** What a spec uses. It may have its networks by id or by name. */
+/** The resources that a spec uses. The spec may refer to networks by id or by name. */
 export function usesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
   const { networks, container } = spec.task;
   const networkName = (target: string) =>
@@ -36,7 +36,7 @@ function usesOfMount(mount: Mount, spec: ServiceSpec): Use[] {
   const { readOnly, source, volumeLabels, volumeOptions } = mount;
   const path = hostPathOf(mount);
   const uses: Use[] =
-    path === undefined || OF_NODE.test(path) ? [] : [{ kind: "path", name: path, readOnly }];
+    path === undefined || SYSTEM_PATH.test(path) ? [] : [{ kind: "path", name: path, readOnly }];
   if (!isNamedVolume(mount)) return uses;
   const name = source.replace(/\{\{ ?\.Service\.Name ?\}\}/g, spec.name);
   const declared = STACK_LABEL in volumeLabels && volumeLabels[STACK_LABEL] === spec.labels[STACK_LABEL];
@@ -53,7 +53,7 @@ export function volumeOwnerOn({ description }: Node, name: string): string | und
   return Object.hasOwn(stacks, name) ? stacks[name] : undefined;
 }
 
-/** The stacks in the labels of what has this name. Each node has its own volume of a name. */
+/** The stacks that own the resource by label. A volume can have several owners, because each node has its own instance. */
 export function ownersOf(view: OwnersView, { kind, name }: Use): string[] {
   if (kind === "path" || kind === "device") return [];
   if (kind === "volume") return [...new Set(view.nodes().flatMap((node) => volumeOwnerOn(node, name) ?? []))];
@@ -63,7 +63,7 @@ export function ownersOf(view: OwnersView, { kind, name }: Use): string[] {
 
 const MAX_SLOTS = 1_000;
 
-/** What a spec uses, with a volume for each replica in place of a name with `{{.Task.Slot}}`. */
+/** Like {@link usesOf}, but expands `{{.Task.Slot}}` for each replica and drops names with other templates. */
 export function expandedUsesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
   const replicas = spec.mode?.$case === "replicated" ? spec.mode.value.replicas : 1;
   const length = Math.min(Math.max(replicas, 1), MAX_SLOTS);

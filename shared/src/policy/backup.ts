@@ -32,7 +32,7 @@ export interface BackupPolicy extends VolumeBackup {
   continuous: { database: string; synchronous: boolean; mount: Mount } | undefined;
 }
 
-/** What the labels of a mounted volume say. */
+/** The backup settings in a mounted volume's labels. */
 export function volumeBackupOf({ volumeLabels }: Partial<Mount>): VolumeBackup {
   return {
     isEnabled: readLabel(volumeLabels, "creel.backup"),
@@ -49,7 +49,7 @@ export function backupExclusion(
   return backup.excluded.includes(posix.resolve("/", mount.target)) ? "creel.backup.exclude" : undefined;
 }
 
-/** Valid labels take effect even beside an invalid one, so that a typo that an earlier release accepted stops no backup. */
+/** Valid labels take effect even if another is invalid, so that a typo accepted by an earlier release does not stop backups. */
 export function resolveBackup(settings: Settings, spec: PolicySpec, data: DataPolicy): BackupPolicy {
   const backup: BackupPolicy = {
     isEnabled: settings.get("creel.backup"),

@@ -4,21 +4,21 @@ import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import type { LabelledRoute } from "./routes.ts";
 import type { Port } from "./spec.ts";
 
-/** A task gets at most so many different requests. */
+/** The maximum number of distinct probes per task. */
 const MAX_CHECKS = 8;
 
 type Route = Pick<LabelledRoute, "host" | "path" | "port" | "stripPath" | "redirect" | "h2c" | "tls"> & {
   https: string;
 };
 
-/** One check for each port and path of the routes, and for each further published TCP port. Each port comes before a second path. */
+/** One check per route port and path, and per other published TCP port. Every port gets one check before any gets a second. */
 export function checksOf(
   { checkPath }: { checkPath: string | undefined },
   routes: Route[],
   published: Port[] = [],
 ): Check[] {
   const pathFor = (path: string): string => checkPath ?? path;
-  const ofRoutes = routes
+  const routeChecks = routes
     .filter(({ redirect }) => redirect === "")
     .sort((a, b) => a.path.length - b.path.length)
     .map(({ host, path, port, stripPath, h2c, tls, https }) => ({
@@ -31,10 +31,10 @@ export function checksOf(
       tls,
       https: https !== "off",
     }));
-  const ofPorts = published
+  const portChecks = published
     .filter(
       ({ protocol, targetPort }) =>
-        (protocol || "tcp") === "tcp" && !ofRoutes.some(({ port }) => port === targetPort),
+        (protocol || "tcp") === "tcp" && !routeChecks.some(({ port }) => port === targetPort),
     )
     .map(({ targetPort: port }) => ({
       name: `port ${port}`,
@@ -46,7 +46,7 @@ export function checksOf(
       tls: false,
       https: false,
     }));
-  const all = [...ofRoutes, ...ofPorts];
+  const all = [...routeChecks, ...portChecks];
   const firstBy = (key: (check: Check) => unknown) =>
     [...Map.groupBy(all, key).values()].flatMap((same) => same.slice(0, 1));
   const checks = new Set([...firstBy(({ port }) => port), ...firstBy(({ port, path }) => `${port}${path}`)]);

@@ -1,4 +1,4 @@
-// May two copies of a replica run at once?
+// Decides whether a replica's old and new task may run at the same time.
 
 import { isNamedVolume } from "../data/volume-mounts.ts";
 import { joinedServices } from "../stacks/stack.ts";
@@ -12,20 +12,20 @@ export interface Order {
   reason: string;
 }
 
-/** What keeps two copies apart. Each text is a reason. */
+/** Constraints on running two tasks of one replica at once. Each string gives the reason for its constraint. */
 export interface Copies {
-  /** Not even on different nodes. */
+  /** The tasks must never overlap, even on different nodes. */
   singleton: string | undefined;
-  /** Not during an update, which may put both on one node. Data is not considered. */
+  /** The tasks must not overlap during an update, which may put both on one node. Data is not considered here. */
   exclusive: string | undefined;
-  /** Its replicas already run on one node, so they can share what they mount under the same name. */
+  /** Replicas may already run on the same node, so they must tolerate sharing their mounts. */
   shareNode: boolean;
 }
 
 const stopFirst = (reason: string): Order => ({ order: "stop-first", reason });
 const startFirst = (reason: string): Order => ({ order: "start-first", reason });
 
-/** Finds what only one task can have. */
+/** Finds the settings and resources that prevent tasks from overlapping. */
 export function resolveCopies(settings: Settings, spec: PolicySpec): Copies {
   const { mode, task } = spec;
   const singleton = singletonReason(settings, spec);
@@ -62,7 +62,7 @@ export function moveOrder({ singleton }: Copies, { volumes, written }: DataPolic
   return volume ? stopFirst(`keeps data in ${mountText(volume)}`) : startFirst("has no volume to hand over");
 }
 
-/** The order of an update that keeps the service's mounts and ports. Only a stack's deployments choose start-first themselves. */
+/** The order of an update that keeps the service's mounts and ports. Only stack deployments choose start-first automatically. */
 export function updateOrder(
   {
     copies,

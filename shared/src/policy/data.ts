@@ -6,26 +6,29 @@ import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 
-/** Such a name means another volume for each node or task, so no task returns to it. */
-const NOT_OF_A_SLOT = /\.Node\b|\.Task\.(ID|Name)\b/;
-/** For a refresh, and for the missed heartbeats. */
+/** These templates yield a different volume for each node or task, so a slot is not tied to the volume. */
+const PER_NODE_OR_TASK = /\.Node\b|\.Task\.(ID|Name)\b/;
+/** Time for one standby refresh, and for detecting the missed heartbeats. */
 const FAILOVER_SLACK_MS = 40_000;
 
 /** Where a service keeps data. */
 export interface DataPolicy {
-  /** Who owns the data that it writes: its stack, or else the service itself. Undefined: the admins, who may configure any data. */
+  /**
+   * The owner of the data: the service's stack, or else the service itself. Undefined means the admins, who may configure any
+   * data.
+   */
   owner: string | undefined;
-  /** Any node's volumes and directories will do. */
+  /** The data is disposable, so tasks may run on any node. */
   isCache: boolean;
-  /** The local volumes that its tasks stay with. */
+  /** The local volumes that pin tasks to their node. */
   volumes: Mount[];
-  /** All volumes and host paths that it can write to, including caches. */
+  /** All writable volumes and host paths, including caches. */
   written: Mount[];
   /** Docker's containers may write to its directories too. */
   isSharedWithDocker: boolean;
 }
 
-/** What protects a service's data from the loss of its node. */
+/** How a service's data is protected against the loss of its node. */
 export interface RecoveryPolicy {
   standby: { intervalMs: number } | undefined;
   failover: { maxLossMs: number } | undefined;
@@ -43,7 +46,7 @@ export function localVolumes(mounts: Mount[]): Mount[] {
       isNamedVolume(mount) &&
       (mount.volumeDriver === "" || mount.volumeDriver === "local") &&
       mount.volumeOptions.device === undefined &&
-      !(isTemplate(mount.source) && NOT_OF_A_SLOT.test(mount.source)),
+      !(isTemplate(mount.source) && PER_NODE_OR_TASK.test(mount.source)),
   );
 }
 
@@ -70,7 +73,7 @@ function ownerOf({ name = "", labels }: PolicySpec): string | undefined {
   return name.includes("_") ? `service ${name}` : undefined;
 }
 
-/** Whether a copy that is refreshed at this interval is always new enough. */
+/** Whether a standby copy refreshed at this interval always stays within the accepted data loss. */
 export const isOftenEnough = (intervalMs: number, maxLossMs: number): boolean =>
   intervalMs + FAILOVER_SLACK_MS <= maxLossMs;
 

@@ -1,4 +1,4 @@
-// Which services does a service need at run time?
+// Determines a service's runtime dependencies.
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
@@ -6,7 +6,7 @@ import { nameCandidates, type PolicySpec, type StackContext } from "./spec.ts";
 
 /** A host in a URL, or with a port: `postgres://user@db/name`, `db:5432` */
 const ADDRESS = /\/\/(?:[^\s/@]*@)?([\w.-]+)|(?<![\w.-])([\w.-]+):\d/g;
-/** A bare name needs a key that announces a host: `POSTGRES_USER=app` does not refer to the service `app`. */
+/** A bare name counts only after a host-like key: `POSTGRES_USER=app` does not refer to the service `app`. */
 const HOST_SETTING = /(?:host|hostname|addr|address|addresses|server|endpoint|broker|url|uri)s?=([\w.,-]+)/gi;
 
 /** A service that another one needs. It may not exist. */
@@ -17,7 +17,10 @@ export interface RuntimeDependency {
   isGuess: boolean;
 }
 
-/** Those in `depends_on`, and those in `creel.depends-on` or else the guessed ones. `required: false` overrides all. */
+/**
+ * Combines `depends_on` with `creel.depends-on` or, without that label, with hosts found in the environment and command. A
+ * service marked `required: false` is always excluded.
+ */
 export function resolveDependencies(
   settings: Settings,
   spec: PolicySpec,
@@ -44,7 +47,7 @@ export function resolveDependencies(
   return [...found.values()];
 }
 
-/** Whether one can depend on the other: they are in one stack, or on a common network. */
+/** Whether two services can depend on each other: they share a stack or a network. */
 export function areRelated({ spec: a }: Pick<Service, "spec">, { spec: b }: Pick<Service, "spec">): boolean {
   if (a.name === b.name || (STACK_LABEL in a.labels && a.labels[STACK_LABEL] === b.labels[STACK_LABEL]))
     return true;

@@ -1,15 +1,15 @@
 // The API and the encoded spec carry these facts as labels, which all releases understand. Only this file knows the labels.
 import { readLabel } from "../labels/table.ts";
 
-/** What Creel has noted about a service. */
+/** Metadata that Creel itself records on a service. */
 export interface ServiceFacts {
-  /** Of a job that `creel stack run` has made: the service that it is a copy of. */
+  /** For a job created by `creel stack run`: the service that it was copied from. */
   readonly runOf?: string | undefined;
-  /** Of the job of a `pre_start` hook: the hook's service. The job runs again when that one's tasks are replaced. */
+  /** For a `pre_start` hook's job: the hook's service. The job reruns when that service's tasks are replaced. */
   readonly preStartOf?: string | undefined;
-  /** `creel up` has made it a job, although its compose file does not give it that mode. */
+  /** `creel up` inferred the job mode; the compose file does not set it. */
   readonly isImpliedJob: boolean;
-  /** The virtual addresses that a new service gets on their networks. */
+  /** The virtual IP addresses to assign when the service is created. */
   readonly addresses: string[];
   /** Its `container_name`, by which compose files of other stacks refer to it. */
   readonly containerName?: string | undefined;

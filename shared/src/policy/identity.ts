@@ -1,4 +1,4 @@
-// What a replica keeps from one task to the next.
+// Decides whether a replica keeps its container and host name from one task to the next.
 import { dataMounts } from "../data/volume-mounts.ts";
 import { type DataPolicy, mountText } from "./data.ts";
 import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
@@ -13,7 +13,7 @@ export interface Kept {
 export interface Identity {
   /** After a crash or reboot, the next task restarts the same container. */
   container: Kept;
-  /** Creel assigns each replica a host name, which all its containers have. */
+  /** Creel assigns each replica a stable host name. */
   hostname: Kept;
 }
 
@@ -35,7 +35,7 @@ export function resolveIdentity(
   return { container: neither, hostname: neither };
 }
 
-/** Why a task's host name is not Creel's to choose; undefined if it is. */
+/** Why Creel cannot choose a task's host name; undefined if it can. */
 export function hostnameSource(task: PolicySpec["task"]): string | undefined {
   const { hostname, runOptions } = task?.container ?? {};
   if (hostname) return "sets hostname";
@@ -44,7 +44,7 @@ export function hostnameSource(task: PolicySpec["task"]): string | undefined {
   return runOptions?.networkOf ? `shares the network of ${runOptions.networkOf}` : undefined;
 }
 
-/** Such programs find their own container by taking the host name for its id. */
+/** Programs that use the API socket often assume that their host name is their container id. */
 export function mountsApiSocket(task: PolicySpec["task"]): boolean {
   const { mounts = [], runOptions } = task?.container ?? {};
   return Boolean(runOptions?.apiSocket) || mounts.some((mount) => API_SOCKET.test(mount.source));

@@ -3,7 +3,7 @@ import type { Members } from "../gen/creel/cluster/v1/objects.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 
-/** Undefined if the replicas are not members of a cluster of their own. Throws if they cannot be. */
+/** Resolves the `creel.members` labels of a clustered application. Undefined without them; throws if they are inconsistent. */
 export function resolveMembers(settings: Settings, { mode, task, update }: PolicySpec): Members | undefined {
   // older clients give a one-off task the labels of the service's containers
   if (settings.has("creel.run")) return undefined;

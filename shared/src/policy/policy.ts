@@ -1,4 +1,4 @@
-// Resolves a spec into what Creel does with the service. Other code reads this policy, and no label.
+// Resolves a service's spec into its policy. Other code reads the policy, never the labels.
 
 import { invalid } from "../errors/error.ts";
 import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
@@ -31,25 +31,25 @@ interface SpecPolicy extends RecoveryPolicy {
 
   ports: Port[];
   routes: LabelledRoute[];
-  /** It has route labels, even if they are invalid. */
+  /** The service has route labels, even if they are invalid. */
   wantsRoutes: boolean;
-  /** A published port or a route leads to its tasks. */
+  /** The service has a published port, or a route to its tasks. */
   servesVisitors: boolean;
-  /** How long a proxy that polls the API takes to notice a change of its tasks; 0 if it has none. */
+  /** How long the user's own API-polling proxy, such as Traefik, takes to notice task changes; 0 without one. */
   discoveryMs: number;
   checks: Check[];
   /** The path that the user has chosen for checks. Empty: they only open a connection. */
   checkPath: string | undefined;
   /** `tasks.NAME` also resolves to tasks that are starting. */
   resolvesStartingTasks: boolean;
-  /** The other stacks whose routes may call it. */
+  /** The other stacks whose routes may call the service. */
   sharedWith: string[];
 
   schedule: Schedule | undefined;
-  /** It has the label for a schedule, even if that is invalid. */
+  /** The service has a schedule label, even if it is invalid. */
   wantsSchedule: boolean;
   scaling: ScalingRule | undefined;
-  /** The rule in its labels, even if that does not suit the service. */
+  /** The rule in the labels, even if it is not applicable to the service. */
   wantedScaling: ScalingRule | undefined;
   sleep: SleepPolicy | undefined;
   members: Members | undefined;
@@ -62,12 +62,12 @@ interface SpecPolicy extends RecoveryPolicy {
   issues: Issue[];
 }
 
-/** What a service is. It is shared between callers, and must not be changed. */
+/** A service's resolved policy. It is shared between callers, and must not be mutated. */
 export interface ServicePolicy extends SpecPolicy {
   role: Role;
   updates: Order;
   identity: Identity;
-  /** A function, since it scans the environment. */
+  /** Computed lazily, because it scans the environment. */
   dependencies(): RuntimeDependency[];
 }
 
@@ -88,7 +88,7 @@ export function policyOf(spec: PolicySpec = NO_SPEC, stack?: StackContext): Serv
   return stack ? withStack(known.policy, known.settings, spec, stack) : known.policy;
 }
 
-/** The policy as far as a task records it: without its service's mode and published ports. */
+/** A partial policy from a task's record, which lacks the service's mode and published ports. */
 export function policyOfTask({ serviceLabels, spec }: Pick<Task, "serviceLabels" | "spec">): ServicePolicy {
   return policyOf({ labels: serviceLabels, task: spec });
 }

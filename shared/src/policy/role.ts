@@ -1,15 +1,16 @@
-// Is it a server, a worker or a job? The client asks when it converts a compose file, and the managers when a task exits.
+// Classifies a service as a server, worker or job. The client uses this to convert a compose file, and the managers when a task
+// exits.
 import type { Settings } from "./settings.ts";
 import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
 
-/** A guessed job that runs for this long is taken for a server, and a guessed server that exits sooner for a job. */
+/** A guessed job that runs this long is treated as a server; a guessed server that exits sooner is treated as a job. */
 export const ONE_OFF_MS = 60_000;
-/** Nothing waits for a guessed worker, so it may be a long import. */
+/** The threshold for a guessed worker. Nothing waits for it, so it may be a long one-off task such as an import. */
 const LONG_ONE_OFF_MS = 3_600_000;
 /** By default, Traefik lists the tasks every 15 s, and applies a change within 2 s. */
 const TRAEFIK_POLL_MS = 18_000;
 
-/** What a service is for. */
+/** A service's declared or inferred role. */
 export interface Role {
   /** A server accepts connections, a worker runs without them, and a job runs to completion. */
   kind: "server" | "worker" | "job";
@@ -18,7 +19,7 @@ export interface Role {
   isGuess: boolean;
   /** Who connects to a server through Creel. */
   clients?: "visitors" | "services";
-  /** A task that exits with code 0 within this time has done its work. A later exit is an outage. */
+  /** A task that exits with code 0 within this time has completed. A later exit is an outage. */
   doneWithinMs: number;
   /** Without a restart policy, a task that exits with code 0 is not restarted. */
   mayEnd: boolean;
@@ -38,7 +39,7 @@ export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackCo
   const { awaitedAs = [], looksOneOff = false } = stack ?? {};
   const canBeJob = !spec.mode || hasJobMode(spec);
   const declared = settings.get("creel.role");
-  const entrance = settings.uses("routes")
+  const ingressReason = settings.uses("routes")
     ? "has a route"
     : spec.endpoint?.ports.length
       ? "publishes a port"
@@ -49,14 +50,14 @@ export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackCo
   if (canBeJob && declared === "job") return certain("job", "label creel.role");
   if (hasJobMode(spec) && !looksOneOff) return certain("job", "has a job mode");
   if (declared === "worker") return certain("worker", "label creel.role");
-  if (declared === "server") return certain("server", "label creel.role", entrance ? "visitors" : "services");
-  if (entrance) return certain("server", entrance, "visitors");
+  if (declared === "server") return certain("server", "label creel.role", ingressReason ? "visitors" : "services");
+  if (ingressReason) return certain("server", ingressReason, "visitors");
   if (awaitedAs.includes("healthy"))
     return certain("server", "another service waits for it to be healthy", "services");
   return guessRole(settings, spec, awaitedAs.length > 0, looksOneOff);
 }
 
-/** How long the user's own proxy may go on using the address of a task that is no longer wanted. */
+/** How long the user's own proxy may keep using the address of a task that is being stopped. */
 export function resolveDiscoveryMs({ labels }: Settings): number {
   const names = Object.keys(labels).filter((name) => name.startsWith("traefik."));
   const usesVirtualIp = names.some((name) => /\.lbswarm$/i.test(name) && labels[name] === "true");

@@ -14,17 +14,17 @@ import { type Field, fieldName, HSTS, type RouteRules } from "../services/route-
 
 /** How the requests of a route are treated. */
 export interface RouteOptions {
-  /** 0: the only one that the task's image exposes. */
+  /** The container port; 0 means the image's only exposed port. */
   port: number;
-  /** Whether tasks get the path without the route's. */
+  /** Whether to strip the route's path prefix before forwarding. */
   stripPath: boolean;
   /** A URL to which the request's path and query are appended; empty: requests go to tasks. */
   redirect: string;
-  /** `redirect`: HTTP leads to HTTPS; `optional`: both are served; `off`: HTTP alone. */
+  /** `redirect`: HTTP redirects to HTTPS; `optional`: both are served; `off`: HTTP only. */
   https: "redirect" | "optional" | "off";
-  /** Whether tasks are asked by HTTP/2 without TLS. */
+  /** Whether to connect to tasks by HTTP/2 without TLS. */
   h2c: boolean;
-  /** Whether tasks are asked by HTTPS. */
+  /** Whether to connect to tasks by HTTPS. */
   tls: boolean;
   /** False: TLS clients of the host get HTTP/1.1 if they support it. Absent without the label. */
   http2?: boolean;
@@ -33,18 +33,18 @@ export interface RouteOptions {
   basicAuth: string;
   /** The names of secrets that together hold a certificate, its chain and its key. */
   certificate: string[];
-  /** Subnets of the clients that are let in; empty: all. */
+  /** The allowed client subnets; empty allows all. */
   allow: string[];
   /** Bytes; 0: no limit. */
   maxBody: number;
-  /** For each client and node. */
+  /** The rate limit per client and node. */
   rate: { requests: number; seconds: number } | undefined;
   log: boolean;
-  /** For a task's answer to begin; 0: the default. */
+  /** How long a task may take to start its response; 0 for the default. */
   timeoutSeconds: number;
-  /** For a client to send or read more of a body; 0: the default. */
+  /** How long a client may pause while sending or reading a body; 0 for the default. */
   clientTimeoutSeconds: number;
-  /** Undefined if the route has none of their labels. */
+  /** Undefined if the route has no rule labels. */
   rules: RouteRules | undefined;
 }
 
@@ -79,21 +79,21 @@ class RouteLabels {
   }
 }
 
-/** The routes that valid route labels describe. Throws if they do not fit together. */
+/** Builds routes from individually valid labels. Throws if the labels are inconsistent. */
 export function resolveRoutes(labels: Labels): LabelledRoute[] {
   const routes = new Map<string, LabelledRoute>();
   for (const [prefix, names] of Map.groupBy(Object.keys(labels), (name) => routePrefix(name, labels))) {
     const route = new RouteLabels(prefix, names, labels);
     const hosts = route.get("creel.http.hosts");
-    if (!hosts) throw wrong(names[0] ?? prefix, `the route needs ${prefix}hosts`);
+    if (!hosts) throw invalidLabel(names[0] ?? prefix, `the route needs ${prefix}hosts`);
     const paths = route.get("creel.http.paths") ?? ["/"];
     const options = optionsOf(route);
     if (routes.size + hosts.length * paths.length > MAX_ROUTES)
-      throw wrong(`${prefix}hosts`, `a service has at most ${MAX_ROUTES} routes`);
+      throw invalidLabel(`${prefix}hosts`, `a service has at most ${MAX_ROUTES} routes`);
     for (const host of hosts) {
       for (const path of paths) {
         const id = host + path;
-        if (routes.has(id)) throw wrong(`${prefix}hosts`, `the service claims ${id} twice`);
+        if (routes.has(id)) throw invalidLabel(`${prefix}hosts`, `the service claims ${id} twice`);
         routes.set(id, { id, host, path, ...options });
       }
     }
@@ -137,7 +137,7 @@ function rulesOf(route: RouteLabels): RouteRules {
     ["error-statuses", "error-page"],
   ])
     if (prefix + key in all && !(prefix + needed in all))
-      throw wrong(prefix + key, `it needs ${prefix}${needed}`);
+      throw invalidLabel(prefix + key, `it needs ${prefix}${needed}`);
   return {
     requestHeaders: headersOf(route, "request-header"),
     responseHeaders: headersOf(route, "response-header"),
@@ -157,21 +157,21 @@ function headersOf({ prefix, names, all }: RouteLabels, key: "request-header" | 
   for (const label of names.filter((each) => each.startsWith(start))) {
     const name = fieldName(label.slice(start.length));
     const value = readLabel(all, `creel.http.${key}.NAME`, label) ?? "";
-    if (name === undefined) throw wrong(label, "a route may not change this header");
+    if (name === undefined) throw invalidLabel(label, "a route may not change this header");
     if (name === "host" && !/^[\w.-]+(:\d{1,5})?$/.test(value))
-      throw wrong(label, "its value must be a host");
-    if (fields.has(name)) throw wrong(label, "another label sets the same header");
+      throw invalidLabel(label, "its value must be a host");
+    if (fields.has(name)) throw invalidLabel(label, "another label sets the same header");
     if (fields.set(name, { name, value }).size > MAX_HEADERS)
-      throw wrong(label, `a route can change at most ${MAX_HEADERS} headers`);
+      throw invalidLabel(label, `a route can change at most ${MAX_HEADERS} headers`);
   }
   return [...fields.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function wrong(label: string, why: string): CreelError {
+function invalidLabel(label: string, why: string): CreelError {
   return invalid(`label ${label.slice(0, 100)}: ${why}`);
 }
 
-/** The URLs at which visitors find these routes, each host once. Redirects and wildcards are left out. The shortest comes first. */
+/** One public URL per host, shortest first. Redirects and wildcards are omitted. */
 export function addressesOf(all: LabelledRoute[]): string[] {
   const routes = all
     .filter(({ host, redirect }) => !host.includes("*") && redirect === "")

@@ -6,7 +6,7 @@ import type { LabelledRoute } from "./routes.ts";
 import { type Settings, sectionOf } from "./settings.ts";
 import { hasMacAddress, type PolicySpec } from "./spec.ts";
 
-/** The requests in flight that a replica is meant to have, if the rule names no load. */
+/** The target number of concurrent requests per replica, if the rule sets no target. */
 export const DEFAULT_REQUESTS = 10;
 const DEFAULT_IDLE_MS = 15 * 60_000;
 const DEFAULT_DOWN_AFTER_MS = 5 * 60_000;
@@ -17,44 +17,44 @@ export const RULE_LABELS: readonly string[] = Object.keys(SCALE_LABELS).filter(
   (name) => sectionOf(name) === "scaling",
 );
 
-/** A number that a service's tasks report by HTTP. */
+/** A custom metric that a service's tasks expose over HTTP. */
 export interface Metric {
   port: number;
   path: string;
-  /** Of a sample in Prometheus's text format. Undefined: the answer is the number alone. */
+  /** The metric name in Prometheus text format. Undefined if the response is a plain number. */
   name: string | undefined;
-  /** How much of it one replica deals with. */
+  /** The target value per replica. */
   target: number;
   /** `max`: each task reports the number of the whole service. `sum`: each reports its own. */
   combine: "max" | "sum";
 }
 
-/** How many replicas a service has, as its labels say. The load that needs most decides. */
+/** An autoscaling rule. With several targets, the one that requires the most replicas wins. */
 export interface ScalingRule {
   min: number;
   max: number;
-  /** The share of its processor time that a replica is meant to use: 0.7 for 70%. */
+  /** The target CPU usage per replica: 0.7 for 70%. */
   cpu: number | undefined;
-  /** The requests in flight that a replica is meant to have. */
+  /** The target number of concurrent requests per replica. */
   requests: number | undefined;
   metric: Metric | undefined;
   /** How long the load has to be lower before replicas are removed. */
   downAfterMs: number;
-  /** The service sleeps after so long without a request. Set if, and only if, `min` is 0. */
+  /** The idle timeout before scaling to zero. Set if and only if `min` is 0. */
   idleMs: number | undefined;
 }
 
 /** When a service scales to zero. */
 export interface SleepPolicy {
-  /** After so long without a request. Undefined for a service without a route. */
+  /** The idle timeout. Undefined for a service without a route. */
   idleMs: number | undefined;
-  /** How long a request waits for it to wake. */
+  /** How long a request waits for the service to wake. */
   waitMs: number;
-  /** It sleeps only while these do. The names are as in the label. */
+  /** The service sleeps only while these services do. Names are as written in the label. */
   dependents: string[];
 }
 
-/** The rule that the labels describe. Throws if they do not fit together. */
+/** The rule that the labels describe. Throws if they are inconsistent. */
 export function resolveRule(settings: Settings): ScalingRule {
   const min = settings.get("creel.scale.min") ?? 1;
   const cpu = settings.get("creel.scale.cpu");
@@ -94,38 +94,38 @@ function metricOf(settings: Settings): Metric | undefined {
   return { ...source, name: settings.get("creel.scale.metric.name"), target, combine };
 }
 
-/** Returns the rule, or throws if it does not suit the service. */
+/** Returns the rule, or throws if it cannot apply to the service. */
 export function applicableRule(
   rule: ScalingRule,
   spec: PolicySpec,
   routes: LabelledRoute[],
   data: DataPolicy,
 ): ScalingRule {
-  const refusal = (why: string): Error => invalid(`service ${spec.name} ${why}`);
+  const rejection = (why: string): Error => invalid(`service ${spec.name} ${why}`);
   if (spec.mode?.$case !== "replicated")
-    throw refusal("cannot have a scaling rule: autoscaling needs the mode replicated");
+    throw rejection("cannot have a scaling rule: autoscaling needs the mode replicated");
   if (spec.task?.members)
-    throw refusal("cannot have a scaling rule: its members depend on each other, so scale it manually");
+    throw rejection("cannot have a scaling rule: its members depend on each other, so scale it manually");
   const isRouted = routes.some(({ redirect }) => redirect === "");
   if (rule.min === 0 && !isRouted)
-    throw refusal("has no route, so no request could wake it: give it a route, or a minimum of 1");
+    throw rejection("has no route, so no request could wake it: give it a route, or a minimum of 1");
   if (rule.requests !== undefined && !isRouted)
-    throw refusal(
+    throw rejection(
       "has no route, so its requests cannot be counted: give it a route, or scale it by --cpu or --metric (the labels creel.scale.cpu and creel.scale.metric)",
     );
   if (rule.cpu !== undefined && rule.cpu >= 1 && spec.task?.limits?.nanoCpus)
-    throw refusal("cannot use more than its CPU limit: set creel.scale.cpu below 100%");
+    throw rejection("cannot use more than its CPU limit: set creel.scale.cpu below 100%");
   const volume = data.volumes.find(({ readOnly }) => !readOnly);
   if (volume && rule.max > 1)
-    throw refusal(
+    throw rejection(
       `keeps the data of ${volume.target} in volume ${volume.source}, so it scales between 0 and 1 at most, not up to ${rule.max}. If the volume is only a cache, give the service the label creel.volumes=anywhere`,
     );
   if (rule.max > 1 && hasMacAddress(spec))
-    throw refusal("has a MAC address, which only one task can have, so it scales between 0 and 1 at most");
+    throw rejection("has a MAC address, which only one task can have, so it scales between 0 and 1 at most");
   return rule;
 }
 
-/** Undefined for a service that never sleeps. Throws if it cannot. */
+/** Undefined for a service that never sleeps. Throws if `creel.scale.with` cannot apply to the service. */
 export function resolveSleep(
   settings: Settings,
   spec: PolicySpec,
@@ -153,22 +153,22 @@ export function resolveSleep(
   return sleep;
 }
 
-/** The fewest replicas of a service that is awake. */
+/** The minimum number of replicas while the service is awake. */
 export function floorOf({ min }: ScalingRule): number {
   return Math.max(min, 1);
 }
 
-/** The number nearest to `replicas` that the rule allows a service that is awake. */
+/** Clamps `replicas` to the rule's range for a service that is awake. */
 export function withinRule(rule: ScalingRule, replicas: number): number {
   return Math.min(Math.max(replicas, floorOf(rule)), rule.max);
 }
 
-/** Whether there is a rule, and it goes by a load. */
+/** Whether there is a rule with a request, CPU or custom metric target. */
 export function namesLoad(rule: ScalingRule | undefined): boolean {
   return (rule?.requests ?? rule?.cpu ?? rule?.metric) !== undefined;
 }
 
-/** What a user is told who sets the number of replicas of a service with this rule. */
+/** The warning for a user who manually scales an autoscaled service. */
 export function goesOnText(name: string, replicas: number, { min, max }: ScalingRule): string {
   return `${name} has a scaling rule, which continues from ${replicas} and keeps it between ${min} and ${max}: for a fixed number, use creel service scale ${name}=${replicas} --no-rule`;
 }

@@ -4,11 +4,11 @@ import { hasJobMode, type PolicySpec } from "./spec.ts";
 
 const DEFAULT_DEADLINE_MS = 3_600_000;
 
-/** When a job runs, as its labels say. */
+/** A job's cron schedule. */
 export interface Schedule {
   pattern: string;
   timeZone: string;
-  /** What happens at a time at which the previous run has not ended. */
+  /** The action when a run is due while the previous one is still active. */
   overlap: "skip" | "replace";
   /** How late a run may start. */
   deadlineMs: number;
@@ -16,7 +16,7 @@ export interface Schedule {
   timeoutMs: number;
 }
 
-/** Throws if the service is not a job. */
+/** Undefined without a schedule. Throws if the service has one but is not a job. */
 export function resolveSchedule(settings: Settings, spec: PolicySpec): Schedule | undefined {
   const pattern = settings.get("creel.schedule");
   if (pattern === undefined) {

@@ -1,4 +1,4 @@
-// Finds the firewall of this machine that closes TCP ports. ufw and firewalld are judged by the rules that they have loaded.
+// Detects host firewalls that block TCP ports. ufw and firewalld are evaluated through the kernel rules that they have loaded.
 
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 30_000;
 const ROUTES = "/proc/net/route";
 const LEGACY_TABLES = "/proc/net/ip_tables_names";
 
-/** What the host's rules do with visitors. */
+/** The ports that the host's firewalls block or restrict. */
 export interface FirewallReport {
   closed: number[];
   /** Open to certain clients only. */
@@ -32,7 +32,7 @@ export interface FirewallReport {
 
 interface Firewall {
   name: NonNullable<FirewallReport["firewall"]>;
-  access(visit: Visit): Access;
+  access(packet: Visit): Access;
   command(ports: number[]): string;
   nodeRules(traffic: NodeTraffic): string;
 }
@@ -40,29 +40,29 @@ interface Firewall {
 /** Runs a program on a machine. Returns its output, which is empty if it is missing or fails. */
 type Run = (program: string, ...args: string[]) => Promise<string>;
 
-/** Reads the rules, which needs root. Those that cannot be read close nothing. */
+/** Evaluates the firewall rules for the ports. Needs root; unreadable rules are assumed to block nothing. */
 export async function inspectFirewall(ports: number[]): Promise<FirewallReport> {
   const uplink = uplinkName();
   const interfaces = Object.keys(networkInterfaces());
   const firewalls = await firewallsOf(outputOf);
-  const judged = firewalls.map((firewall) => ({
+  const results = firewalls.map((firewall) => ({
     firewall,
     ...Object.groupBy(ports, (port) => firewall.access({ port, uplink, interfaces })),
   }));
-  const those = (access: Access): number[] =>
-    ports.filter((port) => judged.some((each) => each[access]?.includes(port)));
-  const first = judged.find(({ closed }) => closed);
+  const portsWith = (access: Access): number[] =>
+    ports.filter((port) => results.some((each) => each[access]?.includes(port)));
+  const first = results.find(({ closed }) => closed);
   return {
-    closed: those("closed"),
-    restricted: those("restricted"),
+    closed: portsWith("closed"),
+    restricted: portsWith("restricted"),
     ...(first?.closed && { firewall: first.firewall.name, command: first.firewall.command(first.closed) }),
   };
 }
 
-/** Names the first firewall of a machine that may keep other nodes out, with the command that admits them. */
+/** Names the first firewall of a machine that may block other nodes, with the command that allows their traffic. */
 export async function nodeTrafficAdvice(run: Run, traffic: NodeTraffic): Promise<string | undefined> {
   const uplink = uplinkName(await run("cat", ROUTES));
-  // Only TCP is followed through the rules. The numbers of the UDP ports reveal a firewall that denies by default.
+  // Only TCP is simulated. Trying the UDP port numbers as TCP still reveals a default-deny firewall.
   const ports = [...traffic.tcp, ...traffic.udp];
   const first = (await firewallsOf(run)).find(({ access }) =>
     ports.some((port) => access({ port, uplink, interfaces: [] }) !== "open"),
@@ -74,13 +74,13 @@ export async function nodeTrafficAdvice(run: Run, traffic: NodeTraffic): Promise
 
 /** Names an nftables chain that drops all new connections to and from containers, with the fix. */
 export async function forwardingProblem(): Promise<string | undefined> {
-  const visit = { port: 0, isForwarded: true, uplink: undefined, interfaces: [] };
+  const packet = { port: 0, isForwarded: true, uplink: undefined, interfaces: [] };
   for (const chain of chainsAt("forward", await outputOf("nft", "-j", "list", "chains"))) {
     const { family, table, name } = chain;
-    // The engine itself opens the way through iptables and firewalld.
+    // The engine adds its own forwarding rules to iptables and firewalld.
     if (table === "creel" || table === "firewalld" || (family === "ip" && name === "FORWARD")) continue;
     const listing = await outputOf("nft", "-j", "--terse", "list", "table", family, table);
-    if (nftablesAccess(listing, chain, visit) !== "closed") continue;
+    if (nftablesAccess(listing, chain, packet) !== "closed") continue;
     const rules = ["iifname", "oifname"].flatMap((side) =>
       ["creel*", "cr-*", "ci*"].map(
         (links) => `insert rule ${family} ${table} ${name} ${side} "${links}" accept`,
@@ -116,15 +116,15 @@ async function iptablesFirewalls(run: Run): Promise<Firewall[]> {
   const hasLegacy = (await run("cat", LEGACY_TABLES)).includes("filter");
   const read = async (program: string): Promise<Firewall> => {
     const listing = await run(program, "-w", "-S");
-    const access = (visit: Visit): Access => iptablesAccess(listing, visit);
+    const access = (packet: Visit): Access => iptablesAccess(listing, packet);
     // A disabled ufw leaves empty chains behind.
     if (listing.includes("-j ufw-user-input"))
       return { name: "ufw", access, command: (ports) => `ufw allow ${ports}/tcp`, nodeRules: ufwNodeRules };
     if (listing.includes("-j INPUT_ZONES")) return firewalld(access);
-    const typed = hasLegacy ? program : "iptables";
+    const commandName = hasLegacy ? program : "iptables";
     const command = (ports: number[]): string =>
-      `${typed} -I INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT`;
-    return { name: "iptables", access, command, nodeRules: (traffic) => iptablesNodeRules(typed, traffic) };
+      `${commandName} -I INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT`;
+    return { name: "iptables", access, command, nodeRules: (traffic) => iptablesNodeRules(commandName, traffic) };
   };
   return await Promise.all(["iptables-nft", ...(hasLegacy ? ["iptables-legacy"] : [])].map(read));
 }
@@ -137,7 +137,7 @@ async function nftablesFirewalls(run: Run): Promise<Firewall[]> {
     chains.map(async (chain): Promise<Firewall> => {
       const { family, table, name } = chain;
       const listing = await run("nft", "-j", "--terse", "list", "table", family, table);
-      const access = (visit: Visit): Access => nftablesAccess(listing, chain, visit);
+      const access = (packet: Visit): Access => nftablesAccess(listing, chain, packet);
       if (table === "firewalld") return firewalld(access);
       const command = (ports: number[]): string =>
         `nft 'insert rule ${family} ${table} ${name} tcp dport { ${ports} } accept'`;

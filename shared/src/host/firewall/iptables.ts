@@ -9,7 +9,7 @@ import {
   type Visit,
 } from "./rules.ts";
 
-/** With other targets, such as LOG, the packet goes on to the next rule. */
+/** Terminating targets. With others, such as LOG, the packet continues to the next rule. */
 const TARGETS: Record<string, Rule["action"]> = {
   ACCEPT: "accept",
   NFQUEUE: "accept",
@@ -18,12 +18,12 @@ const TARGETS: Record<string, Rule["action"]> = {
   RETURN: "return",
 };
 
-/** What the INPUT chain does with a visit, from the output of `iptables -S`. */
-export function iptablesAccess(listing: string, visit: Visit): Access {
+/** Evaluates the INPUT chain for a packet, from the output of `iptables -S`. */
+export function iptablesAccess(listing: string, packet: Visit): Access {
   const chains = new Map<string, Rule[]>();
   for (const line of listing.split("\n")) {
     const [command, chain = "", ...words] = line.match(/"(?:\\.|[^"\\])*"|\S+/g) ?? [];
-    const rule = command === "-A" && parseRule(words, visit);
+    const rule = command === "-A" && parseRule(words, packet);
     if (!rule) continue;
     if (!chains.has(chain)) chains.set(chain, []);
     chains.get(chain)?.push(rule);
@@ -31,7 +31,7 @@ export function iptablesAccess(listing: string, visit: Visit): Access {
   return accessBy(chains, "INPUT", /^-P INPUT DROP/m.test(listing) ? "drop" : "accept");
 }
 
-function parseRule(words: string[], visit: Visit): Rule | undefined {
+function parseRule(words: string[], packet: Visit): Rule | undefined {
   const matches: Match[] = [];
   for (const [i, option] of words.entries()) {
     const value = words[i + 1] ?? "";
@@ -39,13 +39,13 @@ function parseRule(words: string[], visit: Visit): Rule | undefined {
       return { matches, action: TARGETS[value] ?? { chain: value, returns: option === "-j" } };
     if (!option.startsWith("-")) continue;
     const isSyn = option === "--tcp-flags" && words[i + 2] === "SYN";
-    const match = isSyn ? "yes" : matchOf(option, value, visit);
+    const match = isSyn ? "yes" : matchOf(option, value, packet);
     matches.push(words[i - 1] === "!" ? negated(match) : match);
   }
   return undefined;
 }
 
-function matchOf(option: string, value: string, visit: Visit): Match {
+function matchOf(option: string, value: string, packet: Visit): Match {
   const values = value.split(",");
   switch (option) {
     case "-m":
@@ -54,7 +54,7 @@ function matchOf(option: string, value: string, visit: Visit): Match {
     case "-p":
       return certain(["tcp", "6", "all"].includes(value));
     case "-i":
-      return interfaceMatch(values, visit);
+      return interfaceMatch(values, packet);
     case "-s":
     case "--src-range":
     case "--match-set":
@@ -67,7 +67,7 @@ function matchOf(option: string, value: string, visit: Visit): Match {
     case "--dport":
     case "--dports": {
       const ranges = values.map((range) => range.split(":").map(Number));
-      return ranges.some(([from = 0, to = from]) => from <= visit.port && visit.port <= to) ? "port" : "no";
+      return ranges.some(([from = 0, to = from]) => from <= packet.port && packet.port <= to) ? "port" : "no";
     }
     default:
       return "maybe";

@@ -67,8 +67,8 @@ export function chainsAt(wanted: "input" | "forward", listing: string): NftChain
     );
 }
 
-/** What such a chain does with a visit, from `nft -j list table`. */
-export function nftablesAccess(listing: string, base: NftChain, visit: Visit): Access {
+/** Evaluates a base chain for a packet, from the output of `nft -j list table`. */
+export function nftablesAccess(listing: string, base: NftChain, packet: Visit): Access {
   const items = itemsOf(listing);
   if (items.length === 0 || items.some(({ table }) => table?.flags?.includes("dormant"))) return "open";
   const byChain = Map.groupBy(
@@ -76,13 +76,13 @@ export function nftablesAccess(listing: string, base: NftChain, visit: Visit): A
     ({ chain }) => chain,
   );
   const chains = new Map(
-    [...byChain].map(([name, rules]) => [name, rules.flatMap(({ expr }) => parseRule(expr, visit))]),
+    [...byChain].map(([name, rules]) => [name, rules.flatMap(({ expr }) => parseRule(expr, packet))]),
   );
   return accessBy(chains, base.name, base.policy ?? "accept");
 }
 
 /** A verdict map becomes a rule for each of its entries. */
-function parseRule(statements: Statement[], visit: Visit, before: Match[] = []): Rule[] {
+function parseRule(statements: Statement[], packet: Visit, before: Match[] = []): Rule[] {
   const matches = [...before];
   for (const statement of statements) {
     const { match, vmap, jump, goto } = statement;
@@ -93,29 +93,29 @@ function parseRule(statements: Statement[], visit: Visit, before: Match[] = []):
     if (vmap) {
       if (typeof vmap.data === "string") return [{ matches, action: "accept" }];
       return vmap.data.set.flatMap(([value, verdict]) =>
-        parseRule([verdict], visit, [...matches, matchOf(vmap.key, value, visit)]),
+        parseRule([verdict], packet, [...matches, matchOf(vmap.key, value, packet)]),
       );
     }
     if (match && ["==", "in", "!="].includes(match.op)) {
-      const found = matchOf(match.left, match.right, visit);
+      const found = matchOf(match.left, match.right, packet);
       matches.push(match.op === "!=" ? negated(found) : found);
     } else if (kind !== "counter" && kind !== "log") matches.push("maybe");
   }
   return [];
 }
 
-function matchOf({ meta, ct, payload }: Field, right: Value, visit: Visit): Match {
+function matchOf({ meta, ct, payload }: Field, right: Value, packet: Visit): Match {
   const field = meta?.key ?? (ct ? `ct ${ct.key}` : `${payload?.protocol} ${payload?.field}`);
   if (/^(udp|sctp|icmp|icmpv6|igmp|ip6) /.test(field)) return "no";
-  if (visit.isForwarded && field !== "ct state") return "maybe";
+  if (packet.isForwarded && field !== "ct state") return "maybe";
   if (field === "ip saddr") return "some";
   const values = Array.isArray(right) ? right : (typeof right === "object" && right.set) || [right];
-  if (field === "tcp dport" || field === "th dport") return portMatch(values, visit);
+  if (field === "tcp dport" || field === "th dport") return portMatch(values, packet);
   if (values.some((value) => typeof value !== "string" || value.startsWith("@"))) return "maybe";
   switch (field) {
     case "iif":
     case "iifname":
-      return interfaceMatch(values.map(String), visit);
+      return interfaceMatch(values.map(String), packet);
     case "l4proto":
     case "ip protocol":
       return certain(values.includes("tcp"));

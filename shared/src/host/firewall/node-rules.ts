@@ -1,6 +1,6 @@
 // The commands that let other nodes through a host's firewall.
 
-/** What a node must accept. */
+/** The traffic that a node must accept from other nodes. */
 export interface NodeTraffic {
   /** The other nodes' addresses. */
   sources: string[];
@@ -25,7 +25,7 @@ export function ufwNodeRules(traffic: NodeTraffic): string {
     .join(" && ");
 }
 
-/** The command for firewalld. Rich rules leave the nodes in the zone in which they reach the ports of routes. */
+/** The command for firewalld. Rich rules keep the nodes in their current zone, where the route ports are open to them. */
 export function firewalldNodeRules(traffic: NodeTraffic): string {
   const ports = PROTOCOLS.flatMap((each) => traffic[each].map((port) => `port=${port} protocol=${each}`));
   const rules = traffic.sources.flatMap((source) =>

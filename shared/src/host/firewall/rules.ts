@@ -1,9 +1,9 @@
-// Follows a visitor's first packet through the rules of a firewall. In doubt, a port counts as open.
+// Simulates a connection's first packet against firewall rules. If the result is uncertain, the port counts as open.
 
-/** A new IPv4 TCP connection from an unknown client. */
+/** The first packet of an IPv4 TCP connection from an unknown client. */
 export interface Visit {
   port: number;
-  /** It is on its way to any published port of a container. */
+  /** The packet is being forwarded to an arbitrary published container port. */
   isForwarded?: boolean;
   /** The interface of the default route. */
   uplink: string | undefined;
@@ -11,23 +11,25 @@ export interface Visit {
   interfaces: string[];
 }
 
-/** Whether a condition holds. `port`: yes, and it names the port. `some`: only for certain clients. */
+/**
+ * Whether a condition matches. `port`: yes, by naming the port. `some`: only for certain clients. `maybe`: cannot be evaluated.
+ */
 export type Match = "yes" | "port" | "some" | "maybe" | "no";
 
-/** A rule that decides something, with its conditions evaluated for one visit. */
+/** A rule with a verdict or jump, whose conditions are already evaluated for one packet. */
 export interface Rule {
   matches: Match[];
   action: "accept" | "drop" | "return" | { chain: string; returns: boolean };
 }
 
-/** `restricted`: a rule opens this very port to certain clients, such as a CDN. */
+/** `restricted`: a rule opens this specific port to certain clients, such as a CDN. */
 export type Access = "open" | "restricted" | "closed";
 
 type Outcome = "accept" | "accept-port" | "restricted" | "drop" | "return";
 
-/** What a base chain with this policy does with the visit. */
+/** Collects every possible outcome of a base chain with this default policy, and returns the most permissive one. */
 export function accessBy(chains: Map<string, Rule[]>, base: string, policy: "accept" | "drop"): Access {
-  const known = new Map<string, Set<Outcome>>();
+  const memo = new Map<string, Set<Outcome>>();
 
   function outcomesOf({ action }: Rule, namesPort: boolean): Outcome[] {
     if (typeof action === "string") return [action === "accept" && namesPort ? "accept-port" : action];
@@ -36,9 +38,9 @@ export function accessBy(chains: Map<string, Rule[]>, base: string, policy: "acc
 
   function walk(chain: string, namesPort: boolean): Set<Outcome> {
     const key = `${namesPort} ${chain}`;
-    const possible = known.get(key) ?? new Set<Outcome>();
-    if (known.has(key)) return possible;
-    known.set(key, possible);
+    const possible = memo.get(key) ?? new Set<Outcome>();
+    if (memo.has(key)) return possible;
+    memo.set(key, possible);
     for (const rule of chains.get(chain) ?? []) {
       const { matches, action } = rule;
       if (matches.includes("no")) continue;
@@ -47,9 +49,9 @@ export function accessBy(chains: Map<string, Rule[]>, base: string, policy: "acc
         if (outcomes.includes("accept-port") || outcomes.includes("restricted")) possible.add("restricted");
         continue;
       }
-      const comesBack = typeof action !== "string" && action.returns && outcomes.includes("return");
-      for (const each of outcomes) if (each !== "return" || !comesBack) possible.add(each);
-      if (!comesBack && !matches.includes("maybe")) return possible;
+      const returnsHere = typeof action !== "string" && action.returns && outcomes.includes("return");
+      for (const each of outcomes) if (each !== "return" || !returnsHere) possible.add(each);
+      if (!returnsHere && !matches.includes("maybe")) return possible;
     }
     return possible.add("return");
   }
