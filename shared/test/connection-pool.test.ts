@@ -42,7 +42,7 @@ describe("the pool of connections", () => {
     return { state, listener, lease: () => pool.lease("peer", open) };
   }
 
-  it("shares one that works, and closes it when it has been idle", async () => {
+  it("shares a working connection, and closes it when idle", async () => {
     const { state, lease } = await start();
     const first = lease();
     await ready(first);
@@ -65,7 +65,7 @@ describe("the pool of connections", () => {
     await ready(lease());
   });
 
-  it("replaces one after a failure, and lets its other calls finish", async () => {
+  it("replaces a connection after a failure, and lets its other calls finish", async () => {
     const { lease } = await start();
     const [failed, other] = [lease(), lease()];
     failed.reset();

@@ -11,7 +11,7 @@ describe("durations", () => {
     assert.deepEqual(["1ns", "1.1s", "11111d"].map(durationInMillis), [1, 1_100, 959_990_400_000]);
   });
 
-  it("are not found in other text", () => {
+  it("reject malformed text", () => {
     const texts = ["", "5", "s", "-1s", "1s ", " 1s", "1 s", "1y", "1h5", "1..5s", "1constructor"];
     for (const text of [...texts, `${"9".repeat(400)}h`])
       assert.equal(durationInNanos(text), undefined, text);

@@ -14,10 +14,10 @@ describe(".dockerignore", () => {
     }
   });
   for (const pattern of ["a[", "[]", "[z-a]", "[a-]", "b\\"])
-    it(`is refused with the invalid pattern ${pattern}`, () =>
+    it(`is rejected with the invalid pattern ${pattern}`, () =>
       void throws(() => parseIgnoreFile(pattern), /\.dockerignore: syntax error in pattern .* on line 1/));
 
-  it("is refused where a pattern could match nothing", () => {
+  it("is rejected if a pattern could never match", () => {
     throws(
       () => parseIgnoreFile("a\n !\n", "x"),
       /^CreelError: failed to parse x: illegal exclusion pattern: "!"$/,
@@ -31,7 +31,7 @@ describe(".dockerignore", () => {
 });
 
 describe("patterns of .dockerignore", () => {
-  it("take all characters but * ? [ \\ for themselves", () => {
+  it("treat all characters except * ? [ \\ as literals", () => {
     for (const character of "!\"#$%&'()+,-.:;<=>@]^_`{|}~ ü😀") {
       const patterns = new IgnorePatterns(parseIgnoreFile(`a${character}b`));
       deepEqual(

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Clock, CreelError, type ErrorCode, fromGrpc, toGrpc } from "@creel/shared";
 import { callLeader, LEADER_KEY } from "@creel/shared/tls";
 
-/** A clock on which every wait is over at once. */
+/** A clock whose timers fire immediately. */
 function fastClock(): Clock {
   let now = 0;
   return {
@@ -15,7 +15,7 @@ function fastClock(): Clock {
   };
 }
 
-/** A follower's refusal, as its caller receives it; `leader` is empty while there is none. */
+/** A follower's `not_leader` error, as its caller receives it; `leader` is empty while there is none. */
 function notLeader(leader: string): CreelError {
   const error = toGrpc(new CreelError("not_leader", { leader }));
   error.metadata!.set(LEADER_KEY, leader);
@@ -24,7 +24,7 @@ function notLeader(leader: string): CreelError {
 
 type Answer = ErrorCode | CreelError | "ok";
 
-/** Calls managers that give these answers in turn, the last one for ever, and returns the order of the calls. */
+/** Calls managers that return these responses in turn, repeating the last, and returns the order of the calls. */
 async function callOrder(
   answers: Record<string, Answer[]>,
   options: { retryForMs?: number; retryUnreachable?: boolean; managers?: string[] } = {},
@@ -51,7 +51,7 @@ describe("callLeader", () => {
       assert.deepEqual(await callOrder({ a: [code], b: ["ok"] }), { called: ["a", "b"] });
   });
 
-  it("goes to the leader that a follower names, once in a round", async () => {
+  it("follows a redirect to the leader, once per round", async () => {
     assert.deepEqual(await callOrder({ a: [notLeader("c")], b: ["ok"], c: ["ok"] }), { called: ["a", "c"] });
     const circle = { a: [notLeader("b")], b: [notLeader("a")] };
     assert.deepEqual(await callOrder(circle), { called: ["a", "b"], error: "no_leader" });
@@ -64,7 +64,7 @@ describe("callLeader", () => {
     });
   });
 
-  it("retries during an election, until its time is over", async () => {
+  it("retries during an election until the deadline", async () => {
     const options = { managers: ["a"], retryForMs: 900 };
     const elected = await callOrder({ a: [notLeader(""), "no_leader", "ok"] }, options);
     assert.deepEqual(elected, { called: ["a", "a", "a"] });

@@ -17,7 +17,7 @@ function logged(script: string): Record<string, unknown>[] {
 }
 
 describe("the logger", () => {
-  it("loses the lines that a full disk does not take, and goes on", () => {
+  it("drops lines while the disk is full, and continues", () => {
     const lines = logged(`
       import fs from "node:fs";
       const logger = createLogger("info");
@@ -32,7 +32,7 @@ describe("the logger", () => {
     );
   });
 
-  it("writes a repeated attempt 20 times, and then once a minute with the number left out", () => {
+  it("logs a repeated retry 20 times, then once a minute with the suppressed count", () => {
     const lines = logged(`
       let now = 0;
       performance.now = () => now;

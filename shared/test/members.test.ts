@@ -15,7 +15,7 @@ describe("the labels of members", () => {
     assert.equal(membersIn({ labels: { "creel.members": "false" }, task }), undefined);
   });
 
-  it("have a check for the shell, or as a list", () => {
+  it("accept a check as a shell command or a list", () => {
     assert.deepEqual(read({ "creel.members.primary": "[ -e /p ]" }), {
       check: ["/bin/sh", "-c", "[ -e /p ]"],
       hasPrimary: true,
@@ -26,7 +26,7 @@ describe("the labels of members", () => {
     });
   });
 
-  it("are refused if they are wrong", () => {
+  it("are rejected if invalid", () => {
     assert.throws(() => read({ "creel.members": "3" }), /must be true or false/);
     assert.throws(() => read({ "creel.members.leader": "x" }), /unknown label creel.members.leader/);
     assert.throws(() => read({ "creel.members.primary": " " }), /must be a command/);
@@ -37,7 +37,7 @@ describe("the labels of members", () => {
     );
   });
 
-  it("give names without the stack's", () => {
+  it("yield names without the stack prefix", () => {
     assert.equal(memberName("shop_db", { [STACK_LABEL]: "shop" }, 2), "db-2");
     assert.equal(memberName("shop_db", {}, 2), "shop_db-2");
   });

@@ -10,7 +10,7 @@ const LENGTH = 30_000;
 /** A linear pattern takes a hundredth of this, a quadratic one ten times as long. */
 const MAX_MS = 30;
 
-/** Long texts of the pattern's own characters and words, on which it may try many ways to match. */
+/** Long inputs built from the pattern's own characters and words, to provoke backtracking. */
 function* textsFor(source: string): Generator<string> {
   const plain = source
     .replace(/\\[a-zA-Z]|\(\?[:=!]|\{[\d,]+\}/g, "")
@@ -42,7 +42,7 @@ function isSlow(pattern: RegExp, text: string): boolean {
 (process.env.CREEL_TEST_LONG ? describe : describe.skip)("the regular expressions of creeld", function () {
   this.timeout(1_200_000);
 
-  it("take time in proportion to the text", () => {
+  it("run in linear time", () => {
     const slow: string[] = [];
     let count = 0;
     for (const path of globSync("{api,builder,bus,daemon,manager,shared,worker}/src/**/*.ts", {
@@ -51,7 +51,7 @@ function isSlow(pattern: RegExp, text: string): boolean {
       if (path.includes("/gen/")) continue;
       const code = readFileSync(join(ROOT, path), "utf8").replace(/^\s*(?:\/\/|\/?\*).*$/gm, "");
       for (const [literal, source = "", flags] of code.matchAll(LITERAL)) {
-        // without a repetition there is nothing to try again
+        // a pattern without repetition cannot backtrack
         if (!/[*+]|,\}/.test(source)) continue;
         let pattern: RegExp;
         try {
@@ -69,7 +69,7 @@ function isSlow(pattern: RegExp, text: string): boolean {
         try {
           if (!runInNewContext("search()", { search }, { timeout: 30_000 })) continue;
         } catch {
-          // it did not end
+          // the match timed out
         }
         slow.push(`${path}: ${literal} on ${JSON.stringify(last.slice(0, 12))}…`);
       }

@@ -8,7 +8,7 @@ const spec = (labels: Record<string, string>) => ({
 });
 
 describe("the labels of routes", () => {
-  it("give a route for each host and path, and further ones under a name", () => {
+  it("yield a route per host and path, plus named routes", () => {
     const routes = routesOf(
       spec({
         hosts: "Shop.example., bücher.example",
@@ -38,7 +38,7 @@ describe("the labels of routes", () => {
     assert.deepEqual([routes[4]!.redirect, routes[4]!.allow], ["https://shop.example", []]);
   });
 
-  it("have rules only if they ask for some", () => {
+  it("yield rules only if a rule label is set", () => {
     const [plain, ruled, named] = routesOf(
       spec({
         hosts: "*",
@@ -78,7 +78,7 @@ describe("the labels of routes", () => {
     assert.equal(routesOf({ ...spec({ port: "2" }), task: { container } })[0]!.port, 2);
   });
 
-  it("are refused by name if they are wrong", () => {
+  it("are rejected by name if invalid", () => {
     const wrong = {
       hosts: [
         "",

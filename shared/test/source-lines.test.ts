@@ -6,7 +6,7 @@ describe("the lines that an error is about", () => {
   const lines = (start: number, end: number) =>
     sourceLines({ name: "File", text }, { start, end }).split("\n");
 
-  it("are marked, and have numbers and their neighbours", () => {
+  it("are marked, numbered and shown with context", () => {
     assert.deepEqual(lines(3, 4), [
       "File:3",
       "   1 |     line 1",
@@ -18,7 +18,7 @@ describe("the lines that an error is about", () => {
     ]);
   });
 
-  it("stay within the file, and are not too many", () => {
+  it("stay within the file and the line limit", () => {
     assert.equal(lines(1, 1).length, 4);
     assert.equal(lines(60, 60).at(-1), "  60 | >>> line 60");
     assert.equal(lines(10, 50).length, 22);

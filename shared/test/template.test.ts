@@ -79,7 +79,7 @@ describe("templates", () => {
     ['{{template "x"}}', /not supported/],
   ];
   for (const [source, why] of wrong) {
-    it(`refuses ${source}`, () => {
+    it(`rejects ${source}`, () => {
       assert.throws(
         () => template(source)(data),
         (error: Error) => /^template parsing error: /.test(error.message) && why.test(error.message),
@@ -92,20 +92,20 @@ describe("a costly template", () => {
   const context = { task: Task.fromPartial({}), nodeId: "n", node: NodeDescription.fromPartial({}) };
   const expand = (text: string): string => expandTemplate(text, context, "env");
 
-  it("is refused: deep nesting", () =>
+  it("is rejected: deep nesting", () =>
     assert.throws(() => expand(`{{${"(".repeat(100_000)}}}`), /nested too deeply/));
 
   for (const print of ["print", "println", 'printf "%s%s"'])
-    it(`is refused: a variable that doubles by ${print}`, () =>
+    it(`is rejected: a variable that doubles by ${print}`, () =>
       assert.throws(
         () => expand(`{{$a := "a"}}{{range 40}}{{$a = ${print} $a $a}}{{end}}`),
         /too many steps/,
       ));
 
-  it("is refused: empty loops", () =>
+  it("is rejected: empty loops", () =>
     assert.throws(() => expand("{{range 9999}}{{range 999999}}{{end}}{{end}}"), /too many steps/));
 
-  it("is refused at once in a name, which the managers expand for each task", () => {
+  it("is rejected quickly in a name, which the managers expand for each task", () => {
     const costly = [
       "{{range 999999}}{{end}}",
       "{{range 300}}{{range 300}}x{{end}}{{end}}",

@@ -22,9 +22,9 @@ describe("a job in a worker thread", () => {
     ["result", "repeat"],
     ["heap", "hoard"],
   ] as const)
-    it(`is refused if its ${limit} is too large`, () =>
+    it(`is rejected if its ${limit} is too large`, () =>
       assert.rejects(patient.run("it", job), /it is too complex/));
 
-  it("passes its error on", () =>
+  it("propagates its error", () =>
     assert.rejects(patient.run("it", "fail"), { code: "invalid_parameter", message: "wrong", line: 3 }));
 });

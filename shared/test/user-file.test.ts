@@ -10,12 +10,12 @@ describe("files that users write", () => {
     equal(textOf(Buffer.from("a\rb\r"), "f"), "a\nb\n");
   });
 
-  it("are refused if they are not text", () => {
+  it("are rejected if they are not text", () => {
     throws(() => textOf(Buffer.from("a\nGrüße", "latin1"), "f"), { message: /^f:2:3: .* not valid UTF-8/ });
     throws(() => textOf(utf16.subarray(2), "f"), { message: /^f:1:2: .* NUL character/ });
   });
 
-  it("name a character that only looks like one of JSON", () => {
+  it("report a lookalike of a JSON character", () => {
     throws(() => jsonOf('{"“": 1,\n“a”: 2}', "f"), { message: /^f:2:1: typographic quote “ \(U\+201C\)/ });
     throws(() => jsonOf('{"a":\u00A01}', "f"), { message: /^f:1:6: no-break space \(U\+00A0\)/ });
     throws(() => jsonOf('{"a": 1,}', "f"), { message: /^f is not JSON: .*line 1 column 9/ });

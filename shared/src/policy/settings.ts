@@ -1,4 +1,4 @@
-// Reads a service's labels from both places, and collects the settings that cannot take effect.
+// Reads the labels of a service and of its containers, and collects the settings that cannot take effect.
 import { isCreelError, messageOf } from "../errors/error.ts";
 import {
   isCreelLabel,
@@ -11,7 +11,7 @@ import {
 } from "../labels/table.ts";
 import type { PolicySpec } from "./spec.ts";
 
-/** Labels that are resolved together, and in which an error refuses a spec. The first match counts. */
+/** Groups of labels that are resolved together. An error in a section rejects the spec. The first matching pattern wins. */
 const SECTIONS = [
   ["routes", /^creel\.http\./],
   ["sleep", /^creel\.scale\.(with|wait)$/],
@@ -32,8 +32,8 @@ export type Section = (typeof SECTIONS)[number][0];
 /** A setting that cannot take effect. */
 export interface Issue {
   /**
-   * - `error`: the spec is refused, unless the service already has this error with the same labels.
-   * - `conflict`: the spec is refused if it changes the section's labels.
+   * - `error`: the spec is rejected, unless the service already has this error with the same labels.
+   * - `conflict`: the spec is rejected if it changes the section's labels.
    * - `ignored`: the setting is invalid, but released versions accepted it.
    * - `unused`: the setting is valid, but the service has nothing that it applies to.
    */
@@ -42,20 +42,20 @@ export interface Issue {
   text: string;
 }
 
-/** Undefined for a label that stands alone. */
+/** Undefined for a label that belongs to no section. */
 export function sectionOf(name: string): Section | undefined {
   return SECTIONS.find(([, pattern]) => pattern.test(name))?.[0];
 }
 
 /** The labels of a service and of its containers; the service's win. An image's labels never count. */
 export function effectiveLabels({ labels, task }: PolicySpec): Record<string, string> {
-  const ofContainers = Object.entries(task?.container?.labels ?? {}).filter(
+  const containerLabels = Object.entries(task?.container?.labels ?? {}).filter(
     ([name]) => !rowOf(name, {})?.serviceLevel,
   );
-  return { ...Object.fromEntries(ofContainers), ...labels };
+  return { ...Object.fromEntries(containerLabels), ...labels };
 }
 
-/** The unparsed labels of a section, to tell whether an update changes it. */
+/** The unparsed labels of a section, for detecting whether an update changes it. */
 export function sectionLabels(spec: PolicySpec | undefined, section: Section): Labels {
   return spec ? inSection(effectiveLabels(spec), section) : {};
 }
@@ -77,11 +77,11 @@ export class Settings {
     this.labels = effectiveLabels(spec);
     this.#serviceName = spec.name;
     for (const name of Object.keys(this.labels).filter(isCreelLabel)) this.#validate(name);
-    const ofContainers = spec.task?.container?.labels ?? {};
-    for (const name of Object.keys(ofContainers))
+    const containerLabels = spec.task?.container?.labels ?? {};
+    for (const name of Object.keys(containerLabels))
       if (!(name in this.labels))
         this.ignored(
-          labelError(name, ofContainers, "service") ??
+          labelError(name, containerLabels, "service") ??
             `the label ${name} has no effect on this service's containers: move it to deploy.labels, or set it with --label`,
         );
   }
@@ -123,7 +123,7 @@ export class Settings {
     return inSection(this.labels, section);
   }
 
-  /** Runs `resolve` unless the section has an error. What it throws becomes the section's error. */
+  /** Runs `resolve` unless the section has an error. A thrown `invalid_parameter` is recorded as the section's error. */
   resolve<T>(section: Section, resolve: () => T): T | undefined {
     if (this.#hasError(section)) return undefined;
     try {
@@ -143,7 +143,7 @@ export class Settings {
     if (!this.isFull) this.issues.push({ kind: "ignored", text });
   }
 
-  /** Reports the label if it turns something on. `cause` follows the service's name. */
+  /** Reports the label as unused if its value is truthy. `cause` completes the sentence "service NAME …". */
   unused(name: LabelName, cause: string): void {
     if (!this.get(name)) return;
     this.issues.push({

@@ -17,9 +17,9 @@ export interface PolicySpec extends Partial<Pick<ServiceSpec, "name" | "mode" | 
   };
 }
 
-/** What a stack's compose file says about a service beyond its spec. */
+/** Information from a stack's compose file that is not in the service's spec. */
 export interface StackContext {
-  /** The conditions with which other services depend on it. */
+  /** The `depends_on` conditions with which other services wait for this one. */
   awaitedAs: Dependency["condition"][];
   dependsOn?: Dependency[];
   /** Another service runs in its namespaces. */
@@ -28,7 +28,7 @@ export interface StackContext {
   looksOneOff: boolean;
 }
 
-/** Undefined if the service is not one of these. */
+/** The context of the named service; undefined if it is not in the stack. */
 export function contextIn(stack: StackService[], name: string): StackContext | undefined {
   const own = stack.find(({ spec }) => spec.name === name);
   if (!own) return undefined;
@@ -42,15 +42,17 @@ export function contextIn(stack: StackService[], name: string): StackContext | u
   };
 }
 
-/** Whether its tasks run to completion. */
+/** Whether the service's tasks run to completion. */
 export const hasJobMode = ({ mode }: PolicySpec): boolean =>
   mode?.$case === "replicatedJob" || mode?.$case === "globalJob";
 
-/** Whether it has a fixed MAC address on a network. */
+/** Whether the service has a fixed MAC address on a network. */
 export const hasMacAddress = ({ task }: PolicySpec): boolean =>
   task?.networks?.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]) ?? false;
 
-/** The secrets or services that a name in a label may mean, the first that exists: that of the service's stack, then the one of this name. */
+/**
+ * The full names that a secret or service name in a label may refer to, in lookup order: stack-prefixed first, then as written.
+ */
 export function nameCandidates(spec: PolicySpec | undefined, name: string): string[] {
   const stack = spec?.labels[STACK_LABEL];
   return stack ? [`${stack}_${name}`, name] : [name];

@@ -1,3 +1,5 @@
+// Feature gates for clusters with mixed releases. A feature is usable once all nodes that need it report its level.
+
 import { isSet, SERVICE_OPTIONS } from "../api/service-options.ts";
 import { hostnameOf } from "../cluster/node-name.ts";
 import { CreelError } from "../errors/error.ts";
@@ -17,15 +19,15 @@ export const FEATURE_LEVEL = 5;
 /** The feature level of `OLDEST_PEER`. Features up to this level need no declaration. */
 export const OLDEST_PEER_LEVEL = 3;
 
-/** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
+/** A capability that older releases would drop or mishandle. The optional predicates detect whether a spec uses it. */
 export interface Feature {
   /** For errors: "… needs a newer release". */
   what: string;
-  /** The first level that has it. */
+  /** The first level that supports the feature. */
   level: number;
-  /** All nodes need it, not only the managers. */
+  /** Required on all nodes, not only on the managers. */
   everywhere?: true;
-  /** The node that runs the task needs it too. */
+  /** A task feature is also required on the node that runs the task. */
   task?(spec: TaskSpec): unknown;
   service?(spec: ServiceSpec): unknown;
   cluster?(spec: ClusterSpec): unknown;
@@ -37,13 +39,13 @@ export const CLOCK_STEPS: Feature = { what: "adjusting to a corrected clock", le
 /** `NodeStatus.shutting_down` */
 export const ANNOUNCED_SHUTDOWNS: Feature = { what: "announcing a shutdown", level: 4 };
 
-/** Deployments that are cancelled, go first, or give way to later changes. */
+/** Cancelling, prioritizing and superseding deployments. */
 export const CANCELLING: Feature = { what: "cancelling or superseding a deployment", level: 4 };
 
-/** Decisions of the updater that lapse if the service changes before they are committed. */
+/** Updater decisions that are discarded if the service changes before they are committed. */
 export const GUARDED_UPDATES: Feature = { what: "guarding an update", level: 4 };
 
-/** Proxies that know of tasks without traffic. */
+/** Proxy support for standby tasks, which get no traffic. */
 export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
 
 /** `PortConfig.ipv6` */
@@ -52,7 +54,7 @@ export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 
-/** Another address pool for an existing cluster. */
+/** Changing the address pool of an existing cluster. */
 export const POOL_CHANGES: Feature = { what: "changing the address pool", level: 4 };
 
 /** Records of the nodes whose ports for routes are closed. */
@@ -123,7 +125,7 @@ export function featuresOfCluster(spec: ClusterSpec | undefined): Feature[] {
   return FEATURES.filter(({ cluster }) => spec && cluster?.(spec));
 }
 
-/** A node's feature level. One that has not described itself yet has passed the check for joining managers. */
+/** A node's feature level. A node without a description counts as current, since joining managers are checked on entry. */
 export function levelOf({ description }: Node): number {
   if (!description) return FEATURE_LEVEL;
   // A leader before 0.3.0 drops every node's level. Errors must still name only the old nodes.
@@ -151,7 +153,7 @@ export function nodesWithout(feature: Feature, nodes: Node[]): Node[] {
   return nodes.filter((node) => (feature.everywhere || node.manager) && levelOf(node) < feature.level);
 }
 
-/** Throws `managers_outdated` or `nodes_outdated` with the names of the nodes to upgrade, if one of the features needs that. */
+/** Throws `managers_outdated` or `nodes_outdated`, naming the nodes to upgrade, if any feature is unsupported. */
 export function requireFeatures(features: Feature[], nodes: Node[]): void {
   for (const feature of features) {
     const names = nodesWithout(feature, nodes).map(hostnameOf);

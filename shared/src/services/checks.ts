@@ -1,6 +1,6 @@
 import { type Answer, type Check, Outcome } from "../gen/creel/cluster/v1/probation.ts";
 
-/** What a task has done with a check, to follow its name: "responds to GET / with 500". */
+/** Describes a probe result as a phrase that follows the task's name: "responds to GET / with 500". */
 export function answerText({ port, path }: Check, { outcome, status }: Answer): string {
   const on = port === 0 ? "" : ` on port ${port}`;
   if (outcome === Outcome.OUTCOME_ANSWERED) return `responds to GET ${path} with ${status}`;

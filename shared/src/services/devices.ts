@@ -11,17 +11,17 @@ export function isDeviceName(text: string): boolean {
   return /^[a-zA-Z][\w.-]*\/[a-zA-Z][\w.-]*=[a-zA-Z0-9][\w.:-]*$/.test(text);
 }
 
-/** Whether a kind of generic resource is one of devices. */
+/** Whether a generic resource kind is a CDI device kind. */
 export function isDeviceKind(kind: string): boolean {
   return kind.includes("/");
 }
 
-/** The kind that Docker's `driver` of a GPU means: `nvidia` is `nvidia.com/gpu`. */
+/** Maps Docker's GPU `driver` to a CDI kind: `nvidia` is `nvidia.com/gpu`. */
 export function gpuKindOf(driver: string): string {
   return driver === "" ? ANY_GPU : `${driver.includes(".") ? driver : `${driver}.com`}/gpu`;
 }
 
-/** The one of a node's `kinds` that a wanted kind means. Of several vendors' GPUs, NVIDIA's are taken. */
+/** Resolves a requested kind against a node's `kinds`. For {@link ANY_GPU}, NVIDIA is preferred. */
 export function matchKind(wanted: string, kinds: string[]): string | undefined {
   if (wanted !== ANY_GPU) return kinds.find((kind) => kind === wanted);
   return (
@@ -38,8 +38,8 @@ export interface NamedDevice {
 }
 
 /**
- * For each full name, the name under which the device is counted. Specs name a device several times: by its number, by its
- * UUID, and as one of `all`, which is left out here.
+ * Maps each full device name to the canonical name under which the device is counted. CDI specs list one device under several
+ * names: its index, its UUID, and `all`, which is omitted here.
  */
 export function countedNames(devices: NamedDevice[]): Record<string, string> {
   const firsts = new Map<string, string>();

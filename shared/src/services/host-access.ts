@@ -1,3 +1,5 @@
+// Finds and removes the container options that grant root on a node.
+
 import { byOption, isSet } from "../api/service-options.ts";
 import type { ContainerSpec as ShownContainer } from "../api/services.ts";
 import type { RunOptions } from "../api/task-options.ts";
@@ -5,21 +7,21 @@ import type { ContainerSpec } from "../gen/creel/cluster/v1/objects.ts";
 
 /** An option that gives root on a node: with any value, or `only` with this one. */
 interface Option {
-  /** As `docker run` calls it. */
+  /** The name of the `docker run` flag. */
   flag: string;
   composeKey: string;
   only?: string;
 }
 
-/** By their names in the API. They are stored under the same names with a small first letter. */
-const OF_CONTAINER = {
+/** Keyed by API field name. The stored name is the same with a lowercase first letter. */
+const CONTAINER_OPTIONS = {
   ...byOption(({ name, flag: [flag], composeKey, givesRoot }) =>
     givesRoot ? [name, { flag, composeKey, only: givesRoot === true ? undefined : givesRoot }] : undefined,
   ),
   UnmaskPaths: { flag: "systempaths=unconfined", composeKey: "security_opt" },
 } satisfies { [Name in keyof ShownContainer]?: Option };
 
-const OF_RUN_OPTIONS = {
+const RUN_OPTIONS = {
   DeviceCgroupRules: { flag: "device-cgroup-rule", composeKey: "device_cgroup_rules" },
   UtsMode: { flag: "uts", composeKey: "uts" },
   CgroupnsMode: { flag: "cgroupns", composeKey: "cgroup", only: "host" },
@@ -29,15 +31,15 @@ const OF_RUN_OPTIONS = {
   ApiSocket: { flag: "use-api-socket", composeKey: "use_api_socket" },
 } satisfies { [Name in keyof RunOptions]?: Option };
 
-const OF_HOOK = { Privileged: { flag: "privileged hook", composeKey: "privileged of a hook" } };
+const HOOK_OPTIONS = { Privileged: { flag: "privileged hook", composeKey: "privileged of a hook" } };
 
 /** The options of a stored container that give root on its node, with their values: `pid=host`, `device /dev/sda`. */
 export function hostAccessOf(container: ContainerSpec | undefined): string[] {
   const { postStart = [], preStop = [] } = container?.runOptions ?? {};
   return [
-    ...inStored(OF_CONTAINER, container),
-    ...inStored(OF_RUN_OPTIONS, container?.runOptions),
-    ...[...postStart, ...preStop].flatMap((hook) => inStored(OF_HOOK, hook)),
+    ...findInStored(CONTAINER_OPTIONS, container),
+    ...findInStored(RUN_OPTIONS, container?.runOptions),
+    ...[...postStart, ...preStop].flatMap((hook) => findInStored(HOOK_OPTIONS, hook)),
   ];
 }
 
@@ -45,9 +47,9 @@ export function hostAccessOf(container: ContainerSpec | undefined): string[] {
 export function removeHostAccess(container: { RunOptions?: RunOptions }): string[] {
   const { PostStart = [], PreStop = [] } = container.RunOptions ?? {};
   return [
-    ...removeFrom(OF_CONTAINER, container),
-    ...removeFrom(OF_RUN_OPTIONS, container.RunOptions ?? {}),
-    ...[...PostStart, ...PreStop].flatMap((hook) => removeFrom(OF_HOOK, hook)),
+    ...removeFrom(CONTAINER_OPTIONS, container),
+    ...removeFrom(RUN_OPTIONS, container.RunOptions ?? {}),
+    ...[...PostStart, ...PreStop].flatMap((hook) => removeFrom(HOOK_OPTIONS, hook)),
   ];
 }
 
@@ -55,7 +57,7 @@ function givesRoot({ only }: Option, value: unknown): boolean {
   return only === undefined ? isSet(value) : value === only;
 }
 
-function inStored<Name extends string>(
+function findInStored<Name extends string>(
   options: Record<Name, Option>,
   stored:
     | NoInfer<Partial<Record<Uncapitalize<Name>, boolean | string | (string | { hostPath: string })[]>>>

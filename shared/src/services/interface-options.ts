@@ -1,11 +1,11 @@
-// The driver options by which a service says what its tasks' interface on a network is like.
+// The driver options that configure a task's interface on a network.
 import type { TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 
 /** Docker's option for the interface's name. */
 export const INTERFACE_NAME = "com.docker.network.endpoint.ifname";
-/** The interface's MAC address, in place of the one that follows from its IP address. */
+/** Overrides the MAC address that is derived from the interface's IP address. */
 export const MAC_ADDRESS = "creel.mac-address";
-/** Further addresses of the interface, with commas between them. Creel does not route them. */
+/** Additional comma-separated addresses of the interface. Creel does not route them. */
 export const LINK_LOCAL_ADDRESSES = "creel.link-local-addresses";
 
 /** Whether the text is a MAC address that an interface can have: no multicast address, and not zero. */

@@ -3,20 +3,20 @@ import type { ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { policyOf } from "../policy/policy.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
 
-/** In place of a check's exit status: it has not ended in time, or could not be started. */
+/** Pseudo exit codes for a check that timed out or could not be started. */
 export const CHECK_FAILURES = { timeout: -1, notStarted: -2 } as const;
 
-/** Leaves room for the number in a host name. */
+/** Leaves space for the slot number in a host name. */
 const MAX_NAME_LENGTH = 56;
 
-/** The spec with the members of its policy, which the nodes need in the task. */
+/** Copies the member settings from the policy into the task spec, where nodes read them. */
 export function withMembers(spec: ServiceSpec): ServiceSpec {
-  // a copy, because the caller may still change the spec
+  // pass a copy, because `policyOf` caches by identity and the caller may still change the spec
   const { members } = policyOf({ ...spec });
   return members ? { ...spec, task: { ...spec.task, members } } : spec;
 }
 
-/** What a member is called within its stack: `db-1`. */
+/** A member's name within its stack: `db-1`. */
 export function memberName(service: string, labels: Record<string, string>, slot: number | string): string {
   const prefix = `${labels[STACK_LABEL]}_`;
   const short = STACK_LABEL in labels && service.startsWith(prefix) ? service.slice(prefix.length) : service;

@@ -14,12 +14,12 @@ const MAX_LISTED = 4;
 /** See the table above. */
 export type PortCondition = "serving" | "unknown" | "loopback" | "stopped" | "closed";
 
-/** A task, as far as its ports are concerned. */
+/** The listener state of a task. */
 export interface ObservedTask {
   readonly listeners?: Omit<TaskListeners, "openedAfter"> | undefined;
 }
 
-/** Port 0 is the only one that the image exposes. A task that was stopped keeps its last condition. */
+/** Port 0 means the image's only exposed port. A stopped task keeps its last condition. */
 export function portCondition(task: ObservedTask, port: number): PortCondition {
   const { listeners } = task;
   if (!listeners) return "unknown";
@@ -29,7 +29,7 @@ export function portCondition(task: ObservedTask, port: number): PortCondition {
   return listeners.stopped.includes(number) ? "stopped" : "closed";
 }
 
-/** Describes a port that is not served, and where the program listens instead. It follows the task's name. */
+/** Describes an unserved port, and where the program listens instead, as a phrase that follows the task's name. */
 export function conditionText({ task, port }: { task: ObservedTask; port: number }): string {
   const { open = [], loopback = [], exposed = [] } = task.listeners ?? {};
   const number = port || defaultPort(task);

@@ -1,7 +1,8 @@
-// The values of the labels by which a route does more than pass requests on. Each parser returns undefined for a wrong value.
+// Types and parsers for route rule labels (headers, redirects, authentication). Parsers return undefined for invalid values,
+// unless noted.
 import { durationInMillis } from "../time/duration.ts";
 
-/** A field of a header to set; an empty value removes it. */
+/** A header to set; an empty value removes it. */
 export interface Field {
   /** Lower case. */
   name: string;
@@ -16,18 +17,18 @@ export interface RedirectRule {
   status: number;
 }
 
-/** A service that the proxy asks on behalf of a route. */
+/** A service that the proxy calls on behalf of a route. */
 export interface ServiceUrl {
-  /** As in the label: that of the route's stack comes first. */
+  /** As written in the label. A service in the route's own stack takes precedence. */
   service: string;
-  /** 0: the only one that its image exposes. */
+  /** 0 means the image's only exposed port. */
   port: number;
   tls: boolean;
   /** With the query. */
   path: string;
 }
 
-/** What the proxy does with a route's requests and answers. */
+/** How the proxy modifies a route's requests and responses. */
 export interface RouteRules {
   requestHeaders: Field[];
   responseHeaders: Field[];
@@ -36,13 +37,13 @@ export interface RouteRules {
   redirects: RedirectRule[];
   compress: boolean;
   forwardAuth: ServiceUrl | undefined;
-  /** The fields of the authentication's answer that tasks get. */
+  /** The headers of the authentication response that are passed to tasks. */
   forwardAuthHeaders: string[];
   errorPage: ServiceUrl | undefined;
   errorStatuses: { from: number; to: number }[];
 }
 
-/** The values of `Strict-Transport-Security`, by the words of the label. */
+/** The `Strict-Transport-Security` value for each label keyword. */
 export const HSTS: Readonly<Record<string, string>> = {
   false: "",
   true: "max-age=31536000",
@@ -53,19 +54,19 @@ export const HSTS: Readonly<Record<string, string>> = {
 const YEAR_SECONDS = 365 * 86_400;
 const MAX_TEXT_LENGTH = 1_000;
 const MAX_VALUE_LENGTH = 8_000;
-/** Each repeats a part of the URL. */
+/** Limits the group references in a target, since each copies part of the URL. */
 const MAX_REFERENCES = 10;
-/** The length of a pattern if its counted repetitions were written out. */
+/** Limits a pattern's length with its counted repetitions expanded. */
 const MAX_PATTERN_SIZE = 2_000;
 const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
-/** They say where a message ends, or concern one connection. */
-const PROXYS_OWN =
+/** Framing, hop-by-hop and internal headers, which only the proxy may set. */
+const RESERVED_HEADER =
   /^(connection|content-length|expect|http2-settings|keep-alive|te|trailer|transfer-encoding|upgrade|(creel|proxy)-.*)$/;
 
-/** The name of a field that a route may change, in lower case. */
+/** Lowercases a header name; undefined unless a route may change that header. */
 export function fieldName(text: string): string | undefined {
   const name = text.toLowerCase();
-  return /^[\w-]{1,100}$/.test(name) && !PROXYS_OWN.test(name) ? name : undefined;
+  return /^[\w-]{1,100}$/.test(name) && !RESERVED_HEADER.test(name) ? name : undefined;
 }
 
 /** One line of visible ASCII. */
@@ -94,7 +95,7 @@ export function timeoutSeconds(text: string): number | undefined {
   return ms ? Math.min(Math.ceil(ms / 1000), YEAR_SECONDS) : undefined;
 }
 
-/** Reads a line `PATTERN TARGET [STATUS]`, or says what is wrong with it. */
+/** Parses a line `PATTERN TARGET [STATUS]`, or returns an error message. */
 export function redirectRule(line: string): RedirectRule | string {
   const [pattern, written, status = "308", ...more] = line.trim().split(/\s+/);
   if (!pattern || !written || more.length > 0)
@@ -119,7 +120,7 @@ export function redirectRule(line: string): RedirectRule | string {
 }
 
 const ESCAPE = String.raw`\\[dDwWsS!-/:;=?@[-\x60{-~]`;
-/** The parts of the patterns that JavaScript, which checks them, and the proxy's engine read alike. */
+/** The regex tokens that mean the same in JavaScript, which validates patterns, and in the proxy's regex engine. */
 const PATTERN_PART = new RegExp(
   [
     String.raw`${ESCAPE}|\\[bB]`,
@@ -131,11 +132,11 @@ const PATTERN_PART = new RegExp(
   "gy",
 );
 
-/** The numbers and names of a pattern's groups, or what is wrong with it. */
+/** Validates a pattern and returns its group numbers and names, or an error message. */
 function groupsOf(pattern: string): string[] | string {
   const groups = ["0"];
   const names: string[] = [];
-  /** Of the open groups. */
+  /** For each open group, the size accumulated before it. */
   const outer: number[] = [];
   let [read, size, last] = [0, 0, 0];
   let forJavaScript = "";

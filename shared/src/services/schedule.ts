@@ -3,17 +3,17 @@ import type { Service, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { policyOf } from "../policy/policy.ts";
 import { hasJobMode } from "../policy/spec.ts";
 
-/** Whether it is a job that runs on a schedule, and not when it is deployed. With an invalid schedule, it never runs. */
+/** Whether the service is a job that runs on a schedule instead of on deployment. With an invalid schedule, it never runs. */
 export function hasSchedule(spec: ServiceSpec | undefined): boolean {
   return spec !== undefined && hasJobMode(spec) && policyOf(spec).wantsSchedule;
 }
 
-/** Whether the job has lost its schedule, and has neither changed otherwise nor been run since. That is no reason to run it. */
+/** Whether the job's schedule was removed, with no other change or run since. Removing a schedule must not trigger a run. */
 export function isResting({ spec, previousSpec, jobStatus }: Service): boolean {
   if (!jobStatus || hasSchedule(spec)) return false;
   if (jobStatus.restingIteration !== undefined) return jobStatus.restingIteration === jobStatus.iteration;
   if (jobStatus.schedule) return jobStatus.schedule.runs.every(({ endedAt }) => endedAt > 0);
-  // the label was one of its containers, whose change has begun an iteration
+  // the schedule was a container label, so removing it changed the task spec and started a new iteration
   const unlabelled = ({ task }: Partial<ServiceSpec> = {}) => ({
     ...task,
     container: { ...task?.container, labels: {} },

@@ -17,7 +17,7 @@ const SETS = new Set([
   "configs",
   "networks",
 ]);
-/** The names in the API of the fields whose names there are not just capitalized. */
+/** The API names of fields whose name is not simply the capitalized stored name. */
 const API_NAMES: Record<string, string> = {
   task: "TaskTemplate",
   container: "ContainerSpec",
@@ -35,13 +35,13 @@ const API_NAMES: Record<string, string> = {
 };
 const DEFAULT_MS = 5_000;
 
-/** The fields in which two specs mean something else, by their names in the API. Revisions of secrets and configs do not count. */
+/** The API names of the fields in which two specs differ semantically. Revisions of secrets and configs are ignored. */
 export function specDifferences(a: ServiceSpec, b: ServiceSpec): string[] {
-  return compare(canonical(meaningOf(a)), canonical(meaningOf(b)), []);
+  return compare(canonical(normalizeSpec(a)), canonical(normalizeSpec(b)), []);
 }
 
-/** The spec without what only says how a client has written it. */
-function meaningOf(given: ServiceSpec): Plain {
+/** Drops explicit defaults and other details that only reflect how a client wrote the spec. */
+function normalizeSpec(given: ServiceSpec): Plain {
   const { name, labels, task, mode, update, rollback, endpoint, ...rest } = withRequestedPorts(given);
   const { container, restart, placement } = task;
   const byName = (refs: { name: string; file: unknown }[]) => refs.map(({ name, file }) => ({ name, file }));
@@ -54,17 +54,17 @@ function meaningOf(given: ServiceSpec): Plain {
     mayEnd: undefined,
     rolledBackFrom: undefined,
     name,
-    // whether a job is implied makes no difference: the mode tells the same
+    // ignore the implied-job label by always setting it; the mode is compared anyway
     labels: entriesOf({ ...labels, ...labelsFor({ isImpliedJob: true }) }),
     mode: mode && { [mode.$case]: { ...mode.value, given: true } },
-    update: updateMeaning(update),
-    rollback: updateMeaning(rollback),
+    update: normalizeUpdateConfig(update),
+    rollback: normalizeUpdateConfig(rollback),
     endpoint: {
-      mode: unless("vip", endpoint?.mode),
+      mode: omitDefault("vip", endpoint?.mode),
       ports: endpoint?.ports.map((port) => ({
         ...port,
-        protocol: unless("tcp", port.protocol),
-        publishMode: unless("ingress", port.publishMode),
+        protocol: omitDefault("tcp", port.protocol),
+        publishMode: omitDefault("ingress", port.publishMode),
       })),
     },
     task: {
@@ -73,7 +73,7 @@ function meaningOf(given: ServiceSpec): Plain {
       placement: { ...placement, imagePlatforms: undefined },
       restart: {
         ...restart,
-        condition: unless("any", restart?.condition),
+        condition: omitDefault("any", restart?.condition),
         delay: hasDelay && restart.delay !== DEFAULT_MS && `${restart.delay}`,
         delaySet: undefined,
       },
@@ -94,21 +94,21 @@ function meaningOf(given: ServiceSpec): Plain {
   };
 }
 
-/** A label with an empty value is still a label. */
+/** Encodes labels as strings, so that `canonical` does not drop those with empty values. */
 const entriesOf = (labels: Record<string, string>) =>
   Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
     .sort();
-const unless = <T>(byDefault: T, value: T) => (value === byDefault ? undefined : value);
+const omitDefault = <T>(byDefault: T, value: T) => (value === byDefault ? undefined : value);
 
-function updateMeaning(config: ServiceSpec["update"]): Plain | undefined {
+function normalizeUpdateConfig(config: ServiceSpec["update"]): Plain | undefined {
   return (
     config && {
       ...config,
-      parallelism: unless("1", `${config.parallelism}`),
-      failureAction: unless("pause", config.failureAction),
-      monitor: unless(DEFAULT_MS, config.monitor),
-      order: unless("stop-first", config.order),
+      parallelism: omitDefault("1", `${config.parallelism}`),
+      failureAction: omitDefault("pause", config.failureAction),
+      monitor: omitDefault(DEFAULT_MS, config.monitor),
+      order: omitDefault("stop-first", config.order),
     }
   );
 }
@@ -139,7 +139,7 @@ function compare(a: unknown, b: unknown, path: string[]): string[] {
   return [...keys].flatMap((key) => compare(left[key], right[key], [...path, key]));
 }
 
-/** The spec as it was requested, with the ports that the service still awaits as published ones. */
+/** The spec as it was requested: ports that the service is still waiting for appear as published. */
 export function withRequestedPorts(spec: ServiceSpec): ServiceSpec {
   if (!spec.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return spec;
   const ports = spec.endpoint.ports.map((port) => ({

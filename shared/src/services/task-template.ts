@@ -44,7 +44,7 @@ export function expandTemplate(
   }
 }
 
-/** The same for a host name or the source of a mount. It is always quick. */
+/** Expands a host name or mount source, with a work limit that is safe for the main thread. */
 export function expandName(text: string, context: TemplateContext, field: string): string {
   return expandTemplate(text, context, field, { maxWork: MAX_NAME_WORK });
 }

@@ -6,7 +6,7 @@ import { BUILD_NODES, levelOf } from "../release/features.ts";
 /** With the value `true`, the builds of `creel up` run on this node. */
 export const BUILD_NODE_LABEL = "creel.build";
 
-/** A node with the label, and why it cannot build now, if so. */
+/** A labelled node, with the reason if it cannot build now. */
 export interface BuildCandidate {
   node: Node;
   problem: string | undefined;

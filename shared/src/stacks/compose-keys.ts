@@ -1,4 +1,4 @@
-// Names what a deployment changes as the compose file does.
+// Translates the API fields that a deployment changes into compose file keys.
 
 import { byOption } from "../api/service-options.ts";
 import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 const MAX_NAMED = 20;
 const CONTAINER = "TaskTemplate.ContainerSpec.";
 
-/** By the beginning of a field's name in the API; the rest of the name follows the key. */
+/** Maps an API field prefix to a compose section. The rest of the field name is appended in snake case. */
 const SECTIONS: Record<string, string> = {
   UpdateConfig: "deploy.update_config",
   RollbackConfig: "deploy.rollback_config",
@@ -14,7 +14,7 @@ const SECTIONS: Record<string, string> = {
   "TaskTemplate.Placement": "deploy.placement",
 };
 
-/** The fields whose key is not just their last name in small letters, by the beginning of their name in the API. */
+/** Maps an API field prefix to its key, where that is not simply the last name segment in snake case. */
 const KEYS: Record<string, string> = {
   "Mode.Replicated": "deploy.replicas",
   Mode: "deploy.mode",
@@ -50,7 +50,7 @@ const KEYS: Record<string, string> = {
   ),
 };
 
-/** Likewise for the options of `docker run`. */
+/** The irregular keys of `RunOptions` fields. */
 const RUN_OPTIONS: Record<string, string> = {
   cpusetCpus: "cpuset",
   memoryReservation: "mem_reservation",
@@ -66,7 +66,7 @@ const RUN_OPTIONS: Record<string, string> = {
   apiSocket: "use_api_socket",
 };
 
-/** The fields whose entries are named one by one. */
+/** The fields whose changed entries are listed individually. */
 const ENTRIES: Record<string, (spec: ServiceSpec) => [key: string, value: unknown][]> = {
   Labels: ({ labels }) => ownLabels(labels).map(([name, value]) => [`deploy.labels.${name}`, value]),
   [`${CONTAINER}Labels`]: ({ task }) =>
@@ -85,10 +85,7 @@ const ownLabels = (labels: Record<string, string> = {}): [string, string][] =>
 
 const snakeCase = (name: string): string => name.replace(/(?<=[a-z])(?=[A-Z])/g, "_").toLowerCase();
 
-/**
- * The details of a service's change, with the keys of the compose file (`environment.DEBUG`) in place of the fields of the API. No
- * value is among them.
- */
+/** Replaces the API fields in a change's details with compose keys, such as `environment.DEBUG`. Values are never included. */
 export function composeKeys(details: string[], after: ServiceSpec, before: ServiceSpec): string[] {
   const keys = [...new Set(details.flatMap((detail) => keysOf(detail, after, before)))];
   return keys.length > MAX_NAMED ? [...keys.slice(0, MAX_NAMED), `${keys.length - MAX_NAMED} more`] : keys;

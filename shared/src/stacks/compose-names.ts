@@ -8,7 +8,7 @@ type Replica = Pick<Task, "serviceName" | "serviceLabels" | "slot">;
 /** The container label with the name that the container would have under Compose. */
 export const COMPOSE_NAME_LABEL = "creel.compose-name";
 
-/** Undefined for a task that is no replica of a service in a compose file. */
+/** Undefined unless the task is a replica of a compose service. */
 function partsOf({
   serviceName,
   serviceLabels,
@@ -26,8 +26,8 @@ export function replicaName(replica: Replica): string | undefined {
 }
 
 /**
- * The labels by which tools group containers. `config-hash` and `oneoff` are left out: Compose would take containers with
- * those for its own, and remove them.
+ * The labels by which tools group containers. `config-hash` and `oneoff` are omitted, because Compose would treat such
+ * containers as its own and remove them.
  */
 export function groupingLabels(replica: Replica): Record<string, string> {
   const parts = partsOf(replica);

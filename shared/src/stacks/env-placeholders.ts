@@ -2,13 +2,13 @@
 
 /** The name of a variable. */
 export const ENV_NAME = /^[_a-zA-Z]\w{0,127}$/;
-/** Linux allows a program's argument or variable twice as much. */
+/** Half of Linux's limit for one argument or environment variable. */
 export const MAX_ENV_VALUE_BYTES = 64 << 10;
 
-/** Unicode reserves these two characters for a program's own use, so no text of a user has them. */
+/** The delimiters are Unicode noncharacters, which do not occur in users' text. */
 const PLACEHOLDER = /\uFDD0(\w+)\uFDD1/g;
 
-/** What stands for the cluster's value of a variable. */
+/** The placeholder for a variable's stored value. */
 export function placeholderFor(name: string): string {
   return `\uFDD0${name}\uFDD1`;
 }

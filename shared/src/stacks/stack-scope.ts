@@ -1,12 +1,12 @@
 import type { ScopedObject } from "../api/stack-records.ts";
 
-/** Which stacks own and use something. A service without a stack is the stack "". */
+/** The stacks that own and use an object. Services without a stack count as the stack "". */
 export interface Claims extends Pick<ScopedObject, "Kind" | "Name" | "ID"> {
   owners: string[];
   users: string[];
 }
 
-/** What an object is to a stack. One without an owner is the stack's if no other uses it. */
+/** An object's relation to a stack. An unowned object counts as the stack's own if only that stack uses it. */
 export function scopedTo(stack: string, { owners, users, ...object }: Claims): ScopedObject {
   const holders = owners.length > 0 ? owners : users;
   const other = holders.find((each) => each !== stack);

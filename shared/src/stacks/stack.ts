@@ -1,4 +1,4 @@
-// What clients, managers and workers agree on about stacks.
+// Stack conventions shared by clients, managers and workers.
 import { invalid } from "../errors/error.ts";
 import type { ContainerSpec, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { digestOf, fullName } from "../services/image-reference.ts";
@@ -11,14 +11,17 @@ export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 /** The largest value that the managers store for a stack in one piece. */
 export const MAX_VALUE_BYTES = 4 << 20;
-/** The limit for all files that are sent with a stack: each manager has them in memory, and what differs in the history. */
+/**
+ * The total size limit for a stack's uploaded files. Every manager holds them in memory, along with older versions in the
+ * history.
+ */
 export const MAX_SENT_BYTES = 16 << 20;
-/** The limit for their number. */
+/** The maximum number of uploaded files. */
 export const MAX_SENT_FILES = 10_000;
-/** Where sent files are in the volume that keeps them. The list of those that were sent is beside it, out of the tasks' reach. */
+/** The subpath of uploaded files within their volume. Their manifest is stored next to it, where tasks cannot reach it. */
 export const SENT_SUBPATH = "content";
 
-/** The ids of the values with a task's sent files. */
+/** The ids of the stack values that hold a task's uploaded files. */
 export function sentParts(container: ContainerSpec | undefined): string[] {
   return container?.sent?.files.flatMap(({ parts }) => parts) ?? [];
 }
@@ -29,18 +32,18 @@ export function joinedServices(container: Pick<Partial<ContainerSpec>, "runOptio
   return [...new Set([networkOf, pidOf, ipcOf])].filter((name): name is string => Boolean(name));
 }
 
-/** After which ends a service's tasks are replaced: `any`, `on-failure` or `none`. */
+/** The effective restart condition: `any`, `on-failure` or `none`. */
 export function restartConditionOf(spec: ServiceSpec | undefined): string {
   const condition = spec?.task?.restart?.condition || "any";
   return condition === "any" && spec?.mayEnd ? "on-failure" : condition;
 }
 
-/** The DNS domain in which a stack's services have their names once more. Its tasks look there first. */
+/** The DNS domain under which a stack's services are also registered. The stack's tasks search it first. */
 export function stackDomain(stack: string): string {
   return `${stack}.stack`;
 }
 
-/** The credentials of a service that also count for this image. They are never sent to another registry. */
+/** The service's registry credentials, if the image is on the same registry. They are never sent to another one. */
 export function credentialsFor(
   image: string,
   service: { task?: { container?: ContainerSpec | undefined } | undefined } | undefined,
@@ -64,7 +67,7 @@ export function serviceImages(specs: (ServiceSpec | undefined)[]): string[] {
   return [...new Set(images)].filter((image) => image !== "");
 }
 
-/** Throws if a stack's name, which begins the names of its objects, is invalid. */
+/** Returns the stack name, or throws if it is invalid. */
 export function validStackName(name: string): string {
   if (STACK_NAME.test(name)) return name;
   throw invalid(
@@ -72,7 +75,7 @@ export function validStackName(name: string): string {
   );
 }
 
-/** Says why `down -v` keeps a volume. */
+/** The warning for a volume that `down -v` retains. */
 export function orphanWarning(volume: string): string {
   return `volume ${volume} stays: the stack no longer declares it; to remove it, use creel down --all-volumes or creel volume rm`;
 }

@@ -9,7 +9,7 @@ export class TemplateError extends Error {
   }
 }
 
-/** The error of a syntax that is not allowed at its place. */
+/** The syntax error for an unexpected token. */
 export function unexpected(quote: string, place: string): TemplateError {
   return new TemplateError(`unexpected ${quote} in ${place}`, `unexpected text in ${place}`);
 }

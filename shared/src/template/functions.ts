@@ -1,7 +1,7 @@
 import { TemplateError } from "./error.ts";
 import { format, json, MAX_WIDTH, show } from "./print.ts";
 
-/** A function of templates. */
+/** A function that templates can call. */
 export type Fn = (...args: unknown[]) => unknown;
 
 const ENTITIES: Record<string, string> = { "<": "&lt;", ">": "&gt;", "&": "&amp;" };
@@ -24,7 +24,7 @@ export const functions: Record<string, Fn> = {
     if (typeof value === "object" && value !== null) return Object.keys(value).length;
     throw new TemplateError(`error calling len: len of ${value === null ? "nil pointer" : typeof value}`);
   },
-  index: (value, ...keys) => keys.reduce(at, value),
+  index: (value, ...keys) => keys.reduce(indexInto, value),
   slice: (value, from = 0, to) => {
     if (typeof value !== "string" && !Array.isArray(value))
       throw new TemplateError("error calling slice: can't slice that");
@@ -38,9 +38,9 @@ export const functions: Record<string, Fn> = {
   printf: (pattern, ...args) => format(text("printf", pattern), args),
   eq: (first, ...others) => {
     if (others.length === 0) throw new TemplateError("error calling eq: missing argument for comparison");
-    return others.some((other) => same(first, other));
+    return others.some((other) => equals(first, other));
   },
-  ne: (a, b) => !same(a, b),
+  ne: (a, b) => !equals(a, b),
   lt: (a, b) => compare("lt", a, b) < 0,
   le: (a, b) => compare("le", a, b) <= 0,
   gt: (a, b) => compare("gt", a, b) > 0,
@@ -68,7 +68,7 @@ export const functions: Record<string, Fn> = {
     ),
   lower: (value) => text("lower", value).toLowerCase(),
   upper: (value) => text("upper", value).toUpperCase(),
-  pad: (value, before, after) => text("pad", value) && blanks(before) + text("pad", value) + blanks(after),
+  pad: (value, before, after) => text("pad", value) && spaces(before) + text("pad", value) + spaces(after),
   truncate: (value, length) => text("truncate", value).slice(0, Number(length)),
 };
 
@@ -81,12 +81,12 @@ function print(...args: unknown[]): string {
   );
 }
 
-/** Unlike `join`, this copies no characters, so a text that is doubled again and again reaches its limit at once. */
+/** Unlike `join`, `+` copies no characters, so a repeatedly doubled string hits the length limit quickly. */
 function concatenate(parts: string[]): string {
   return parts.reduce((all, part) => all + part, "");
 }
 
-function blanks(count: unknown): string {
+function spaces(count: unknown): string {
   const number = Number(count);
   if (!(number >= 0 && number <= MAX_WIDTH)) throw new TemplateError("error calling pad: width out of range");
   return " ".repeat(number);
@@ -100,7 +100,7 @@ function text(name: string, value: unknown): string {
   );
 }
 
-function at(value: unknown, key: unknown): unknown {
+function indexInto(value: unknown, key: unknown): unknown {
   if (Array.isArray(value) || typeof value === "string") {
     const index = Number(key);
     if (!Number.isInteger(index))
@@ -115,7 +115,7 @@ function at(value: unknown, key: unknown): unknown {
   throw new TemplateError("error calling index: index of untyped nil");
 }
 
-function same(a: unknown, b: unknown): boolean {
+function equals(a: unknown, b: unknown): boolean {
   if (a === null || a === undefined || b === null || b === undefined) return (a ?? null) === (b ?? null);
   if (typeof a === "object" || typeof b === "object")
     throw new TemplateError("error calling eq: incompatible types for comparison");

@@ -36,14 +36,14 @@ export function pieces(source: string): Piece[] {
       at = inside + comment[0].length;
       continue;
     }
-    const { tokens, end, trim } = action(source, inside);
+    const { tokens, end, trim } = lexAction(source, inside);
     found.push({ action: tokens });
     trimNext = trim;
     at = end;
   }
 }
 
-const FORMS: [Token["kind"], RegExp][] = [
+const TOKEN_PATTERNS: [Token["kind"], RegExp][] = [
   ["string", /"(?:[^"\\\n]|\\.)*"|`[^`]*`|'(?:[^'\\\n]|\\.)'/y],
   ["number", /[-+]?(?:0[xX][0-9a-fA-F]+|\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)/y],
   ["field", /\.[\p{L}_][\p{L}\p{N}_]*/uy],
@@ -52,7 +52,7 @@ const FORMS: [Token["kind"], RegExp][] = [
   ["sign", /:=|[|()=,.]/y],
 ];
 
-function action(source: string, from: number): { tokens: Token[]; end: number; trim: boolean } {
+function lexAction(source: string, from: number): { tokens: Token[]; end: number; trim: boolean } {
   const tokens: Token[] = [];
   let at = from;
   let glued = false;
@@ -65,7 +65,7 @@ function action(source: string, from: number): { tokens: Token[]; end: number; t
     if (source.startsWith("}}", at)) return { tokens, end: at + 2, trim: false };
     if (skipped > 0 && source.startsWith("-}}", at)) return { tokens, end: at + 3, trim: true };
     if (at >= source.length) throw new TemplateError("unclosed action");
-    const token = next(source, at);
+    const token = nextToken(source, at);
     if (token === undefined) throw unexpected(JSON.stringify(source[at]), "command");
     tokens.push({ ...token, glued });
     at += token.text.length;
@@ -73,8 +73,8 @@ function action(source: string, from: number): { tokens: Token[]; end: number; t
   }
 }
 
-function next(source: string, at: number): Pick<Token, "kind" | "text"> | undefined {
-  for (const [kind, form] of FORMS) {
+function nextToken(source: string, at: number): Pick<Token, "kind" | "text"> | undefined {
+  for (const [kind, form] of TOKEN_PATTERNS) {
     form.lastIndex = at;
     const match = form.exec(source);
     if (match !== null) return { kind, text: match[0] };

@@ -14,7 +14,7 @@ export interface TemplateOptions {
   functions?: Record<string, Fn>;
   /** The maximum number of nodes to execute; unlimited by default. */
   maxSteps?: number;
-  /** A stricter limit: nodes, calls and rounds of loops count 1, as do 16 characters of the source or of a value. */
+  /** A stricter limit. Each node, call and loop iteration costs 1, as do 16 characters of source or of a value. */
   maxWork?: number;
 }
 

@@ -35,25 +35,25 @@ export function parse(source: string): Node[] {
 }
 
 class BlockReader {
-  readonly #pieces: Piece[];
+  readonly #segments: Piece[];
   #at = 0;
   /** The tokens after `else` in the action that ended the block, as in `{{else if .X}}`. */
   #rest: Token[] = [];
   constructor(all: Piece[]) {
-    this.#pieces = all;
+    this.#segments = all;
   }
 
   /** Parses nodes up to `end` or `else`, which is consumed, or the end of the template. */
   block(inRange: boolean): { nodes: Node[]; end: "end" | "else" | undefined } {
     const nodes: Node[] = [];
-    while (this.#at < this.#pieces.length) {
-      const piece = this.#pieces[this.#at++]!;
-      if ("text" in piece) {
-        nodes.push({ kind: "text", text: piece.text });
+    while (this.#at < this.#segments.length) {
+      const segment = this.#segments[this.#at++]!;
+      if ("text" in segment) {
+        nodes.push({ kind: "text", text: segment.text });
         continue;
       }
-      const word = piece.action[0]?.kind === "word" ? piece.action[0].text : "";
-      const rest = piece.action.slice(1);
+      const word = segment.action[0]?.kind === "word" ? segment.action[0].text : "";
+      const rest = segment.action.slice(1);
       if (word === "end" || word === "else") {
         this.#rest = rest;
         return { nodes, end: word };
@@ -65,7 +65,7 @@ class BlockReader {
         nodes.push({ kind: word });
       } else if (word === "define" || word === "template" || word === "block")
         throw new TemplateError(`{{${word}}} is not supported`);
-      else nodes.push({ kind: "action", pipe: pipeOf(piece.action) });
+      else nodes.push({ kind: "action", pipe: pipeOf(segment.action) });
     }
     return { nodes, end: undefined };
   }

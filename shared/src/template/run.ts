@@ -42,7 +42,7 @@ interface State {
 export const CHARACTERS_PER_WORK = 16;
 
 const MAX_RANGE = 1_000_000;
-/** Of a variable, which may be doubled again and again. */
+/** Limits a variable's length, since a template can double it repeatedly. */
 const MAX_LENGTH = 32 << 20;
 
 /** Executes a template. A field of `data` that is a function is called with the arguments that follow it. */
@@ -72,7 +72,7 @@ function spend(state: State, work: number): void {
   if (state.stepsLeft < 0 || state.workLeft < 0) throw new TemplateError("the template takes too many steps");
 }
 
-/** Counts a value that was made or passed on as work. */
+/** Charges a value's size against the work budget, and returns the value. */
 function counted<T>(state: State, value: T): T {
   const items = Array.isArray(value) ? value.length : 0;
   spend(state, 1 + (typeof value === "string" ? value.length / CHARACTERS_PER_WORK : items));
@@ -173,7 +173,7 @@ function call(command: Term[], dot: unknown, scope: Scope, piped: unknown[]): un
   const args = [...rest.map((term) => resolveTerm(term, dot, scope)), ...piped];
   const value = head.kind === "fields" ? fields(head, dot, scope, args) : resolveTerm(head, dot, scope);
   if (args.length > 0 && !(head.kind === "fields" && value !== undefined && isCallable(head, dot, scope)))
-    throw new TemplateError(`can't give argument to non-function ${words(head)}`);
+    throw new TemplateError(`can't give argument to non-function ${formatTerm(head)}`);
   return value;
 }
 
@@ -232,11 +232,11 @@ function locate(term: Fields, dot: unknown, scope: Scope): { owner: unknown; val
   let value = resolveTerm(term.of, dot, scope);
   term.path.forEach((name, i) => {
     if (value === null || value === undefined) {
-      throw new TemplateError(`at <${words(term, i)}>: nil data; no entry for key "${name}"`);
+      throw new TemplateError(`at <${formatTerm(term, i)}>: nil data; no entry for key "${name}"`);
     }
     if (typeof value !== "object")
       throw new TemplateError(
-        `at <${words(term, i + 1)}>: can't evaluate field ${name} in type ${typeof value}`,
+        `at <${formatTerm(term, i + 1)}>: can't evaluate field ${name} in type ${typeof value}`,
       );
     owner = value;
     if (value instanceof Map) {
@@ -244,13 +244,13 @@ function locate(term: Fields, dot: unknown, scope: Scope): { owner: unknown; val
       return;
     }
     if (!Object.hasOwn(value, name))
-      throw new TemplateError(`at <${words(term, i + 1)}>: map has no entry for key "${name}"`);
+      throw new TemplateError(`at <${formatTerm(term, i + 1)}>: map has no entry for key "${name}"`);
     value = (value as Record<string, unknown>)[name];
   });
   return { owner, value };
 }
 
-function words(term: Term, fieldsShown = Number.POSITIVE_INFINITY): string {
+function formatTerm(term: Term, fieldsShown = Number.POSITIVE_INFINITY): string {
   if (term.kind !== "fields")
     return term.kind === "variable" ? term.name : term.kind === "dot" ? "." : term.kind;
   const of = term.of.kind === "variable" ? term.of.name : "";

@@ -8,7 +8,7 @@ export function binarySize(bytes: number): string {
   return sizeText(bytes, 1024, 4);
 }
 
-/** Bytes with that many digits, in the largest unit that they fill. */
+/** Formats bytes in the largest fitting unit, with `digits` significant digits. */
 export function sizeText(bytes: number, base: 1000 | 1024, digits: number): string {
   const units =
     base === 1000 ? ["B", "kB", "MB", "GB", "TB", "PB"] : ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];

@@ -18,7 +18,7 @@ function decode(data: Uint8Array | string): { text: string; valid: boolean } {
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(data), valid: true };
   } catch {
-    // `valid` tells the caller
+    // reported to the caller through `valid`
     return { text: new TextDecoder(encoding).decode(data), valid: false };
   }
 }

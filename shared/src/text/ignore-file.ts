@@ -4,8 +4,8 @@ import { decodeText } from "./decode.ts";
 import { trim } from "./space.ts";
 
 /**
- * Reads an ignore file: its patterns in order, with `!` before exceptions, relative to the context and without `./` or `..` in
- * between. `name` is for errors. A line that could match nothing is refused, because its files would get into the image.
+ * Parses an ignore file into normalized, context-relative patterns, in order, with `!` before exceptions. `name` is used in
+ * errors. A malformed line is rejected rather than skipped, because its files would end up in the image.
  */
 export function parseIgnoreFile(data: Uint8Array | string, name = ".dockerignore"): string[] {
   const { text, valid } = decodeText(data);
@@ -70,11 +70,11 @@ export class IgnorePatterns {
     return result?.excluded ?? false;
   }
 
-  /** The same for callers that walk a tree; `parent` is the result for the directory that the file is in. */
+  /** Matches one path during a tree walk. `parent` is the result for its directory. */
   match(path: string, parent?: IgnoreResult): IgnoreResult {
     let excluded = false;
     const matching = this.#rules.map(({ exception, matches }, i) => {
-      // what matches a directory also matches all that is in it
+      // a pattern that matches a directory also matches its contents
       const applies = parent?.matching[i] || (exception === excluded && matches.test(path));
       if (applies) excluded = !exception;
       return applies;
@@ -116,7 +116,7 @@ function toRegExp(pattern: string): RegExp | undefined {
   try {
     return new RegExp(`^${source.join("")}$`, "su");
   } catch {
-    // a range whose end is before its begin
+    // a reversed range, such as [z-a]
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** More changes than this make another word of it. */
+/** The largest edit distance that still counts as a typo. */
 const MAX_DISTANCE = 2;
 
 /**

@@ -1,19 +1,19 @@
-/** Lines that are shown before and after those that an error is about. */
-const AROUND = 2;
-/** Of a longer range only the beginning is shown. */
+/** The number of lines shown before and after an error's range. */
+const CONTEXT_LINES = 2;
+/** A longer range is truncated. */
 const MAX_LINES = 20;
 
-/** Lines of a source file, counted from 1, the last included. */
+/** An inclusive, 1-based range of lines. */
 interface Range {
   start: number;
   end: number;
 }
 
-/** The lines of a source file that an error is about, with marks, numbers and the lines around them. */
+/** Formats a numbered source excerpt in which an error's lines are marked. */
 export function sourceLines({ name, text }: { name: string; text: string }, { start, end }: Range): string {
   const lines = text.replace(/\r?\n$/, "").split(/\r?\n/);
-  const first = Math.max(1, start - AROUND);
-  const last = Math.min(lines.length, end + AROUND, first + MAX_LINES);
+  const first = Math.max(1, start - CONTEXT_LINES);
+  const last = Math.min(lines.length, end + CONTEXT_LINES, first + MAX_LINES);
   const shown = lines.slice(first - 1, last).map((line, i) => {
     const number = first + i;
     const mark = number >= start && number <= end ? ">>>" : "   ";

@@ -1,7 +1,7 @@
 import { type CreelError, invalid } from "../errors/error.ts";
 import { decodeText } from "./decode.ts";
 
-/** What makes a file unreadable, and where; lines and columns count from 1. */
+/** An encoding error and its 1-based position. */
 export interface TextProblem {
   line: number;
   column: number;
@@ -29,7 +29,7 @@ export function pemOf(data: Uint8Array): Buffer {
   return Buffer.from(decodeText(data).text);
 }
 
-/** Parses a JSON file that a user wrote. The error names the file, and a character that only looks like JSON's. */
+/** Parses a user's JSON file. The error names the file, and points out lookalike characters such as typographic quotes. */
 export function jsonOf(data: Uint8Array | string, name: string): unknown {
   const text = textOf(data, name);
   try {
@@ -43,7 +43,7 @@ export function jsonOf(data: Uint8Array | string, name: string): unknown {
   }
 }
 
-/** Says which character stands where ASCII is expected, such as a no-break space. */
+/** Describes a character found where ASCII is expected, such as a no-break space. */
 export function lookalike(character: string): string {
   const code = `U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0")}`;
   if (character === "\u00A0") return `no-break space (${code}): replace it with an ordinary space`;

@@ -9,13 +9,13 @@ export interface Timer {
 /** The source of time: {@link systemClock} in production, a virtual clock in simulations. */
 export interface Clock {
   now(): Millis;
-  /** Read it with {@link elapsed}. Absent from a clock that is never set. */
+  /** Read it with {@link elapsed}. A clock whose time never jumps may omit it. */
   monotonic?(): number;
   /** Calls `fn` once, `ms` milliseconds from now, however long that is. */
   after(ms: number, fn: () => void): Timer;
 }
 
-/** The longest time that Node's timers can wait: 24.8 days. After a longer one they fire at once. */
+/** The longest delay of Node's timers: 24.8 days. With a longer delay they fire immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** The machine's clock; its timers do not keep the process alive. */
@@ -36,7 +36,7 @@ export const systemClock: Clock = {
   },
 };
 
-/** Milliseconds that advance evenly, even if the clock is set. For delays and timeouts within one process. */
+/** Monotonic milliseconds, unaffected by wall clock changes. For delays and timeouts within one process. */
 export function elapsed(clock: Clock): number {
   return clock.monotonic?.() ?? clock.now();
 }

@@ -4,40 +4,40 @@ import type { Millis } from "./clock.ts";
 
 const MAX_LENGTH = 200;
 
-/** Times as a crontab writes them, in a time zone. */
+/** A cron expression with its time zone. */
 export interface Times {
   pattern: string;
   timeZone: string;
 }
 
 /**
- * The first of the times after `after`; undefined if none comes. A time of day that the change to summer time skips comes at that
- * change, and one that the change back repeats comes once.
+ * The first occurrence after `after`; undefined if there is none. A time skipped by a daylight saving change occurs at the
+ * change, and a repeated time occurs only once.
  */
 export function nextTime({ pattern, timeZone }: Times, after: Millis): Millis | undefined {
-  // the tables of time zones take memory
+  // avoid loading the time zone tables for UTC
   const zone = timeZone === "UTC" ? { utcOffset: 0 } : { timezone: timeZone };
   return new Cron(pattern, zone).nextRun(new Date(after))?.getTime();
 }
 
-/** Throws unless the times are valid and one of them comes. `what` names the setting. */
-export function checkTimes(what: string, times: Times, now: Millis): void {
-  const refuse = (cause: string) => invalid(`${what}="${times.pattern.slice(0, 60)}": ${cause}`);
+/** Throws unless the schedule is valid and has a future occurrence. `what` names the setting. */
+export function checkTimes(what: string, schedule: Times, now: Millis): void {
+  const invalidSchedule = (cause: string) => invalid(`${what}="${schedule.pattern.slice(0, 60)}": ${cause}`);
   const form = 'write minute, hour, day, month and weekday, such as "0 3 * * *"';
-  if (times.pattern.length > MAX_LENGTH || /:|^\s*$/.test(times.pattern)) throw refuse(form);
+  if (schedule.pattern.length > MAX_LENGTH || /:|^\s*$/.test(schedule.pattern)) throw invalidSchedule(form);
   try {
-    nextTime({ pattern: "* * * * *", timeZone: times.timeZone }, now);
+    nextTime({ pattern: "* * * * *", timeZone: schedule.timeZone }, now);
   } catch {
-    throw refuse(`unknown time zone "${times.timeZone.slice(0, 60)}": use a name such as Europe/Berlin`);
+    throw invalidSchedule(`unknown time zone "${schedule.timeZone.slice(0, 60)}": use a name such as Europe/Berlin`);
   }
   let next: Millis | undefined;
   try {
-    next = nextTime(times, now);
+    next = nextTime(schedule, now);
   } catch (error) {
     const cause = messageOf(error).replace(/^CronPattern: /, "");
-    throw refuse(/configuration format/.test(cause) ? form : `${cause}; ${form}`);
+    throw invalidSchedule(/configuration format/.test(cause) ? form : `${cause}; ${form}`);
   }
-  if (next === undefined) throw refuse("this schedule never matches a date");
+  if (next === undefined) throw invalidSchedule("this schedule never matches a date");
 }
 
 /** RFC 3339, as the REST API writes times. */

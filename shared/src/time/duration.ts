@@ -13,7 +13,7 @@ const NANOSECONDS = new Map(
   }),
 );
 
-/** The numbers of a duration, each with the text after it as its unit. Undefined if it does not consist of such parts. */
+/** Splits a duration into number-and-unit parts; undefined if malformed. `nanos` is undefined for an unknown unit. */
 export function durationParts(text: string): { unit: string; nanos?: number }[] | undefined {
   const found = [...text.matchAll(/(\d+(?:\.\d*)?|\.\d+)([^\d.]*)/gy)];
   if (text === "" || found.reduce((length, [part]) => length + part.length, 0) < text.length)
@@ -24,7 +24,7 @@ export function durationParts(text: string): { unit: string; nanos?: number }[] 
   });
 }
 
-/** A duration as Go writes it, or with days and weeks, in nanoseconds: `500ms`, `1.5h`, `7d12h`, `0`. Undefined if it is none. */
+/** Parses a Go duration, extended with days and weeks, into nanoseconds: `500ms`, `1.5h`, `7d12h`, `0`. Undefined if invalid. */
 export function durationInNanos(text: string): number | undefined {
   if (text === "0") return 0;
   const total = durationParts(text)?.reduce((sum, { nanos = Number.NaN }) => sum + nanos, 0);
@@ -57,7 +57,7 @@ export function humanDuration(ms: number): string {
   return `${Math.floor(seconds / 86_400 / 365)} years`;
 }
 
-/** A duration as a label would have it: `90s`, `5m`, `2h`. */
+/** Formats a duration in label syntax: `90s`, `5m`, `2h`. */
 export function exactDuration(ms: number): string {
   if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
   return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;

@@ -15,7 +15,7 @@ export function nodeTlsInfo({ certificate, root }: { certificate: string; root: 
   };
 }
 
-/** The one of `roots` (PEM) that has signed `leaf`, if any. */
+/** The certificate in `roots` (PEM) that signed `leaf`, if any. */
 export function issuerOf(leaf: X509Certificate, roots: string): X509Certificate | undefined {
   return (roots.match(PEM) ?? [])
     .map((pem) => new X509Certificate(pem))

@@ -84,7 +84,7 @@ export function connectForStream<C extends Client>(
   return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": UNUSED_TIMEOUT_MS });
 }
 
-/** Whether a client that is kept has to be replaced: it would reject calls for as long as its next attempt to connect hangs. */
+/** Whether a long-lived client must be replaced. After a failure, it rejects calls for as long as its reconnect attempt hangs. */
 export function hasFailed(client: Client): boolean {
   const state = client.getChannel().getConnectivityState(false);
   return state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN;

@@ -2,7 +2,10 @@ import { type Client, connectivityState } from "@grpc/grpc-js";
 import { type Clock, elapsed, type Timer } from "../time/clock.ts";
 
 const IDLE_MS = 30_000;
-/** The kernel repeats a lost SYN ever later, so a new caller does better with a new attempt than with an older one. */
+/**
+ * Callers join a pending connection attempt only up to this age. SYN retransmissions back off, so a fresh attempt is then
+ * faster.
+ */
 const JOIN_ATTEMPT_MS = 2_000;
 
 interface Connection {
@@ -15,14 +18,14 @@ interface Connection {
 /** One caller's use of a connection. */
 export interface Lease {
   client: Client;
-  /** A call got no response: later callers get another connection. */
+  /** Evicts the connection after a call got no response, so that later callers get a new one. */
   reset(): void;
   release(): void;
 }
 
 /**
- * Shares connections to other nodes, since a TLS handshake costs more than most calls. It hands out only those that work or have just
- * been opened: after a failure, grpc-js rejects calls for as long as its next attempt hangs.
+ * Shares connections to other nodes, since a TLS handshake costs more than most calls. Only ready or newly opened connections
+ * are lent out, because after a failure grpc-js rejects calls for as long as its reconnect attempt hangs.
  */
 export class ConnectionPool {
   readonly #clock: Clock;
@@ -63,7 +66,7 @@ export class ConnectionPool {
     return state === READY || (isYoung && (state === IDLE || state === CONNECTING));
   }
 
-  /** Calls in progress continue. */
+  /** Removes a connection from the pool. It closes when its last user releases it. */
   #retire(key: string, connection: Connection): void {
     if (this.#connections.get(key) !== connection) return;
     this.#connections.delete(key);

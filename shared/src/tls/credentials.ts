@@ -31,7 +31,7 @@ export function contextOptions(source: IdentitySource): SecureContextOptions {
   return { cert: certificate, key, ca: root, minVersion: MIN_VERSION };
 }
 
-/** Creating a context parses the key and the certificates. A renewal makes a new identity. */
+/** Cached per identity, because creating a context parses the key and certificates. A renewal creates a new identity object. */
 const clientContexts = new WeakMap<Identity, SecureContext>();
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
@@ -61,7 +61,7 @@ class RenewableChannelCredentials extends ChannelCredentials {
     const first = createConnector();
     return {
       connect: async (socket) => {
-        // closing a channel would leave the socket of a handshake that hangs
+        // closing the channel would leak the socket of a hanging handshake
         const timer = systemClock.after(CONNECT_TIMEOUT_MS, () => socket.destroy());
         const connection = await createConnector()
           .connect(socket)

@@ -1,12 +1,12 @@
 import type { Socket } from "node:net";
 import type { Clock } from "../time/clock.ts";
 
-/** Connections of callers who have not shown a certificate of the cluster. Their number and their time are limited. */
+/** Limits the number and lifetime of guest connections: those that have not presented a cluster certificate. */
 export class Guests {
   readonly #clock: Clock;
   readonly #max: number;
   readonly #maxAgeMs: number;
-  /** By the caller's address and port, oldest first; the function ends the limits of the connection. */
+  /** Keyed by socket addresses, oldest first. `release` stops tracking the connection. */
   readonly #open = new Map<string, { socket: Socket; release(): void }>();
 
   constructor(clock: Clock, max: number, maxAgeMs: number) {
@@ -15,7 +15,7 @@ export class Guests {
     this.#maxAgeMs = maxAgeMs;
   }
 
-  /** Closes the oldest connection if there are too many: idle ones must not keep nodes out. */
+  /** Tracks a connection. Over the limit, the oldest is closed, so that idle connections cannot lock nodes out. */
   add(socket: Socket): void {
     const key = keyOf(socket);
     const timer = this.#clock.after(this.#maxAgeMs, () => socket.destroy());
@@ -31,7 +31,7 @@ export class Guests {
     oldest.socket.destroy();
   }
 
-  /** Ends the limits of a connection; `socket` may be the TLS socket on top of the one that was added. */
+  /** Exempts a connection from the limits. `socket` may be the TLS socket that wraps the added one. */
   release(socket: Socket): void {
     this.#open.get(keyOf(socket))?.release();
   }

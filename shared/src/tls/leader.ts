@@ -5,7 +5,7 @@ import { leaderOf } from "./client.ts";
 const RETRY_MS = 300;
 /** The managers have no leader, or it changed during the call. */
 const NO_LEADER: readonly ErrorCode[] = ["no_leader", "not_leader", "proposal_dropped"];
-/** The manager did not answer. */
+/** The manager did not respond. */
 const UNREACHABLE: readonly ErrorCode[] = ["remote_unreachable", "clocks_differ", "timeout", "stopped"];
 
 /** Whether the same call may succeed on another manager, or a moment later. */
@@ -28,14 +28,14 @@ export interface LeaderCallOptions {
 }
 
 /**
- * Makes a unary call that only the leader accepts: `call` gets the address of one manager after another until one
- * answers. If a follower names the leader, the leader is next. Errors that a retry cannot change are thrown at once.
+ * Makes a unary call that only the leader accepts, by passing each manager's address to `call` until one succeeds. If a
+ * follower names the leader, that address is tried next. Non-retryable errors are thrown immediately.
  */
 export async function callLeader<T>(
   { managers, clock, retryForMs, retryUnreachable = false }: LeaderCallOptions,
   call: (addr: string) => Promise<T>,
 ): Promise<T> {
-  const end = elapsed(clock) + retryForMs;
+  const deadline = elapsed(clock) + retryForMs;
   for (;;) {
     const errors: CreelError[] = [];
     const tried = new Set<string>();
@@ -53,12 +53,12 @@ export async function callLeader<T>(
       }
     }
     const retry = retryUnreachable || errors.some(hasNoLeader);
-    if (!retry || elapsed(clock) >= end) throw finalError(errors.at(-1));
+    if (!retry || elapsed(clock) >= deadline) throw finalError(errors.at(-1));
     await sleep(clock, RETRY_MS);
   }
 }
 
-/** `not_leader` only makes sense to a caller that can go to the leader. */
+/** Converts `not_leader` to `no_leader`, since the caller cannot follow the redirect. */
 function finalError(last: CreelError | undefined): CreelError {
   if (last && last.code !== "not_leader") return last;
   return new CreelError("no_leader", {}, { cause: last });

@@ -26,23 +26,23 @@ export interface NodeConnector {
 
 /** Calls with a longer timeout get a new connection, since they would wait that long on one whose node has vanished. */
 const MAX_SHARED_TIMEOUT_MS = 15_000;
-/** Work that takes minutes survives a pause of this length on a busy node. */
-const PATIENCE_MS = 60_000;
+/** Lets long-running calls survive a stall of this length on a busy node. */
+const LONG_KEEPALIVE_MS = 60_000;
 
 const pools = new WeakMap<IdentitySource, ConnectionPool>();
 
-/** A connection from the node's one pool, or an exclusive one. */
+/** Leases a connection from the identity's pool, or opens a dedicated one for a call with a long timeout. */
 function lease(identity: IdentitySource, addr: string, expected: ExpectedPeer, timeoutMs: number): Lease {
-  const patient = { "grpc.keepalive_timeout_ms": PATIENCE_MS };
+  const longKeepalive = { "grpc.keepalive_timeout_ms": LONG_KEEPALIVE_MS };
   if (timeoutMs > MAX_SHARED_TIMEOUT_MS) {
-    const client = connect(Client, addr, identity, expected, timeoutMs > 2 * PATIENCE_MS ? patient : {});
+    const client = connect(Client, addr, identity, expected, timeoutMs > 2 * LONG_KEEPALIVE_MS ? longKeepalive : {});
     return { client, reset() {}, release: () => client.close() };
   }
   // a connection keeps the certificate, and so the role, of its handshake
   const key = [addr, expected.nodeId, expected.role, identity.current().certificate].join(" ");
   return pools
     .getOrInsertComputed(identity, () => new ConnectionPool(systemClock))
-    .lease(key, () => connect(Client, addr, identity, expected, patient));
+    .lease(key, () => connect(Client, addr, identity, expected, longKeepalive));
 }
 
 /** Connects over mutual TLS with the certificate of `identity`. Open a connection for each call, and keep none. */

@@ -9,7 +9,7 @@ export async function isReachable(addr: string, ms: number): Promise<boolean> {
   return (await tryPort(addr, ms)) === "open";
 }
 
-/** A port is `closed` if its machine answers that nothing listens there, and `blocked` without such an answer. */
+/** Probes a TCP port: `closed` if the connection is refused, `blocked` on a timeout or any other error. */
 export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "blocked"> {
   const at = addr.lastIndexOf(":");
   const host = addr.slice(0, at).replace(/^\[(.*)\]$/, "$1");
@@ -17,7 +17,8 @@ export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "
     const socket = connect({ host, port: Number(addr.slice(at + 1)) });
     const finish = (state: "open" | "closed" | "blocked") => {
       clearTimeout(timer);
-      // After an orderly end, both kernels would track the connection for two minutes, and every node tries every other.
+      // Reset, because after a graceful close both kernels would track the connection for two minutes, and all nodes probe each
+      // other.
       if (state === "open") socket.resetAndDestroy();
       else socket.destroy();
       resolve(state);

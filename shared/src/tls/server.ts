@@ -53,7 +53,7 @@ export const CHANNEL_OPTIONS = {
   "grpc-node.max_session_memory": 256,
 } as const;
 
-/** Callers without a valid certificate only ask for one, which takes a few kilobytes and a moment. */
+/** Tight limits for guests, which have no valid certificate. They only need to request one, which takes a few kilobytes. */
 const GUEST_OPTIONS = {
   "grpc.max_receive_message_length": 16 << 10,
   "grpc.max_concurrent_streams": 2,
@@ -75,7 +75,7 @@ const STOP_GRACE_MS = 500;
  * Each call is authorized by the rule of its method.
  */
 export class ClusterServer {
-  /** Both have the same services, with other limits: for connections with a valid certificate, and for all others. */
+  /** Two servers with the same services but different limits: one for connections with a valid certificate, one for the rest. */
   readonly #members: Server;
   readonly #guests: Server;
   readonly #handshakes: Guests;
@@ -153,7 +153,7 @@ export class ClusterServer {
     } catch (error) {
       throw new CreelError("listen_failed", { addr: address, message: messageOf(error) }, { cause: error });
     }
-    // a connection that cannot be accepted, for lack of file descriptors, does not end the listener
+    // an accept error, such as running out of file descriptors, must not stop the listener
     listener.on("error", () => {});
     const unsubscribe = identity.onChange(() => listener.setSecureContext(contextOptions(identity)));
     this.#stopListening = () => {
@@ -190,7 +190,9 @@ export class ClusterServer {
     await Promise.all([shutDown(this.#members), shutDown(this.#guests)]);
   }
 
-  /** A connection keeps the certificate of its handshake. Its client connects again, with the renewed one. */
+  /**
+   * A connection keeps its handshake's certificate, so close it at expiry. The client reconnects with its renewed certificate.
+   */
   #closeAtExpiry(socket: TLSSocket): void {
     const { clock } = this.#options;
     const expiry = Date.parse(socket.getPeerCertificate().valid_to);

@@ -4,27 +4,30 @@ import { CreelError } from "../errors/mod.ts";
 import { contextOptions, SERVER_NAME, verifyServer } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 
-/** The protocol of connections to a node's TLS port that carry plain bytes, which gRPC would slow down. */
+/** The ALPN protocol for raw byte streams on a node's TLS port, which avoid the overhead of gRPC. */
 export const TRANSFER_PROTOCOL = "creel-transfer";
 const CONNECT_TIMEOUT_MS = 10_000;
-/** For the other node to answer a ticket, or to confirm the answer. */
+/** Time for the other node to acknowledge a ticket, or to confirm that acknowledgement. */
 const HAND_OVER_TIMEOUT_MS = 30_000;
 const SECRET_BYTES = 32;
 
 /**
- * A connection between two authenticated nodes, on which both have ended TLS so that other processes can go on. The accepting node's
- * process must speak first.
+ * A TCP connection on which two nodes have authenticated each other and then stopped using TLS, so that child processes can
+ * take it over. The accepting node's process must send first.
  */
 export interface HandedOver {
-  /** Of the TCP connection. Start the process at once: the number is free for other files as soon as creeld sees the connection end. */
+  /**
+   * The socket's file descriptor. Spawn the process immediately: the number can be reused once creeld sees the connection
+   * close.
+   */
   descriptor: number;
-  /** Only the two nodes know it. The processes must authenticate and encrypt with it. */
+  /** A key derived from the TLS session, known only to the two nodes. The processes must authenticate and encrypt with it. */
   secret: Buffer;
-  /** Closes creeld's descriptor. Call it right after starting the process, or creeld would read what is meant for that. */
+  /** Closes creeld's descriptor. Call it right after spawning the process, or creeld would consume the process's data. */
   release(): void;
 }
 
-/** Opens a connection for plain bytes to the node at `addr` (host:port). */
+/** Opens a raw byte stream over TLS to the node at `addr` (host:port). */
 export function connectForTransfer(
   addr: string,
   identity: IdentitySource,
@@ -52,7 +55,10 @@ export function connectForTransfer(
   });
 }
 
-/** Opens a connection that the other node answers with {@link acceptHandOver} once it has read the ticket. */
+/**
+ * Connects and sends the ticket. The other node acknowledges with one byte ({@link acceptHandOver}); this node then stops
+ * reading and confirms with one byte.
+ */
 export async function connectForHandOver(
   addr: string,
   identity: IdentitySource,
@@ -60,12 +66,12 @@ export async function connectForHandOver(
   ticket: string,
 ): Promise<HandedOver> {
   const { promise, resolve, reject } = Promise.withResolvers<HandedOver>();
-  const onAnswer = () => {
+  const onAcknowledged = () => {
     socket.write(".", (error) => error || socket.destroyed || resolve(handedOver(socket)));
     // stops reading at once, which a stream's pause does not
     return false;
   };
-  const onread = { buffer: Buffer.alloc(1), callback: onAnswer };
+  const onread = { buffer: Buffer.alloc(1), callback: onAcknowledged };
   const socket = await connectForTransfer(addr, identity, nodeId, { onread });
   const message = "it did not accept the connection for a transfer";
   socket.once("close", () => reject(new CreelError("remote_unreachable", { addr, message })));
@@ -73,7 +79,7 @@ export async function connectForHandOver(
   return await promise;
 }
 
-/** Answers {@link connectForHandOver}. `take` is called when the other node has stopped reading, and never if that fails. */
+/** The accepting side of {@link connectForHandOver}. `take` is called only once the other node has stopped reading. */
 export function acceptHandOver(socket: TLSSocket, take: (connection: HandedOver) => void): void {
   socket.setTimeout(HAND_OVER_TIMEOUT_MS, () => socket.destroy());
   socket.once("data", () => socket.destroyed || take(handedOver(socket)));

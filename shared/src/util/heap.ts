@@ -14,7 +14,7 @@ export class Heap<T> {
     return this.items[0];
   }
 
-  /** Restores the order after the first item has moved back. */
+  /** Restores the heap order after the first item's priority has decreased. */
   updateFirst(): void {
     this.sink(0);
   }

@@ -4,7 +4,7 @@ export type NonEmpty<T> = [T, ...T[]];
 /** Whether `list[0]` exists. */
 export const isNonEmpty = <T>(list: T[]): list is NonEmpty<T> => list.length > 0;
 
-/** Removes from a map or a set what was added first, until it has at most `max` entries. */
+/** Removes the oldest entries of a map or set until at most `max` remain. */
 export function dropOldest<K>(entries: Map<K, unknown> | Set<K>, max: number): void {
   for (const key of entries.keys()) {
     if (entries.size <= max) return;
@@ -12,7 +12,7 @@ export function dropOldest<K>(entries: Map<K, unknown> | Set<K>, max: number): v
   }
 }
 
-// A list that is spread into the arguments of a call overflows the stack at about 120,000 items. These take any number.
+// Spreading a list into call arguments overflows the stack at about 120,000 items. The following helpers have no such limit.
 
 /** Adds `items` to the end of `list`. */
 export function append<T>(list: T[], items: Iterable<T>): void {

@@ -35,22 +35,25 @@ export function redactSecrets(text: string): string {
   return text.replace(JOIN_TOKEN, "SWMTKN-[secret]").replace(PRIVATE_KEY, "[secret key]");
 }
 
-/** Messages about attempts that go on for as long as a fault lasts end like this. */
-const ATTEMPT = /; (?:retrying|reconnecting)$/;
-const ATTEMPT_BURST = 20;
-const ATTEMPT_INTERVAL_MS = 60_000;
+/** Matches retry messages, which repeat for as long as a failure lasts. */
+const RETRY_MESSAGE = /; (?:retrying|reconnecting)$/;
+const RETRY_BURST = 20;
+const RETRY_LOG_INTERVAL_MS = 60_000;
 
-/** Lets a burst of each message pass, and then one a minute. Returns how many were left out before; undefined: leave it out. */
+/**
+ * Allows a burst of each message, then one per minute. The returned function gives the number suppressed since the last logged
+ * one, or undefined to suppress this one.
+ */
 function throttle(): (message: string) => number | undefined {
   const messages = new Map<string, { until: number; skipped: number }>();
   return (message) => {
     const now = performance.now();
     const { until = now, skipped = 0 } = messages.get(message) ?? {};
-    const passes = until - now <= (ATTEMPT_BURST - 1) * ATTEMPT_INTERVAL_MS;
+    const passes = until - now <= (RETRY_BURST - 1) * RETRY_LOG_INTERVAL_MS;
     messages.set(
       message,
       passes
-        ? { until: Math.max(until, now) + ATTEMPT_INTERVAL_MS, skipped: 0 }
+        ? { until: Math.max(until, now) + RETRY_LOG_INTERVAL_MS, skipped: 0 }
         : { until, skipped: skipped + 1 },
     );
     return passes ? skipped : undefined;
@@ -70,9 +73,9 @@ function standardError(): DestinationStream {
 const thresholds = new WeakMap<Logger, (level: string) => void>();
 
 /**
- * Creates a logger that writes JSON lines to standard error. Redacts fields with the names of secrets, and join tokens
- * and private keys anywhere in a line. Messages that end in "; retrying" or "; reconnecting" are throttled unless the level is
- * debug, so that a lasting fault does not fill the disk.
+ * Creates a logger that writes JSON lines to standard error. Redacts fields with the names of secrets, and join tokens and
+ * private keys anywhere in a line. Messages that end in "; retrying" or "; reconnecting" are throttled unless the level is
+ * debug, so that a persistent failure does not fill the disk.
  */
 export function createLogger(level: string, fields: Record<string, unknown> = {}): Logger {
   let lowest = pino.levels.values[level] ?? 0;
@@ -88,8 +91,8 @@ export function createLogger(level: string, fields: Record<string, unknown> = {}
         logMethod(args, method, number) {
           if (number < lowest) return;
           const [fields, message] = args as unknown[];
-          const isAttempt = typeof message === "string" && ATTEMPT.test(message);
-          if (!isAttempt || lowest <= pino.levels.values.debug!) return method.apply(this, args);
+          const isRetry = typeof message === "string" && RETRY_MESSAGE.test(message);
+          if (!isRetry || lowest <= pino.levels.values.debug!) return method.apply(this, args);
           const skipped = admit(message);
           if (skipped !== undefined)
             method.call(this, { ...(fields as object), ...(skipped > 0 && { skipped }) }, message);

@@ -1,4 +1,4 @@
-/** Whether a value has fields: it is an object, and no list. */
+/** Whether a value is a non-null object other than an array. */
 export const isObject = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 

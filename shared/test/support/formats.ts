@@ -8,7 +8,7 @@ import { type Random, seededRandom } from "../../src/util/random.ts";
 const INPUTS = 2_000;
 const VARIABLES = new Map(Object.entries({ SET: "a.b a.c", EMPTY: "" }));
 
-/** The variables that the reference has. */
+/** Looks up the same variables that the reference program defines. */
 export const lookup = (name: string): string | undefined => VARIABLES.get(name);
 
 /** A text, or a generator of texts. */

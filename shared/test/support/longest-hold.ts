@@ -1,12 +1,12 @@
-/** The most processor time, in milliseconds, that the thread has spent between two turns of its event loop during `work`. */
+/** The most CPU time, in milliseconds, for which the event loop was blocked during `work`. */
 export async function longestHold(work: () => Promise<unknown>): Promise<number> {
   let [last, longest] = [process.threadCpuUsage(), 0];
-  const look = () => {
+  const sample = () => {
     const { user, system } = process.threadCpuUsage(last);
     [last, longest] = [process.threadCpuUsage(), Math.max(longest, (user + system) / 1000)];
   };
-  const timer = setInterval(look, 1);
+  const timer = setInterval(sample, 1);
   await work().finally(() => clearInterval(timer));
-  look();
+  sample();
   return longest;
 }

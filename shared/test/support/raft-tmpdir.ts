@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 
 const MEMORY = "/dev/shm";
 
-/** Where tests keep Raft logs: in memory if it has room, because one slow fsync on a busy disk starts an election. */
+/** The directory for tests' Raft logs: tmpfs if it has enough space, because one slow fsync on a busy disk starts an election. */
 export function raftTmpdir(): string {
   if (!existsSync(MEMORY)) return tmpdir();
   const { bavail, bsize } = statfsSync(MEMORY);
