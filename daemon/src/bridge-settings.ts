@@ -5,11 +5,11 @@ import { invalid } from "@creel/shared";
 export interface BridgeSettings {
   /** As flags of creel-engine. */
   flags: string[];
-  /** What has no effect. */
+  /** Warnings about settings that have no effect. */
   notices: string[];
 }
 
-/** An address pool of the configuration file, as the flag has it. dockerd reads the keys in any case. */
+/** Converts an address pool from the configuration file to flag syntax. Keys are case-insensitive, as in dockerd. */
 export function poolFlag(pool: unknown): string {
   return Object.entries(pool ?? {})
     .map(([key, value]) => `${key.toLowerCase()}=${value}`)

@@ -86,7 +86,7 @@ export const KEYS: Record<string, { option: string; kind: Kind; example: unknown
   "proxies.no-proxy": { option: "noProxy", kind: "string", example: ".corp.example" },
 };
 
-/** What a configuration file contains: values by the names of the flags, and remarks on keys without effect. */
+/** A parsed configuration file: values by flag name, and notices about keys that have no effect. */
 export interface ConfigFile {
   settings: Record<string, unknown>;
   notices: string[];

@@ -32,7 +32,7 @@ export interface DaemonConfig extends Omit<EngineOptions, "hangLimitMs" | "binar
   tlscert: string;
   tlskey: string;
   insecureTcp: boolean;
-  /** The plugins that are asked about each request, in this order. */
+  /** The plugins that must authorize each request, in order. */
   authorizationPlugins: string[];
   allowInsecureBuilds: boolean;
   /** host:port that serves only /metrics; empty: disabled. */
@@ -240,7 +240,7 @@ export class Exit extends Error {
   }
 }
 
-/** The options by their names. Commander takes `--no-x` for the opposite of an option `--x`. */
+/** Returns the options by name, undoing Commander's treatment of `--no-x` as the negation of `--x`. */
 function flagsOf(parser: Command): Record<string, unknown> {
   const { proxy, newPrivileges, ...flags } = parser.opts();
   if (typeof proxy === "string") flags.noProxy = proxy;

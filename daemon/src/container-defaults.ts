@@ -6,14 +6,14 @@ import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
 import { limitProcesses } from "./process-limits.ts";
 
-/** What containers get that do not have their own settings. */
+/** Node-wide defaults for settings that a container's spec leaves unset. */
 export interface ContainerDefaults {
   ulimits: Ulimit[];
   /** Bytes of /dev/shm; 0: the engine's default. */
   shmSize: number;
   dns: Dns;
   noNewPrivileges: boolean;
-  /** For tasks; 0: no limit. Undefined: by the size of the node. */
+  /** Applies only to tasks; 0: no limit. Undefined: derived from the node's own limit. */
   pidsLimit?: number | undefined;
 }
 
@@ -29,14 +29,14 @@ export interface ContainerSettings {
   noNewPrivileges?: boolean;
 }
 
-function ulimit(text: string): Ulimit {
+function parseUlimit(text: string): Ulimit {
   const [, name = "", soft = "", hard = soft] = /^(\w+)=(-?\d+)(?::(-?\d+))?$/.exec(text) ?? [];
   if (name === "")
     throw invalid(`invalid default ulimit ${text}: use NAME=SOFT[:HARD], such as nofile=64000`);
   return { name, soft: Number(soft), hard: Number(hard) };
 }
 
-function size(text: string): number {
+function parseShmSize(text: string): number {
   const bytes = sizeInBytes(text);
   if (bytes === undefined)
     throw invalid(`invalid default-shm-size ${text}: use a number and a unit, such as 128m`);
@@ -49,17 +49,17 @@ export function containerDefaults(settings: ContainerSettings): ContainerDefault
   for (const server of servers)
     if (isIP(server) === 0) throw invalid(`invalid DNS server ${server}: use an IP address`);
   return {
-    ulimits: (settings.defaultUlimit ?? []).map(ulimit),
-    shmSize: size(settings.defaultShmSize || "0"),
+    ulimits: (settings.defaultUlimit ?? []).map(parseUlimit),
+    shmSize: parseShmSize(settings.defaultShmSize || "0"),
     dns: { servers, options: settings.dnsOpt ?? [], search: settings.dnsSearch ?? [] },
     noNewPrivileges: settings.noNewPrivileges ?? false,
     pidsLimit: settings.defaultPidsLimit,
   };
 }
 
-const either = (own: string[] | undefined, other: string[]) => (own?.length ? own : other);
+const orDefault = (own: string[] | undefined, other: string[]) => (own?.length ? own : other);
 
-/** Adds the defaults to what a container's spec leaves open. */
+/** Fills the unset fields of a spec with the defaults. */
 export function withDefaults(spec: ContainerSpec, defaults: ContainerDefaults): ContainerSpec {
   const own = spec.resources?.ulimits ?? [];
   const missing = defaults.ulimits.filter(({ name }) => own.every((each) => each.name !== name));
@@ -75,14 +75,14 @@ export function withDefaults(spec: ContainerSpec, defaults: ContainerDefaults): 
       },
     }),
     dns: {
-      servers: either(spec.dns?.servers, defaults.dns.servers),
-      options: either(spec.dns?.options, defaults.dns.options),
-      search: either(spec.dns?.search, defaults.dns.search),
+      servers: orDefault(spec.dns?.servers, defaults.dns.servers),
+      options: orDefault(spec.dns?.options, defaults.dns.options),
+      search: orDefault(spec.dns?.search, defaults.dns.search),
     },
   };
 }
 
-/** Makes every container that is created through `client` get the defaults: those of the API and those of services. */
+/** Wraps the client's `create`, so that the defaults apply to both standalone containers and tasks. */
 export function useDefaults(
   { containers }: EngineClient,
   defaults: () => ContainerDefaults,

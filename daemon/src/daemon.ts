@@ -275,7 +275,7 @@ export async function startDaemon(
       handOver: async () => cluster.member?.handOver(),
       stop,
       reload,
-      needRestart: (changed) => fixedChanges(config, changed),
+      needRestart: (changed) => nonReloadableChanges(config, changed),
     };
   } catch (error) {
     await stop();
@@ -283,7 +283,7 @@ export async function startDaemon(
   }
 }
 
-function fixedChanges(running: DaemonConfig, changed: DaemonConfig): string[] {
+function nonReloadableChanges(running: DaemonConfig, changed: DaemonConfig): string[] {
   const ignored: string[] = [...RELOADABLE, "notices"];
   return Object.entries(changed)
     .filter(([name, value]) => !ignored.includes(name) && !isDeepStrictEqual(value, Object(running)[name]))

@@ -6,11 +6,11 @@ import { type Logger, messageOf, unless } from "@creel/shared";
 import type { AuditEntry } from "@creel/shared/api/users";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 
-/** Each topic has a file of this size and the one before it: more than 10,000 entries. */
+/** Size at which a topic's file is rotated. With one rotated file, a topic retains more than 10,000 entries. */
 const MAX_BYTES = 2 << 20;
 const TOPICS: AuditTopic[] = ["cluster", "node", "refused"];
 
-/** This node's entries, as lines of JSON. Topics have files of their own, so that many of one do not push out the others. */
+/** This node's audit log, as JSON lines. Each topic has its own files, so a busy topic cannot evict the others. */
 export class AuditLog {
   readonly #dir: string;
   readonly #logger: Logger;
@@ -24,11 +24,11 @@ export class AuditLog {
     this.#maxBytes = maxBytes;
   }
 
-  /** Never throws: a full disk must not keep an admin from making room. The entry then goes to creeld's log. */
+  /** Never throws: a full disk must not stop an admin from freeing space. The entry then goes to creeld's log. */
   add(topic: AuditTopic, entry: AuditEntry): void {
     try {
       const file = this.#fileOf(topic);
-      // the line break comes first, and so ends a line that a crash or a full disk has cut off
+      // a leading newline terminates any line that was truncated by a crash or a full disk
       const line = Buffer.from(`\n${JSON.stringify(entry)}`);
       for (let written = 0; written < line.length; ) written += writeSync(file.descriptor, line, written);
       file.size += line.length;
@@ -90,7 +90,7 @@ export function newest(entries: AuditEntry[], limit: number): AuditEntry[] {
   return entries.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time)).slice(-limit);
 }
 
-/** Undefined for a line that is no entry. */
+/** Returns undefined for a malformed line. */
 export function parseEntry(line: string): AuditEntry | undefined {
   try {
     const entry = JSON.parse(line) as AuditEntry;

@@ -13,7 +13,7 @@ import { connect, type IdentitySource, type NodeServer } from "@creel/shared/tls
 import { type AuditLog, newest, parseEntry } from "./audit-log.ts";
 
 const TIMEOUT_MS = 10_000;
-const AT_ONCE = 16;
+const MAX_CONCURRENT = 16;
 
 /** Lets managers read this node's audit log. */
 export function serveAudit(server: NodeServer, log: AuditLog): void {
@@ -27,21 +27,21 @@ export function serveAudit(server: NodeServer, log: AuditLog): void {
   server.add(NodeAuditService, service, { read: [NodeRole.NODE_ROLE_MANAGER] });
 }
 
-/** On a manager the newest entries of all nodes, otherwise this node's. Those that cannot be asked are named. */
+/** Reads the newest entries: of all nodes on a manager, otherwise of this node. Unreachable nodes become warnings. */
 export async function readAudit(
   member: { manager: Manager | undefined; identity: IdentitySource } | undefined,
-  own: AuditLog,
+  localLog: AuditLog,
   request: AuditRequest,
 ): Promise<Audit> {
-  const turns = new Semaphore(AT_ONCE);
-  const audit: Audit = { Entries: await own.read(request), Warnings: [] };
+  const semaphore = new Semaphore(MAX_CONCURRENT);
+  const audit: Audit = { Entries: await localLog.read(request), Warnings: [] };
   if (!member?.manager) return audit;
   const { manager, identity } = member;
   const add = async (node: Node) => {
     const name = hostnameOf(node);
-    const found = await turns.run(() => readNode(node, identity, request));
+    const found = await semaphore.run(() => readNode(node, identity, request));
     if (typeof found === "string") audit.Warnings.push(`the entries of ${name} are missing: ${found}`);
-    // a node speaks only for itself
+    // overwrite the name, so that a node cannot attribute entries to another node
     else
       audit.Entries = newest(
         [...audit.Entries, ...found.map((entry) => ({ ...entry, Node: name }))],
@@ -57,7 +57,7 @@ export async function readAudit(
   return audit;
 }
 
-/** A node's entries, or why they cannot be had. */
+/** Returns a node's entries, or an error message. */
 async function readNode(
   node: Node,
   identity: IdentitySource,

@@ -4,9 +4,9 @@ import { TLSSocket } from "node:tls";
 import { type Caller, clientSocket, type EngineBackend, type Identify, type Origin } from "@creel/api";
 
 const ENGINE_TIMEOUT_MS = 2_000;
-/** In /proc/PID/loginuid of a process that belongs to no login. */
+/** The value of /proc/PID/loginuid for a process outside any login session. */
 const NO_LOGIN = 4_294_967_295;
-/** sudo hides sshd's variables from what it starts, but has them itself. */
+/** sudo strips sshd's environment variables from its children, so ancestors are searched too. */
 const MAX_ANCESTORS = 4;
 
 /** Identifies the callers on creeld's own addresses, who are all admins: by their certificate, or by their account. */
@@ -34,33 +34,33 @@ export function identifyAdmins(engine: EngineBackend): Identify {
   };
 }
 
-/** The account at the other end of a UNIX socket, as the kernel has it. Root counts as the account that has logged in. */
+/** Identifies the peer of a UNIX socket by its kernel credentials. Root is attributed to the login account, if any. */
 async function localOrigin({ engine }: EngineBackend, socket: Socket): Promise<Origin> {
   try {
     const { uid, pid } = await engine.peerOf(clientSocket(socket)!, { timeoutMs: ENGINE_TIMEOUT_MS });
-    const [login, command] = await Promise.all([ofProcess(pid, "loginuid"), ofProcess(pid, "cmdline")]);
+    const [login, command] = await Promise.all([readProcFile(pid, "loginuid"), readProcFile(pid, "cmdline")]);
     const user = await accountName(uid === 0 && Number(login) !== NO_LOGIN ? Number(login) : uid);
     return command.includes("dial-stdio")
       ? { user, via: "ssh", from: await sshClient(pid) }
       : { user, via: "socket" };
   } catch {
-    // the client has left, or the engine does not answer
+    // the client has disconnected, or the engine is not responding
     return { user: "unknown", via: "socket" };
   }
 }
 
 async function sshClient(first: number): Promise<string | undefined> {
   for (let pid = first, i = 0; pid > 1 && i < MAX_ANCESTORS; i++) {
-    const address = /(?:^|\0)SSH_CONNECTION=([\da-fA-F.:]{2,45}) /.exec(await ofProcess(pid, "environ"))?.[1];
+    const address = /(?:^|\0)SSH_CONNECTION=([\da-fA-F.:]{2,45}) /.exec(await readProcFile(pid, "environ"))?.[1];
     if (address !== undefined) return address;
-    pid = Number(/^PPid:\s(\d+)/m.exec(await ofProcess(pid, "status"))?.[1]);
+    pid = Number(/^PPid:\s(\d+)/m.exec(await readProcFile(pid, "status"))?.[1]);
   }
   return undefined;
 }
 
-/** Empty if the process has ended. */
-function ofProcess(pid: number, file: string): Promise<string> {
-  // the process may have ended
+/** Returns "" if the file cannot be read. */
+function readProcFile(pid: number, file: string): Promise<string> {
+  // the process may have exited
   return readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
 }
 

@@ -7,12 +7,11 @@ import type { Names } from "./names.ts";
 import type { Publisher } from "./publisher.ts";
 
 const CHECK_INTERVAL_MS = 1_000;
-/** A new leader publishes unpublished events of this long. JetStream recognizes messages that it already has for as long. */
+/** Maximum age of the events that a new leader still publishes. Equals JetStream's deduplication window. */
 const MAX_AGE_MS = 120_000;
 const MAX_WAITING = 10_000;
 const TYPES = ["node", "service", "network", "secret", "config", "task"];
 
-/** What this needs. */
 export interface ClusterEventDependencies {
   publisher: Publisher;
   names: Names;
@@ -52,7 +51,7 @@ export class ClusterEvents {
     if (this.#dependencies.isLeading()) this.#publish(id, event);
     else {
       this.#waiting.set(id, event);
-      limit(this.#waiting);
+      evictOldest(this.#waiting);
     }
   }
 
@@ -81,7 +80,7 @@ export class ClusterEvents {
       const id = message.headers?.get("Nats-Msg-Id").replace(/\/\d+$/, "") ?? "";
       if (this.#waiting.delete(id)) return;
       this.#early.add(id);
-      limit(this.#early);
+      evictOldest(this.#early);
     };
     const { cluster } = names();
     this.#subscriptions = TYPES.map((type) =>
@@ -105,7 +104,7 @@ export class ClusterEvents {
 }
 
 /** Removes the oldest entry if there are too many. */
-function limit(entries: Map<string, unknown> | Set<string>): void {
+function evictOldest(entries: Map<string, unknown> | Set<string>): void {
   if (entries.size <= MAX_WAITING) return;
   for (const id of entries.keys()) {
     entries.delete(id);

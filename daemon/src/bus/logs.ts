@@ -9,10 +9,9 @@ import type { Positions } from "./positions.ts";
 import type { Publisher } from "./publisher.ts";
 
 const RETRY_MS = 1_000;
-/** How long a log waits for the publisher before it only counts lines. */
+/** How long to wait for queue capacity before skipping lines and only counting them. */
 const MAX_WAIT_MS = 2_000;
 
-/** What this needs. */
 export interface LogDependencies {
   containers: Pick<EngineClient["containers"], "list" | "inspect" | "logs">;
   publisher: Publisher;
@@ -29,7 +28,7 @@ interface Log {
   labels: Record<string, string>;
   /** Time of the last queued line. */
   position: string;
-  /** Lines that were read while the publisher had no room. They are read again, unless they have been rotated away. */
+  /** Lines skipped while the publisher's queue was full. They are read again later, unless rotation has deleted them. */
   missed: number;
   missedUntil: string;
   isRemoved: boolean;
@@ -38,8 +37,8 @@ interface Log {
 }
 
 /**
- * Publishes the logs of this node's containers. Lines are read from where the log driver keeps them, so that containers never
- * wait, and what NATS cannot take yet stays on disk.
+ * Publishes the logs of this node's containers. Lines are read from the log driver's storage, so containers never block and any
+ * backlog stays on disk.
  */
 export class Logs {
   readonly #dependencies: LogDependencies;
@@ -95,7 +94,7 @@ export class Logs {
     }
   }
 
-  /** Publishes a container's log until the container ends. */
+  /** Publishes a container's log until the container exits. */
   #follow(id: string, name: string, labels: Record<string, string>): void {
     const log: Log = this.#logs.get(id) ?? {
       id,
@@ -122,12 +121,12 @@ export class Logs {
       try {
         if (await this.#isPrivate(log)) return;
         if (!(await this.#copy(log))) continue;
-        // the end of the container, or of creel-engine
+        // the stream ends when either the container or creel-engine exits
         const { state } = await containers.inspect({ id });
         if (!state?.pid) break;
       } catch (error) {
         if (isCreelError(error, "no_such_container")) break;
-        // the log driver keeps nothing that could be read
+        // the log driver does not support reading
         if (isCreelError(error, "unsupported")) return;
         if (!signal.aborted)
           logger.debug({ container: id, error: messageOf(error) }, "cannot read a log to publish; retrying");
@@ -180,10 +179,10 @@ export class Logs {
         if (entries.length === 0) continue;
         if (!isFull && !publisher.hasRoom) {
           const waiting = new AbortController();
-          const room = publisher.room().finally(() => waiting.abort());
+          const capacity = publisher.room().finally(() => waiting.abort());
           await sleep(clock, MAX_WAIT_MS, waiting.signal);
           isFull = !publisher.hasRoom;
-          if (isFull) void room.then(destroy);
+          if (isFull) void capacity.then(destroy);
         }
         if (isFull) countMissed(log, entries);
         else this.#queue(log, entries);
@@ -209,7 +208,7 @@ export class Logs {
     log.position = position;
     publisher.add({
       subject: this.#subject(log),
-      // with both ends: after a restart, the same first line may come with more lines
+      // the id has both timestamps: after a restart, a batch may start at the same line but be longer
       id: `${log.id.slice(0, 12)}-${entries[0]!.time}-${last}`,
       body: entries.map(toJson).join(""),
       onSent: () => {

@@ -12,7 +12,6 @@ import { Positions } from "./positions.ts";
 import { Publisher } from "./publisher.ts";
 import { publishStats } from "./stats.ts";
 
-/** What the bus needs of the daemon. */
 export interface BusDependencies {
   dataRoot: string;
   /** Names a node that is in no cluster. */

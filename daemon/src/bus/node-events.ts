@@ -7,7 +7,6 @@ import type { Publisher } from "./publisher.ts";
 
 const RETRY_MS = 100;
 
-/** What this needs. */
 export interface NodeEventDependencies {
   events: EventHub;
   publisher: Publisher;
@@ -44,7 +43,7 @@ export async function followNodeEvents(
   }
 }
 
-/** The event that stands for others that were dropped. */
+/** Builds the event that reports how many events were dropped. */
 export function droppedMessage(count: number, names: ReturnType<Names>, now: number): Message {
   const event: DockerEvent = {
     timeNanos: `${now}000000`,

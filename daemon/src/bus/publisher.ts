@@ -3,20 +3,19 @@ import type { BusOptions } from "@creel/bus/options";
 import { Backoff, type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import { headers, type JetStreamClient, type NatsConnection } from "nats";
 
-/** Characters of messages that wait for a server. */
+/** Maximum total length of queued messages, in characters. */
 const MAX_QUEUED = 32 << 20;
-/** Logs wait on disk above this, so that there is room for events. */
+/** Above this queue size logs stay on disk, which reserves the rest for events. */
 const MAX_QUEUED_LOGS = MAX_QUEUED / 2;
-/** What is sent before the server has confirmed it. */
+/** Limits on messages in flight, sent but not yet acknowledged. */
 const WINDOW_MESSAGES = 256;
 const WINDOW_SIZE = 4 << 20;
 const CONFIRM_TIMEOUT_MS = 10_000;
 const MIN_RETRY_MS = 250;
 const MAX_RETRY_MS = 10_000;
-/** For queued messages when the daemon stops. */
+/** Time allowed for flushing the queue when the daemon stops. */
 const STOP_TIMEOUT_MS = 2_000;
 
-/** What a publisher needs. */
 export interface PublisherOptions {
   bus: BusOptions;
   /** Id of this node, for a header of each message. */
@@ -29,8 +28,8 @@ export interface PublisherOptions {
 }
 
 /**
- * Sends messages to NATS in order, and keeps them until a server has confirmed them. While there is no server, a limited
- * number of messages waits. After a broken connection the last ones may be sent again, with the same id.
+ * Sends messages to NATS in order, and retains them in a bounded queue until a server acknowledges them. After a broken
+ * connection the last messages may be sent again, with the same id.
  */
 export class Publisher {
   readonly #options: PublisherOptions;
@@ -39,7 +38,7 @@ export class Publisher {
   #queued = 0;
   #dropped = 0;
   #wake = () => {};
-  #roomWaiters: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
   #connection: NatsConnection | undefined;
   #problem = "not connected yet";
   /** The last logged problem. */
@@ -65,7 +64,6 @@ export class Publisher {
     await this.#done;
   }
 
-  /** The current connection. */
   get connection(): NatsConnection | undefined {
     return this.#connection;
   }
@@ -75,7 +73,7 @@ export class Publisher {
     return this.#problem;
   }
 
-  /** Queues a message; drops it if too many wait. */
+  /** Queues a message, or drops it if the queue is full. */
   add(message: Message): void {
     if (this.#queued + message.body.length > MAX_QUEUED) {
       this.#dropped++;
@@ -85,15 +83,15 @@ export class Publisher {
     this.#push(message);
   }
 
-  /** Whether there is room for logs. */
+  /** Whether the queue has capacity for logs. */
   get hasRoom(): boolean {
     return this.#queued < MAX_QUEUED_LOGS;
   }
 
-  /** Resolves when there is room for logs, or when the publisher stops. */
+  /** Resolves when the queue has capacity for logs, or when the publisher stops. */
   async room(): Promise<void> {
     while (!this.hasRoom && !this.#stopping.signal.aborted)
-      await new Promise<void>((resolve) => this.#roomWaiters.push(resolve));
+      await new Promise<void>((resolve) => this.#capacityWaiters.push(resolve));
   }
 
   #push(message: Message): void {
@@ -135,7 +133,7 @@ export class Publisher {
       }
       await sleep(clock, backoff.next(), signal);
     }
-    for (const resolve of this.#roomWaiters.splice(0)) resolve();
+    for (const resolve of this.#capacityWaiters.splice(0)) resolve();
   }
 
   /** Logs a problem once. */
@@ -207,7 +205,7 @@ export class Publisher {
       this.#queued -= body.length;
       onSent?.();
     }
-    if (this.hasRoom) for (const resolve of this.#roomWaiters.splice(0)) resolve();
+    if (this.hasRoom) for (const resolve of this.#capacityWaiters.splice(0)) resolve();
   }
 
   /** Resolves when the server has received the messages and, with a stream, stored them. */
@@ -231,7 +229,7 @@ export class Publisher {
           confirmations.push(
             stream
               .publish(subject, body, { headers: header, timeout: CONFIRM_TIMEOUT_MS })
-              .catch((error) => this.#refused(error)),
+              .catch((error) => this.#handleRejection(error)),
           );
       }
     }
@@ -244,8 +242,8 @@ export class Publisher {
     await Promise.all(confirmations);
   }
 
-  /** A message that is refused because of the stream's limits or the user's permissions would be refused again. */
-  #refused(error: unknown): void {
+  /** Rethrows only retryable errors. A rejection due to stream limits or permissions would recur. */
+  #handleRejection(error: unknown): void {
     const { api_error: fromStream, code } = error as { api_error?: unknown; code?: string };
     if (fromStream !== undefined)
       this.#report(`JetStream does not keep messages: ${describeError(error)}`, "messages have no history");

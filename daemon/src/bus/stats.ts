@@ -6,7 +6,6 @@ import type { EngineClient } from "@creel/worker";
 import type { Names } from "./names.ts";
 import type { Publisher } from "./publisher.ts";
 
-/** What this needs. */
 export interface StatsDependencies {
   containers: Pick<EngineClient["containers"], "list" | "stats">;
   publisher: Publisher;

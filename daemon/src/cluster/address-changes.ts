@@ -1,4 +1,4 @@
-// What a node does when its machine no longer has one of its addresses: after a new DHCP lease, or the stop of a cloud machine.
+// Handles changes of the machine's IP addresses, for example after a new DHCP lease or the restart of a cloud instance.
 
 import type { RequestedAddresses } from "@creel/api";
 import { CreelError, isCreelError } from "@creel/shared";
@@ -9,11 +9,12 @@ import { hostOf, type NodeAddresses, uplinkAddress, withHost } from "./addresses
 import type { MembershipState } from "./membership-files.ts";
 import { interfaceAddresses, isLocal, machineId, ownAddress, successorOf } from "./own-addresses.ts";
 
-const ANSWER_MS = 2_000;
+const PROBE_TIMEOUT_MS = 2_000;
 
 /**
- * Completes what a release before 0.4.0 has stored, while the machine still has these addresses. It has not recorded whether a user
- * gave them, so the node follows only an address that is alone on its interface: one among several was a choice.
+ * Fills in `held` for addresses stored by releases before 0.4.0, while the machine still has them. Those releases did not
+ * record whether the user chose an address. One of several on an interface is assumed to be a choice, so the node follows
+ * changes only of an address that is alone on its interface.
  */
 export function withHeldAddresses(addresses: NodeAddresses, all = interfaceAddresses()): NodeAddresses {
   const { listen, advertise, dataPath, own = dataPath } = addresses;
@@ -24,26 +25,26 @@ export function withHeldAddresses(addresses: NodeAddresses, all = interfaceAddre
   return { ...addresses, held, machine: machineId() };
 }
 
-/** The addresses with the successors of those that the node follows; undefined if none has changed. */
+/** Replaces each lost address marked `follows` with its interface's new address. Undefined if nothing changed. */
 export function followedAddresses(addresses: NodeAddresses): NodeAddresses | undefined {
   const { listen, advertise, dataPath, own, held = [] } = addresses;
   const gone = held.filter(({ address, follows }) => follows && !isLocal(address));
   if (gone.length === 0) return undefined;
   const all = interfaceAddresses();
   const successors = new Map(gone.map((each) => [each.address, successorOf(each, all) ?? each.address]));
-  const now = (address: string): string => successors.get(address) ?? address;
-  if (gone.every(({ address }) => now(address) === address)) return undefined;
+  const currentAddress = (address: string): string => successors.get(address) ?? address;
+  if (gone.every(({ address }) => currentAddress(address) === address)) return undefined;
   return {
     ...addresses,
-    listen: withHost(listen, now(hostOf(listen))),
-    advertise: withHost(advertise, now(hostOf(advertise))),
-    dataPath: now(dataPath),
-    ...(own !== undefined && { own: now(own) }),
-    held: held.map((each) => ({ ...each, address: now(each.address) })),
+    listen: withHost(listen, currentAddress(hostOf(listen))),
+    advertise: withHost(advertise, currentAddress(hostOf(advertise))),
+    dataPath: currentAddress(dataPath),
+    ...(own !== undefined && { own: currentAddress(own) }),
+    held: held.map((each) => ({ ...each, address: currentAddress(each.address) })),
   };
 }
 
-/** A membership at other addresses. */
+/** Returns the membership with new addresses, also updating this node's entry in the manager list. */
 export function movedTo(state: MembershipState, addresses: NodeAddresses): MembershipState {
   const before = state.addresses.advertise;
   const hasMoved = state.addresses.hasMoved || before !== addresses.advertise;
@@ -51,7 +52,7 @@ export function movedTo(state: MembershipState, addresses: NodeAddresses): Membe
   return { ...state, addresses: { ...addresses, hasMoved }, managers };
 }
 
-/** What to resolve for other addresses. The ports stay, and so does a data path of its own unless another is given. */
+/** Builds the request for an address change. Ports and a separate data path address are kept unless overridden. */
 export function requestInstead(
   before: NodeAddresses,
   advertiseAddr: string,
@@ -69,20 +70,20 @@ export function requestInstead(
   };
 }
 
-/** An address at which other nodes look for this one, and which its machine does not have. */
+/** Returns an address that peers use for this node but that the machine no longer has. */
 export function lostAddress({ dataPath, own, held }: NodeAddresses): string | undefined {
   const addresses = held?.map(({ address }) => address) ?? [own ?? dataPath];
   // behind NAT, other nodes do not use the machine's own address
   return addresses.find((address) => address !== own && !isLocal(address));
 }
 
-/** Whether a manager may start. A second copy of its log must not vote. */
+/** Whether a manager may start. At another address it could be a clone, and a copy of a Raft log must not vote. */
 export function isAtItsAddress({ managers, addresses }: MembershipState): boolean {
   const { advertise, dataPath, own = dataPath } = addresses;
   return managers.every((addr) => addr === advertise) || isLocal(own) || isLocal(hostOf(advertise));
 }
 
-/** Whether this is the machine on which the addresses were chosen, as far as it can tell. */
+/** Whether the machine id matches the one recorded when the addresses were chosen. */
 export function isSameMachine({ machine }: NodeAddresses): boolean {
   return machine === machineId();
 }
@@ -90,22 +91,22 @@ export function isSameMachine({ machine }: NodeAddresses): boolean {
 /** Whether a manager with this identity runs at the address. */
 export async function answersAs(identity: Identity, addr: string): Promise<boolean> {
   const peers = tlsNodeConnector(new LiveIdentity(identity));
-  using peer = peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: identity.nodeId }, ANSWER_MS);
+  using peer = peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: identity.nodeId }, PROBE_TIMEOUT_MS);
   try {
     await peer.calls.clock({});
     return true;
   } catch {
-    // nobody is there, or another node
+    // nothing listens there, or a different node does
     return false;
   }
 }
 
-/** The error of a manager that does not start at its machine's address. */
+/** The error for a manager that cannot start because its machine's address has changed. */
 export function managerMoved({ advertise }: NodeAddresses): CreelError {
   return new CreelError("manager_moved", { addr: advertise });
 }
 
-/** Lets a worker reach the manager of its own node, whatever has become of the address that the cluster knows. */
+/** Lets the worker reach this node's own manager even if the advertised address is no longer valid. */
 export function withOwnManager(
   connect: DispatcherConnector,
   addresses: NodeAddresses,
@@ -123,7 +124,7 @@ export function withOwnManager(
   return async (addr) => {
     if (!isOwn(addr)) return await connect(addr);
     if (addr !== addresses.advertise || lostAddress(addresses)) return await connect(local());
-    // a translated address cannot be seen to be lost
+    // the loss of a NAT address cannot be detected locally, so fall back on failure
     return await connect(addr).catch((error: unknown) =>
       isCreelError(error, "remote_unreachable") && addr !== local()
         ? connect(local())

@@ -26,9 +26,9 @@ export interface NodeAddresses {
   advertise: string;
   /** The IPv4 address to which other nodes send VXLAN traffic. */
   dataPath: string;
-  /** Behind NAT, where no interface has `dataPath`: an address by which this machine is told from a copy of it. */
+  /** Set behind NAT, where no interface has `dataPath`: a local address that distinguishes this machine from a clone. */
   own?: string;
-  /** Those of these addresses that the machine has. Absent from what releases before 0.4.0 have stored. */
+  /** The subset of these addresses that is assigned to local interfaces. Not stored by releases before 0.4.0. */
   held?: OwnAddress[];
   /** See {@link machineId}. */
   machine?: string;
@@ -113,7 +113,7 @@ function externalAddresses(
   );
 }
 
-/** A link that gains its carrier changes no route, and is noticed after this time. One that loses it keeps its addresses. */
+/** Poll interval for links without a carrier: gaining one changes no route. A link that loses it keeps its addresses. */
 const CARRIER_CHECK_MS = 60_000;
 let cache: { key: string; expiry: number; addresses: string[] } | undefined;
 

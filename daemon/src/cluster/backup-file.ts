@@ -6,7 +6,7 @@ import { seal, unseal } from "./sealing.ts";
 
 /** 2 only for a file with a password, which earlier releases cannot read. */
 const FORMAT = 2;
-const MAX_HEAD_BYTES = 4096;
+const MAX_HEADER_BYTES = 4096;
 
 /** A cluster's state as one of its managers saved it. */
 export interface Backup {
@@ -18,7 +18,7 @@ export interface Backup {
 }
 
 /** The first line of the file, as JSON. */
-interface Head {
+interface Header {
   "creel-backup": number;
   created: string;
   clusterId: string;
@@ -27,12 +27,12 @@ interface Head {
   locked: boolean;
   /** The state is encrypted with a key that is derived from this and the password of a repository. */
   salt?: string;
-  /** Of what follows this line. */
+  /** Length and checksum of the body, which follows the header line. */
   bytes: number;
   sha256: string;
 }
 
-/** The backup as a file: a line that describes it, then the state, compressed and, with an unlock key or else a password, encrypted. */
+/** Encodes a header line followed by the gzipped state, encrypted with the unlock key or else the password, if either is set. */
 export function encodeBackup(
   { clusterId, nodeId, state }: Backup,
   unlockKey: string,
@@ -41,9 +41,9 @@ export function encodeBackup(
 ): Buffer {
   const packed = gzipSync(state);
   const salt = unlockKey === "" && password !== "" ? randomBytes(16).toString("hex") : undefined;
-  const key = salt ? keyOf(password, salt) : unlockKey !== "" && parseUnlockKey(unlockKey);
+  const key = salt ? deriveKey(password, salt) : unlockKey !== "" && parseUnlockKey(unlockKey);
   const body = key ? seal(packed, key, clusterId) : packed;
-  const head: Head = {
+  const head: Header = {
     "creel-backup": salt ? FORMAT : 1,
     created: new Date(now).toISOString(),
     clusterId,
@@ -58,7 +58,7 @@ export function encodeBackup(
 
 /** Reads the result of {@link encodeBackup}; throws an error for the user if the file or the unlock key is wrong. */
 export function decodeBackup(file: Buffer, unlockKey: string, password = ""): Backup {
-  const { clusterId, nodeId, locked, salt, bytes, sha256, ...head } = readHead(file);
+  const { clusterId, nodeId, locked, salt, bytes, sha256, ...head } = readHeader(file);
   if (head["creel-backup"] > FORMAT)
     throw new CreelError("data_format_newer", {
       path: "the backup",
@@ -77,7 +77,7 @@ export function decodeBackup(file: Buffer, unlockKey: string, password = ""): Ba
       "the backup is encrypted: enter the unlock key that the cluster had when the backup was made",
     );
   if (salt)
-    return { clusterId, nodeId, state: gunzipSync(withPassword(body, password, String(salt), clusterId)) };
+    return { clusterId, nodeId, state: gunzipSync(decryptWithPassword(body, password, String(salt), clusterId)) };
   // any node can write to the repository, and only managers have the password
   if (password !== "" && !locked)
     throw invalid("this file is not encrypted, so no manager has put it into the repository");
@@ -85,22 +85,22 @@ export function decodeBackup(file: Buffer, unlockKey: string, password = ""): Ba
   return { clusterId, nodeId, state: gunzipSync(packed) };
 }
 
-function withPassword(body: Buffer, password: string, salt: string, clusterId: string): Buffer {
+function decryptWithPassword(body: Buffer, password: string, salt: string, clusterId: string): Buffer {
   if (password === "")
     throw invalid("the backup is encrypted with the password of its repository: add --password-file");
   try {
-    return unseal(body, keyOf(password, salt), clusterId);
+    return unseal(body, deriveKey(password, salt), clusterId);
   } catch {
     throw invalid("wrong password: use the password that the repository had when the backup was made");
   }
 }
 
-function keyOf(password: string, salt: string): Buffer {
+function deriveKey(password: string, salt: string): Buffer {
   return scryptSync(password, salt, 32, { N: 2 ** 15, maxmem: 64 << 20 });
 }
 
-function readHead(file: Buffer): Head {
-  const end = file.subarray(0, MAX_HEAD_BYTES).indexOf("\n");
+function readHeader(file: Buffer): Header {
+  const end = file.subarray(0, MAX_HEADER_BYTES).indexOf("\n");
   try {
     const head = JSON.parse(file.subarray(0, Math.max(0, end)).toString());
     if (Number.isSafeInteger(head["creel-backup"])) return head;

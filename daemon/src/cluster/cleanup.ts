@@ -1,12 +1,12 @@
 import { isCreelError, type Logger, messageOf } from "@creel/shared";
 import { type EngineClient, TASK_LABEL } from "@creel/worker";
 
-/** For a container to end after its grace period. */
+/** Time allowed for a container to exit after its grace period. */
 const KILL_TIMEOUT_MS = 120_000;
 
 /**
- * Removes the cluster's resources from this node: the containers of tasks, each after its grace period, then overlay networks,
- * after disconnecting others.
+ * Removes the cluster's resources from this node: first task containers, each after its grace period, then overlay networks.
+ * Standalone containers are disconnected from those networks.
  */
 export async function removeClusterResources(engine: EngineClient, logger: Logger): Promise<void> {
   const { containers } = await engine.containers.list({ all: true, labels: { [TASK_LABEL]: "" } });
@@ -23,7 +23,7 @@ export async function removeClusterResources(engine: EngineClient, logger: Logge
   await Promise.all(
     containers.map(async ({ id, spec }) => {
       const timeoutMs = (spec?.stopTimeoutSeconds ?? 0) * 1000 + KILL_TIMEOUT_MS;
-      // whatever the cause of an error, the removal ends the container
+      // errors are ignored: the forced removal kills the container anyway
       await engine.containers
         .stop({ id, timeoutSeconds: 0, defaultTimeout: true, signal: "" }, { timeoutMs })
         .catch(() => {});

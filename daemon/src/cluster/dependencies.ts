@@ -9,7 +9,7 @@ import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import type { NodeAddresses } from "./addresses.ts";
 import type { TaskApi } from "./task-api.ts";
 
-/** What a node's cluster membership depends on. */
+/** Dependencies of a node's cluster membership. */
 export interface NodeDependencies {
   engine: EngineClient;
   engineSupervisor: EngineSupervisor;
@@ -29,7 +29,7 @@ export interface NodeDependencies {
   dockerSocket: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
-  /** The folders of backups, restores and moves; `recovered` resolves when what an earlier creeld has left of them is undone. */
+  /** Directories for backups, restores and moves. `recovered` resolves once a previous creeld's leftovers are cleaned up. */
   volumes: { dir: string; runDir: string; engineBinary: string; recovered(): Promise<void> };
   clock: Clock;
   random: Random;

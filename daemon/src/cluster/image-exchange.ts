@@ -26,7 +26,7 @@ import {
 import type { NodeDependencies } from "./dependencies.ts";
 
 const MANAGERS = [NodeRole.NODE_ROLE_MANAGER];
-/** For other nodes to look up an image. */
+/** Timeout of an image lookup on another node. */
 const RESOLVE_TIMEOUT_MS = 2_000;
 const MEMBERS = [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER];
 
@@ -72,7 +72,7 @@ export function startImageExchange(
   const buildNodes = new Map<string, BuildNodeClient>();
   const usedTags = new UsedTags(join(dataRoot, "used-tags.json"), clock, imageLogger);
 
-  /** Undefined if the node does not answer. */
+  /** Undefined if the node is unreachable. */
   async function findOn(node: Node, ref: string): Promise<FoundImage[] | undefined> {
     if (node.status?.state === NodeState.NODE_STATE_DOWN || nodeAddress(node) === "") return undefined;
     const calls = peers.calls(node.id, nodeAddress(node));
@@ -132,7 +132,7 @@ export function startImageExchange(
         .view()
         .nodes()
         .filter(({ id }) => id !== manager.nodeId);
-      const [{ found }, ...answers] = await Promise.all([
+      const [{ found }, ...responses] = await Promise.all([
         findOnThisNode(dependencies, ref, usedTags),
         ...others.map((node) => findOn(node, ref)),
       ]);
@@ -140,7 +140,7 @@ export function startImageExchange(
       for (const [i, { id, description, spec }] of others.entries()) {
         const node = hostnameOf({ id, description });
         const onWorker = spec?.role !== NodeRole.NODE_ROLE_MANAGER;
-        if (answers[i]) append(found, onNode(answers[i], node, onWorker));
+        if (responses[i]) append(found, onNode(responses[i], node, onWorker));
         else if (!onWorker) silent.push(node);
       }
       return { found, silent };
@@ -180,7 +180,7 @@ export function startImageExchange(
   };
 }
 
-/** The images that a name may mean on this node. */
+/** The images that a reference may resolve to on this node. */
 export async function findOnThisNode(
   { engine, hostname }: NodeDependencies,
   ref: string,

@@ -3,7 +3,7 @@ import { isCreelError, messageOf, type Timer } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 
-/** For the other managers to remove this one from the Raft group. */
+/** Time allowed for the other managers to remove this one from the Raft group. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
 /** Removes this manager from the Raft group. Errors are only logged, since the user has forced the node to leave. */

@@ -41,7 +41,7 @@ const MAX_RETRY_MS = 30_000;
 const MANAGER_RESTART_MS = 3_000;
 const LEASE_CALL_MS = 10_000;
 const POLL_MS = 50;
-/** For the Raft log, so that a user can still remove what has filled the disk. */
+/** Disk space reserved for the Raft log, so that a user can still remove whatever filled the disk. */
 const RESERVE_BYTES = 32 << 20;
 
 /** How a member starts: with a new cluster, with one from a backup, by joining one, or with its stored data if neither is set. */
@@ -78,7 +78,7 @@ export class Member {
   readonly #reconciler: Reconciler;
   #error = "";
   #wasHeldBack = false;
-  #lost: LostAddress | undefined;
+  #lastLostAddress: LostAddress | undefined;
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
 
@@ -118,7 +118,7 @@ export class Member {
     return this.#images;
   }
 
-  /** What is needed to start this membership again. */
+  /** The state and keys needed to restart this membership. */
   storedMembership(): OpenMembership {
     const identity = this.identity.current();
     return { state: this.state, identity, raftKey: this.#raftKey, unlockKey: this.#unlockKey };
@@ -135,7 +135,7 @@ export class Member {
     return this.managerFailure || this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
   }
 
-  /** Faults that leave the rest of the node or the cluster working. */
+  /** Non-fatal problems of the node or the cluster. */
   warnings(): string[] {
     const loops = this.#manager?.view().cluster().failingLoops ?? [];
     return [
@@ -145,7 +145,7 @@ export class Member {
     ];
   }
 
-  /** Whether this node is a manager that only works as a worker, because its machine has another address. */
+  /** Whether this manager node runs only its worker, because the machine's address has changed. */
   get isHeldBack(): boolean {
     return this.#isManager() && !this.#manager && !isAtItsAddress(this.state);
   }
@@ -218,7 +218,7 @@ export class Member {
     }
   }
 
-  /** Before the machine shuts down: has its replicas replaced, and other nodes stop sending it traffic. */
+  /** Prepares a machine shutdown: gets this node's replicas replaced and its traffic drained. */
   async handOver(): Promise<void> {
     await this.#shutdown().handOver(this.#worker?.stop);
   }
@@ -343,7 +343,7 @@ export class Member {
     });
   }
 
-  /** Also the address that the cluster's state has for this node's manager until it has recorded a new one. */
+  /** Also matches the previous address, which the cluster state holds until it has recorded the new one. */
   #isOwnManager(addr: string): boolean {
     const recorded = this.#manager?.view().node(this.#manager.nodeId)?.manager?.addr;
     return this.#manager !== undefined && [this.state.addresses.advertise, recorded].includes(addr);
@@ -352,13 +352,13 @@ export class Member {
   #lostAddress(): LostAddress | undefined {
     const { addresses } = this.state;
     const address = lostAddress(addresses) ?? (this.isHeldBack ? hostOf(addresses.advertise) : undefined);
-    if (address === undefined) this.#lost = undefined;
+    if (address === undefined) this.#lastLostAddress = undefined;
     else {
       const uplink = uplinkAddress();
-      const since = this.#lost?.since ?? this.#dependencies.clock.now();
-      this.#lost = { address, since, uplink: uplink?.name ?? "", uplinkAddress: uplink?.address ?? "" };
+      const since = this.#lastLostAddress?.since ?? this.#dependencies.clock.now();
+      this.#lastLostAddress = { address, since, uplink: uplink?.name ?? "", uplinkAddress: uplink?.address ?? "" };
     }
-    return this.#lost;
+    return this.#lastLostAddress;
   }
 
   async #startManager(mode: StartMode): Promise<void> {

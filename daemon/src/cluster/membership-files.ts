@@ -29,7 +29,7 @@ export interface StoredIdentity {
   unlockKey: string;
 }
 
-/** What a member starts with. */
+/** A stored membership with its keys decrypted. */
 export type OpenMembership = StoredIdentity & { state: MembershipState };
 
 /** A membership as stored on disk. If it is sealed, its keys can only be read with the unlock key. */
@@ -103,20 +103,23 @@ export class MembershipFiles {
     this.#write("identity.json", { format: FORMAT, ...publicPart, ...secretPart });
   }
 
-  /** What the leader has last said that services need on this node. It also holds without a leader, and after a restart. */
+  /** The volumes and images that services need on this node, as last sent by the leader. Persisted across restarts. */
   needs(): ServiceNeeds {
     this.#needs ??= this.#json("needs.json")?.needs;
     return this.#needs ?? { volumes: [], images: [] };
   }
 
-  /** They hold at once, even if the disk is full. They change with each deployment, so the thread does not wait for a busy disk. */
+  /**
+   * Takes effect in memory immediately, even if the disk is full. The write is asynchronous because every deployment causes
+   * one.
+   */
   async writeNeeds(needs: ServiceNeeds): Promise<void> {
     this.#needs = needs;
     const path = join(this.dir, "needs.json");
     await this.#saving.run(async () => {
       if (needs !== this.#needs || isDeepStrictEqual(needs, this.#savedNeeds)) return;
       await writeDurably(path, JSON.stringify({ format: FORMAT, needs }), { mode: 0o600 });
-      // the node has left meanwhile
+      // the node left the cluster during the write
       if (!this.#needs) rmSync(path, { force: true });
       else this.#savedNeeds = needs;
     });

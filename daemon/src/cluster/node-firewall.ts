@@ -17,7 +17,7 @@ async function reachable<T>(items: T[], addrOf: (item: T) => string): Promise<T[
   return items.filter((_, i) => results[i]);
 }
 
-/** Lets managers ask what this node's firewall closes, and have it connect to other nodes as a visitor would. */
+/** Serves the RPCs with which managers inspect this node's firewall and probe other nodes' ports from here. */
 export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
   const inspect = async (ports: number[]): Promise<InspectFirewallReply> => ({
     ...(await inspectFirewall(ports)),

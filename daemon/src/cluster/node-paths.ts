@@ -12,10 +12,10 @@ import { machineAddresses } from "./addresses.ts";
 import { isLocal } from "./own-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
-/** Shorter than the leader waits for this node, which then learns that the engine is at fault. */
+/** Shorter than the leader's timeout for this node, so that the leader can attribute a hang to the engine. */
 const ENGINE_TIMEOUT_MS = 6_500;
 
-/** Lets managers have this node try its paths to the others, and ask whether it has a leader. */
+/** Serves the RPCs with which managers check this node's connectivity to its peers, its clock and its session. */
 export function serveNodePaths(
   server: NodeServer,
   engine: EngineClient,
@@ -23,7 +23,7 @@ export function serveNodePaths(
   clock: Clock,
   isConnected: () => boolean,
 ): void {
-  async function tryPaths(addrs: string[]): Promise<TryPathsReply> {
+  async function probeConnectivity(addrs: string[]): Promise<TryPathsReply> {
     const [overlays, reached, proxies] = await Promise.all([
       engine.networks.tryPaths({}, { timeoutMs: ENGINE_TIMEOUT_MS }).then(
         ({ paths, encrypted }) => ({ overlay: paths, encrypted }),
@@ -45,7 +45,7 @@ export function serveNodePaths(
     clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
     session: (_, done) => done(null, { connected: isConnected() }),
     try: ({ request }, done) =>
-      tryPaths(request.addrs).then(
+      probeConnectivity(request.addrs).then(
         (reply) => done(null, reply),
         (error: unknown) => done(toGrpc(error)),
       ),

@@ -25,10 +25,9 @@ import { findOnThisNode } from "./image-exchange.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type OpenMembership } from "./membership-files.ts";
 
-/** For a new member to get a session with the leader. */
+/** Time allowed for a new member to establish a session with the leader. */
 export const CONNECT_TIMEOUT_MS = 20_000;
 const RESTART_MS = 5_000;
-/** How often the machine is checked for another address. */
 const ADDRESS_CHECK_MS = 5_000;
 
 /**
@@ -82,7 +81,7 @@ export class ClusterNode implements ClusterBackend {
     const stored = { ...found, state: { ...found.state, addresses } };
     if (addresses !== found.state.addresses) this.#saveAddresses(stored.state);
     try {
-      await this.#startMember({ ...stored, state: (await this.#followed(stored)) ?? stored.state }, mode);
+      await this.#startMember({ ...stored, state: (await this.#adoptNewAddress(stored)) ?? stored.state }, mode);
       this.#state = "active";
     } catch (error) {
       this.#state = "error";
@@ -92,7 +91,7 @@ export class ClusterNode implements ClusterBackend {
         { error: this.#error },
         "could not start this node's cluster membership; retrying",
       );
-      // it may have failed or stopped by itself, and is not used again
+      // the member may already have failed or stopped, and is discarded
       await this.#member?.stop().catch(() => {});
       this.#retry = this.#dependencies.clock.after(RESTART_MS, () => {
         if (this.#state !== "error") return;
@@ -102,16 +101,16 @@ export class ClusterNode implements ClusterBackend {
     }
   }
 
-  /** The membership at the machine's new address, stored; undefined if there is none, or this may be a copy of a manager. */
-  async #followed({ state, identity }: OpenMembership): Promise<MembershipState | undefined> {
+  /** Saves and returns the state with the machine's new address. Undefined if unchanged, or if this may be a cloned manager. */
+  async #adoptNewAddress({ state, identity }: OpenMembership): Promise<MembershipState | undefined> {
     const addresses = followedAddresses(state.addresses);
     if (!addresses) return undefined;
     const { logger } = this.#dependencies;
-    // a manager that runs at its address while it changes is no copy
-    const mayBeCopy =
+    // a manager that was already running when the address changed cannot be a clone
+    const mayBeClone =
       identity.role === NodeRole.NODE_ROLE_MANAGER &&
       !(this.#member?.manager && this.#member.startedAtItsAddress);
-    if (mayBeCopy && (!isSameMachine(addresses) || (await answersAs(identity, state.addresses.advertise))))
+    if (mayBeClone && (!isSameMachine(addresses) || (await answersAs(identity, state.addresses.advertise))))
       return undefined;
     logger.warn(
       { from: state.addresses.advertise, to: addresses.advertise },
@@ -136,7 +135,7 @@ export class ClusterNode implements ClusterBackend {
     const check = async (): Promise<void> => {
       const stored = this.#state === "active" ? this.#member?.storedMembership() : undefined;
       if (!stored) return;
-      const state = this.#member?.hasGainedAddress ? stored.state : await this.#followed(stored);
+      const state = this.#member?.hasGainedAddress ? stored.state : await this.#adoptNewAddress(stored);
       if (state && !this.#stopped) await this.startAgain({ ...stored, state });
     };
     this.#addressCheck = clock.after(ADDRESS_CHECK_MS, async () => {
@@ -147,7 +146,7 @@ export class ClusterNode implements ClusterBackend {
     });
   }
 
-  /** Replaces the running membership. Containers go on. Resolves with the error if it does not start. */
+  /** Restarts the membership; containers keep running. Resolves with an error message if it does not start. */
   async startAgain(
     stored: OpenMembership,
     mode: StartMode = {},
@@ -155,7 +154,7 @@ export class ClusterNode implements ClusterBackend {
   ): Promise<string | undefined> {
     this.#retry?.cancel();
     this.#state = "pending";
-    // it may have failed before; the start reports what is still wrong
+    // the member may have failed earlier; the restart reports any error that persists
     await this.#member?.stop().catch(() => {});
     whenStopped?.();
     await this.#restart(stored, mode);
@@ -265,7 +264,7 @@ export class ClusterNode implements ClusterBackend {
       unlockKey: (mode.create ?? mode.restore)?.cluster.unlockKey ?? "",
     };
     this.#state = "pending";
-    // what an attempt left that was interrupted by a crash
+    // remove the leftovers of an attempt that was interrupted by a crash
     this.files.clear();
     try {
       this.files.writeIdentity(keys);
@@ -275,7 +274,7 @@ export class ClusterNode implements ClusterBackend {
       this.files.writeState(state);
       this.#state = "active";
     } catch (error) {
-      // it may have failed or stopped by itself, and is not used again
+      // the member may already have failed or stopped, and is discarded
       await this.#member?.stop().catch(() => {});
       this.reset();
       this.files.clear();

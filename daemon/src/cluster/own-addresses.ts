@@ -1,4 +1,4 @@
-// The addresses that a node has on its machine's interfaces, and what becomes of them when the machine gets others.
+// Lists the machine's interface addresses, and finds the replacement for a node address that has disappeared.
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
@@ -9,18 +9,18 @@ export interface InterfaceAddress {
   address: string;
 }
 
-/** An address of the node that its machine had when it was chosen. */
+/** A node address, with the state of its interface at the time it was chosen. */
 export interface OwnAddress extends InterfaceAddress {
   /** The interface's other addresses at that time: none of them is this one's successor. */
   siblings: string[];
-  /** False if a user has given the address itself. */
+  /** Whether the node adopts the interface's new address when this one disappears. False if the user gave a literal IP. */
   follows: boolean;
 }
 
 const isLinkLocal = (address: string): boolean => address.startsWith("169.254.");
 
 /**
- * Of the interfaces that are up. Link-local addresses are what a machine has while DHCP does not answer.
+ * Lists the addresses of interfaces that are up, except link-local ones, which appear while DHCP is unavailable.
  * Do not poll this: it blocks the process on the kernel's RTNL lock, for seconds while many containers start or stop.
  */
 export function interfaceAddresses(): InterfaceAddress[] {
@@ -57,12 +57,12 @@ export function awaitsCarrier(
   return local.some((address) => !known.has(address) && !isLinkLocal(address) && !isOnBridge(address));
 }
 
-/** Whether an interface of this machine has the address, also one whose cable is out. */
+/** Whether any local interface has the address, even one without a carrier. */
 export function isLocal(address: string): boolean {
   return localAddresses().includes(address);
 }
 
-/** Records an address; nothing if no interface has it. */
+/** Builds the record for an address. Returns an empty list if no interface has it. */
 export function ownAddress(address: string, follows: boolean, all: InterfaceAddress[]): OwnAddress[] {
   const name = all.find((each) => each.address === address)?.name;
   if (name === undefined) return [];
@@ -70,7 +70,10 @@ export function ownAddress(address: string, follows: boolean, all: InterfaceAddr
   return [{ name, address, follows, siblings: siblings.map((each) => each.address) }];
 }
 
-/** The one new address of the same interface. Never that of another: it may be a public one, while a VPN is not up yet. */
+/**
+ * The interface's new address, if there is exactly one. Other interfaces are ignored: while a VPN is still down, the node could
+ * otherwise switch to a public address.
+ */
 export function successorOf(own: OwnAddress, all: InterfaceAddress[]): string | undefined {
   const [first, second] = all.filter(
     ({ name, address }) => name === own.name && !own.siblings.includes(address),
@@ -78,7 +81,7 @@ export function successorOf(own: OwnAddress, all: InterfaceAddress[]): string | 
   return second ? undefined : first?.address;
 }
 
-/** What the firmware calls this machine: it stays when a virtual machine is stopped, and changes when one is cloned. */
+/** The firmware's UUID, which survives a stop of a virtual machine and changes when it is cloned. */
 export function machineId(): string {
   try {
     return readFileSync("/sys/class/dmi/id/product_uuid", "utf8").trim();

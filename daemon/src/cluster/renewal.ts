@@ -9,16 +9,15 @@ import {
 } from "@creel/shared";
 import type { IdentitySource } from "@creel/shared/tls";
 
-/** The time is looked at this often, since a timer does not notice that the machine slept or its clock was set. */
+/** The due time is polled, because a single long timer would miss a suspend or a clock change. */
 const CHECK_MS = 30_000;
 /** A node without a valid certificate can do nothing else. */
 const EXPIRED_RETRY_MS = 2_000;
 const MIN_DELAY_MS = 1_000;
 
-/** What {@link CertificateRenewal} works with. */
 export interface RenewalOptions {
   identity: IdentitySource;
-  /** Gets a new certificate, and makes it that of `identity`. */
+  /** Obtains a new certificate and installs it in `identity`. */
   renew(): Promise<void>;
   clock: Clock;
   random: Random;
@@ -38,7 +37,7 @@ export class CertificateRenewal {
     this.#options = options;
   }
 
-  /** Whether other nodes refuse the certificate, going by this machine's clock. */
+  /** Whether the certificate is outside its validity period, by this machine's clock. */
   get expired(): boolean {
     return !isValidAt(this.#options.identity.current().certificate, this.#options.clock.now());
   }
@@ -48,7 +47,7 @@ export class CertificateRenewal {
     return this.#error !== "" && this.expired ? this.#error : "";
   }
 
-  /** Renews the certificate if that is due, and again whenever it is. Never rejects. */
+  /** Renews the certificate if due, and schedules the next check. Never rejects. */
   check(): Promise<void> {
     this.#checking ??= this.#check().finally(() => {
       this.#checking = undefined;

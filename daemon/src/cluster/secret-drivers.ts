@@ -18,7 +18,7 @@ const CALL_TIMEOUT_MS = 2 * PLUGIN_TIMEOUT_MS;
 const MAX_BYTES = 500 << 10;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** Lets nodes have this node's plugins asked for the secrets of their tasks. `view` rejects unless this node is a manager. */
+/** Serves task secrets from this node's secret driver plugins. `view` rejects unless this node is a manager. */
 export function serveSecretDrivers(
   server: NodeServer,
   engine: EngineClient,
@@ -28,7 +28,7 @@ export function serveSecretDrivers(
     get: (call, done) => {
       const get = async () => {
         const { nodeId } = server.identityOf(call);
-        return await askPlugin(engine, await view(), nodeId, call.request);
+        return await fetchFromPlugin(engine, await view(), nodeId, call.request);
       };
       get().then(
         (value) => done(null, { value }),
@@ -39,7 +39,7 @@ export function serveSecretDrivers(
   server.add(SecretDriversService, service, { get: [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER] });
 }
 
-/** Asks one manager after the other, so that the plugin need not be on all of them. */
+/** Tries each manager in turn, so that the plugin need not be installed on all of them. */
 export async function fetchDriverSecret(
   identity: IdentitySource,
   managers: string[],
@@ -62,13 +62,13 @@ export async function fetchDriverSecret(
       client.close();
     }
   }
-  // what a plugin has said tells more than that another manager lacks it
+  // prefer a plugin's own error to "plugin not found" from another manager
   throw (
     errors.find((error) => isCreelError(error, "plugin_failed")) ?? errors[0] ?? new CreelError("no_leader")
   );
 }
 
-async function askPlugin(
+async function fetchFromPlugin(
   engine: EngineClient,
   view: StoreView,
   nodeId: string,
@@ -80,23 +80,23 @@ async function askPlugin(
   if (!isWanted || !name || !task.spec?.container?.secrets.some(({ id }) => id === secretId))
     throw new CreelError("no_such_secret", { id: secretId });
   const call = { name, kind: "secretprovider", method: "SecretProvider.GetSecret" } as const;
-  const answer = await callPlugin(engine.plugins, {
+  const response = await callPlugin(engine.plugins, {
     ...call,
-    body: requestOf(view, task, secret),
+    body: pluginRequest(view, task, secret),
     timeoutMs: PLUGIN_TIMEOUT_MS,
   });
-  const text = (answer as { Value?: unknown } | null)?.Value;
+  const text = (response as { Value?: unknown } | null)?.Value;
   const value = Buffer.from(typeof text === "string" && BASE64.test(text) ? text : "", "base64");
   if (value.length > 0 && value.length < MAX_BYTES) return value;
-  const fault = value.length === 0 ? "no value" : `more than ${MAX_BYTES} bytes`;
+  const failure = value.length === 0 ? "no value" : `more than ${MAX_BYTES} bytes`;
   throw CreelError.withText(
     "plugin_failed",
-    `plugin ${name} has returned ${fault} for the secret ${secret.spec.name}`,
+    `plugin ${name} has returned ${failure} for the secret ${secret.spec.name}`,
   );
 }
 
-/** As dockerd sends it, with Swarm's numbers for modes and protocols. */
-function requestOf(view: StoreView, task: Task, { spec }: Secret): object {
+/** Builds the request in dockerd's format, with Swarm's enum values for modes and protocols. */
+function pluginRequest(view: StoreView, task: Task, { spec }: Secret): object {
   const container = task.spec.container;
   const endpoint = view.service(task.serviceId)?.spec?.endpoint;
   return {

@@ -15,9 +15,9 @@ const CONNECT_TIMEOUT_MS = 30_000;
 export class TaskApi {
   readonly #path: string;
   #server: Server | undefined;
-  /** By the server's end of the connection. */
+  /** The container of each connection, keyed by the server-side socket. */
   readonly #containers = new WeakMap<Socket, string>();
-  /** With one connection under way at a time, the next one that the server accepts is that one. */
+  /** Serializes connects, so that each accepted socket can be matched to the call that opened it. */
   readonly #connecting = new Semaphore(1);
 
   constructor(path: string) {

@@ -17,12 +17,12 @@ import { clusterBackup } from "./volume-steps.ts";
 const DATA_PATH_PORT = 4789;
 const RECONNECT_TIMEOUT_MS = 3_000;
 
-/** The changes of a node's membership that users ask for. They run one at a time. */
+/** Implements the membership commands (init, join, leave and so on). State changes run one at a time. */
 export function transitions(node: ClusterNode, dependencies: NodeDependencies): MembershipBackend {
   const { engine, proxy, clock, logger } = dependencies;
   const { files } = node;
-  const isIn = (state: LocalNode["state"]): boolean => node.local().state === state;
-  const inTurn =
+  const hasState = (state: LocalNode["state"]): boolean => node.local().state === state;
+  const serialized =
     <Request, Result>(work: (request: Request) => Promise<Result>) =>
     (request: Request): Promise<Result> =>
       node.runTransition(() => work(request));
@@ -34,7 +34,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
 
   /** Replaces a cluster that has lost its quorum by one with this manager only, which keeps the cluster's state. */
   async function forceNewCluster(request: RequestedAddresses): Promise<string> {
-    if (isIn("locked")) throw new CreelError("swarm_locked");
+    if (hasState("locked")) throw new CreelError("swarm_locked");
     const stored = node.member?.storedMembership();
     if (!stored) throw new CreelError("stopped", { what: "this node's cluster membership" });
     if (stored.identity.role !== NodeRole.NODE_ROLE_MANAGER) throw new CreelError("worker_not_manager");
@@ -65,9 +65,9 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
   }
 
   return {
-    init: inTurn(async (request) => {
-      if (request.forceNewCluster && !isIn("inactive")) return await forceNewCluster(request);
-      if (!isIn("inactive")) throw new CreelError("already_in_swarm");
+    init: serialized(async (request) => {
+      if (request.forceNewCluster && !hasState("inactive")) return await forceNewCluster(request);
+      if (!hasState("inactive")) throw new CreelError("already_in_swarm");
       const addresses = await resolve(request);
       const encryptTraffic = request.spec?.encryptTraffic ?? (isPublic(addresses.dataPath) || undefined);
       const create = await newCluster(
@@ -81,9 +81,9 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       return create.identity.nodeId;
     }),
 
-    join: inTurn(async (request) => {
+    join: serialized(async (request) => {
       if (node.member?.certificateExpired) return await rejoin(node.member, request);
-      if (!isIn("inactive")) throw new CreelError("already_in_swarm");
+      if (!hasState("inactive")) throw new CreelError("already_in_swarm");
       const managers = request.remoteAddrs.map(managerAddress);
       const addresses = await resolve(request);
       const { identity, dataPathPort } = await joinCluster({ ...request, remoteAddrs: managers });
@@ -91,8 +91,8 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       await node.create(state, identity, { join: managers });
     }),
 
-    setAddress: inTurn(async ({ advertiseAddr, dataPathAddr, remoteAddrs, followAddress = false }) => {
-      if (isIn("locked")) throw new CreelError("swarm_locked");
+    setAddress: serialized(async ({ advertiseAddr, dataPathAddr, remoteAddrs, followAddress = false }) => {
+      if (hasState("locked")) throw new CreelError("swarm_locked");
       const stored = node.member?.storedMembership();
       if (!stored) throw new CreelError("not_in_swarm");
       const before = stored.state.addresses;
@@ -113,9 +113,9 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       return { addr, isLocal: isLocal(addr) };
     }),
 
-    leave: inTurn(async (force) => {
-      if (isIn("inactive")) throw new CreelError("not_in_swarm");
-      if (isIn("locked") && !force) throw new CreelError("locked_leave");
+    leave: serialized(async (force) => {
+      if (hasState("inactive")) throw new CreelError("not_in_swarm");
+      if (hasState("locked") && !force) throw new CreelError("locked_leave");
       const manager = node.member?.manager;
       if (manager && !force) throw new CreelError("last_manager", { detail: leaveWarning(manager) });
       if (manager) await leaveGroup(manager, dependencies);
@@ -128,17 +128,17 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       files.clear();
     }),
 
-    unlock: inTurn(async (key) => {
-      if (isIn("inactive")) throw new CreelError("not_in_swarm");
-      const stored = isIn("locked") ? files.read() : undefined;
+    unlock: serialized(async (key) => {
+      if (hasState("inactive")) throw new CreelError("not_in_swarm");
+      const stored = hasState("locked") ? files.read() : undefined;
       if (!stored) throw new CreelError("swarm_not_locked");
       await node.startAgain({ state: stored.state, ...stored.open(key.trim()) });
     }),
 
     backup: async () => clusterBackup(await node.requireManager(), clock.now()),
 
-    restore: inTurn(async (request) => {
-      if (!isIn("inactive")) throw new CreelError("already_in_swarm");
+    restore: serialized(async (request) => {
+      if (!hasState("inactive")) throw new CreelError("already_in_swarm");
       const { nodeId, state } = decodeBackup(request.backup, request.unlockKey.trim(), request.password);
       const addresses = await resolve(request);
       const addr = addresses.advertise;

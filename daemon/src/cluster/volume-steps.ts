@@ -32,12 +32,12 @@ export async function clusterBackup(manager: Manager, now: number, password = ""
   return encodeBackup({ clusterId: id, nodeId: manager.nodeId, state }, unlockKey, now, password);
 }
 
-/** Lets managers have this node do steps on its volumes. Returns a function that ends the steps. */
-export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberParts): () => Promise<void> {
+/** Serves the volume steps that managers request. Returns a function that aborts the running steps. */
+export function serveVolumeSteps(dependencies: NodeDependencies, member: MemberParts): () => Promise<void> {
   const { engine, clock, random, logger, volumes } = dependencies;
-  const { server, identity, images, describeNode } = parts;
+  const { server, identity, images, describeNode } = member;
   const manager = () => {
-    const found = parts.manager();
+    const found = member.manager();
     if (!found) throw new CreelError("worker_not_manager");
     return found;
   };
@@ -62,7 +62,7 @@ export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberPa
     },
     mayBeOnlyInCluster: async (ref: string) => {
       const { found } = await images.findOnAllNodes(manager(), ref);
-      // Only registries have images for several platforms. That one was pulled says nothing: it may be a copy from another node.
+      // Only a multi-platform index proves that a registry has the image. A pull does not: it may have come from a peer.
       return found.some(({ image }) => !/^$|index|list/.test(image.mediaType));
     },
   };
