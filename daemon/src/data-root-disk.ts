@@ -24,7 +24,10 @@ function recordFile(dataRoot: string): string {
   return join(process.env.STATE_DIRECTORY ?? "/var/lib/creel-node", `data-root-${key}.json`);
 }
 
-/** Why creeld must not use the data root. It may have been copied to another disk, or cleared on the recorded one. */
+/**
+ * Returns why creeld must not use the data root, if its disk is missing or replaced. A data root that was copied to another
+ * disk, or emptied on the recorded disk, is accepted.
+ */
 export async function dataRootProblem(dataRoot: string): Promise<string | undefined> {
   const text = await readFile(recordFile(dataRoot), "utf8").catch(unless("ENOENT"));
   if (!text) return undefined;
@@ -36,7 +39,7 @@ export async function dataRootProblem(dataRoot: string): Promise<string | undefi
   return `creeld is waiting for its data root ${dataRoot}, whose disk at ${disk.mountPoint} ${cause}: mount that disk, or start without its data with creeld --accept-data-root --data-root ${dataRoot}`;
 }
 
-/** Returns the data root's disk. One on the root file system cannot be absent, and needs no record. */
+/** Records and returns the data root's disk. The root file system is always mounted, so it needs no record. */
 export async function recordDataRoot(dataRoot: string, engineId: string, logger: Logger): Promise<Disk> {
   const [file, disk] = [recordFile(dataRoot), await diskOf(dataRoot)];
   try {
@@ -56,8 +59,8 @@ export function forgetDataRoot(dataRoot: string): Promise<void> {
 }
 
 /**
- * Returns at once if the data root is there. Otherwise it answers all API requests with the reason until the disk appears, and then
- * rejects: a socket from systemd can be used only once, so the service manager has to start creeld again.
+ * Returns immediately if the data root is available. Otherwise responds to all API requests with 503 until the disk appears,
+ * and then rejects: a socket from systemd can be used only once, so the service manager has to restart creeld.
  */
 export async function requireDataRoot(
   config: DaemonConfig,

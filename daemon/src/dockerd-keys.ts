@@ -1,3 +1,5 @@
+// Classifies the daemon.json keys that dockerd has and creeld lacks, so that a dockerd configuration can be reused.
+
 import { isDeepStrictEqual } from "node:util";
 
 /** Keys of dockerd's file that make no difference to creeld, with the reason. */
@@ -29,7 +31,7 @@ export const WITHOUT_EFFECT: Record<string, string> = {
   "userland-proxy-path": "published ports need no proxy",
 };
 
-/** Keys that would change what containers may do or where they are reached: values that fit Creel, and what to do instead. */
+/** Keys that affect container privileges or networking. Only the values in `fits` are accepted; `instead` is the advice. */
 export const REFUSED: Record<string, { fits: unknown[]; instead: string }> = {
   "allow-direct-routing": { fits: [false], instead: "publish the containers' ports" },
   "allow-nondistributable-artifacts": { fits: [[]], instead: "remove it: such layers are never pushed" },
@@ -69,10 +71,10 @@ export const REFUSED: Record<string, { fits: unknown[]; instead: string }> = {
   "swarm-default-advertise-addr": { fits: [""], instead: "use creel swarm init --advertise-addr" },
 };
 
-/** What creeld says of a key that only dockerd has: why it has no effect, or why it is refused. */
+/** The verdict on a dockerd-only key: ignored or rejected, with the reason. */
 export interface DockerdKey {
   refused: boolean;
-  /** Empty if creeld does what the value says. */
+  /** Empty if the value matches creeld's behaviour. */
   text: string;
 }
 

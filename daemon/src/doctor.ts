@@ -7,12 +7,12 @@ import { root } from "./installation.ts";
 const TIMEOUT_MS = 60_000;
 
 /**
- * Examines this machine for clients elsewhere. The checks are those of `creel doctor`, which also has to work without creeld, so
- * that program runs them. Calls that overlap share one run.
+ * Returns a function that checks this machine for remote clients. It spawns `creel doctor`, where the checks live because they
+ * must also work without creeld. Concurrent calls share one run.
  */
 export function machineExaminer(dataRoot: string, isActive: () => boolean): () => Promise<Finding[]> {
   let running: Promise<Finding[]> | undefined;
-  const examine = (): Promise<Finding[]> =>
+  const runDoctor = (): Promise<Finding[]> =>
     new Promise<string>((resolve, reject) => {
       const args = [
         "doctor",
@@ -22,12 +22,12 @@ export function machineExaminer(dataRoot: string, isActive: () => boolean): () =
         "--for-creeld",
         isActive() ? "active" : "inactive",
       ];
-      // It exits with 1 if something is missing.
+      // The exit code is 1 if a check fails, so success is judged by the output.
       execFile(join(root, "bin/creel"), args, { timeout: TIMEOUT_MS }, (error, stdout) => {
         if (stdout.endsWith("}\n")) return resolve(stdout);
         const cause = error?.killed ? `timed out after ${TIMEOUT_MS / 1000} s` : error?.message;
         reject(new CreelError("internal", { message: `creel doctor failed on this node: ${cause}` }));
       });
     }).then((text) => (JSON.parse(text) as { findings: Finding[] }).findings);
-  return () => (running ??= examine().finally(() => (running = undefined)));
+  return () => (running ??= runDoctor().finally(() => (running = undefined)));
 }

@@ -29,7 +29,7 @@ const PROGRAM = /creel-engine/;
 const START_TIMEOUT_MS = 30_000;
 /** How often an adopted process is checked: only a child's exit is signalled. */
 const PROCESS_CHECK_MS = 250;
-/** How often a health check is sent; the engine is unresponsive if it does not answer one in time. */
+/** Health check interval. The engine counts as unresponsive once a check times out. */
 const HEALTH_CHECK_MS = 3000;
 const HEALTH_TIMEOUT_MS = 10_000;
 /** Timeout of health checks while the engine is unresponsive. */
@@ -45,7 +45,7 @@ export interface EngineOptions {
   dataRoot: string;
   execRoot: string;
   cgroupParent: string;
-  /** Where specs of devices are; undefined: the engine's default. */
+  /** Directories with CDI device specs; undefined: the engine's default. */
   cdiSpecDirs?: string[] | undefined;
   storageDriver: string;
   /** Further OCI runtimes, each NAME=PATH. */
@@ -57,9 +57,9 @@ export interface EngineOptions {
   logDriver: string;
   /** Options of that driver, each NAME=VALUE. */
   logOpts: string[];
-  /** The bytes that the build cache keeps, 0 for all; undefined: the engine's default. */
+  /** Maximum size of the build cache in bytes; 0: unlimited; undefined: the engine's default. */
   buildCacheSize: number | undefined;
-  /** The limits of the logs of removed tasks, in bytes and days; undefined: the engine's default. */
+  /** Retention limits for the logs of removed tasks, in bytes and days; undefined: the engine's default. */
   keptLogsSize?: number | undefined;
   keptLogsDays?: number | undefined;
   /** The user whose subordinate ids containers use, "USER[:GROUP]" or "default"; empty: no remapping. */
@@ -90,8 +90,8 @@ export class EngineSupervisor {
   readonly #stop = new AbortController();
   #logLevel: string;
   #suspended = false;
-  /** The timeouts of the health checks that have failed in a row. A pause of creeld itself adds only one. */
-  #silentMs = 0;
+  /** Sum of consecutive health check timeouts. Unlike elapsed time, it grows by only one timeout if creeld itself is paused. */
+  #unresponsiveMs = 0;
   #isChild = false;
   #lastHealthCheck = 0;
   #watching: Promise<void> | undefined;
@@ -110,7 +110,7 @@ export class EngineSupervisor {
     const responding = await this.#isResponding();
     if (responding && this.#isOutdated()) {
       this.#logger.info({}, "creel-engine is another version's; replacing it");
-      await this.#end();
+      await this.#shutDown();
       await this.#launch();
     } else if (responding) {
       // the engine may have been started with another log level
@@ -147,12 +147,12 @@ export class EngineSupervisor {
     if (!existsSync(this.#options.socket)) return false;
     return this.#client.ready(2000).then(
       () => true,
-      // not answering is what is asked about
+      // any error means "not responding"
       () => false,
     );
   }
 
-  /** Whether the running process has another program file than a new one would have. */
+  /** Whether the running process uses a different binary than the installed one. */
   #isOutdated(): boolean {
     const pid = livePid(this.#pidfile, PROGRAM);
     if (pid === undefined || !existsSync(this.#options.binary)) return false;
@@ -160,33 +160,33 @@ export class EngineSupervisor {
     return readlinkSync(`/proc/${pid}/exe`) !== realpathSync(this.#options.binary);
   }
 
-  async #end(): Promise<void> {
+  async #shutDown(): Promise<void> {
     await this.#client.engine.shutdown({ stopContainers: false });
-    const end = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
+    const deadline = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
     while (livePid(this.#pidfile, PROGRAM) !== undefined) {
-      if (elapsed(this.#clock) > end) throw this.#unresponsive();
+      if (elapsed(this.#clock) > deadline) throw this.#unresponsive();
       await sleep(this.#clock, 20);
     }
   }
 
   /** Waits for an existing process, and replaces it if it hangs; otherwise starts one. */
   async #waitOrLaunch(): Promise<void> {
-    const end = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
+    const deadline = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
     while (livePid(this.#pidfile, PROGRAM) !== undefined) {
       if (await this.#isResponding()) return;
-      if (elapsed(this.#clock) > end + HEALTH_TIMEOUT_MS) throw this.#unresponsive();
-      if (elapsed(this.#clock) > end) this.#kill();
+      if (elapsed(this.#clock) > deadline + HEALTH_TIMEOUT_MS) throw this.#unresponsive();
+      if (elapsed(this.#clock) > deadline) this.#kill();
       await sleep(this.#clock, 100);
     }
     await this.#launch();
   }
 
-  /** Containers keep running. */
+  /** Sends SIGKILL to the engine. Containers keep running. */
   #kill(): void {
     const pid = livePid(this.#pidfile, PROGRAM);
     if (pid === undefined) return;
     this.#logger.error({ pid }, "creel-engine hangs; killing it");
-    this.#silentMs = 0;
+    this.#unresponsiveMs = 0;
     try {
       process.kill(pid, "SIGKILL");
     } catch {
@@ -244,28 +244,28 @@ export class EngineSupervisor {
     const child = spawn(binary, this.#arguments(), { detached: true, stdio: ["ignore", log, log], cwd: "/" });
     closeSync(log);
     child.unref();
-    let ended: string | undefined;
+    let exitStatus: string | undefined;
     child.once("error", (error) => {
-      ended = error.message;
+      exitStatus = error.message;
     });
     child.once("exit", (code, signal) => {
-      ended ??= signal ?? `exit status ${code}`;
+      exitStatus ??= signal ?? `exit status ${code}`;
       this.#isChild = false;
       this.#onExit();
     });
-    const end = elapsed(this.#clock) + START_TIMEOUT_MS;
+    const deadline = elapsed(this.#clock) + START_TIMEOUT_MS;
     while (!(await this.#isResponding())) {
-      if (ended !== undefined) {
+      if (exitStatus !== undefined) {
         throw new CreelError("internal", {
-          message: `creel-engine did not start: ${exitReason(logFile, logOffset) ?? `${ended}; see ${logFile}`}`,
+          message: `creel-engine did not start: ${exitReason(logFile, logOffset) ?? `${exitStatus}; see ${logFile}`}`,
         });
       }
-      if (elapsed(this.#clock) > end)
+      if (elapsed(this.#clock) > deadline)
         throw new CreelError("timeout", { what: `creel-engine (see ${logFile})`, ms: START_TIMEOUT_MS });
       await sleep(this.#clock, 10);
     }
     holdStartReserve(dataRoot, this.#logger);
-    this.#isChild = ended === undefined;
+    this.#isChild = exitStatus === undefined;
     this.#suspend(false);
     this.#logger.info({ pid: child.pid, socket }, "creel-engine started");
   }
@@ -304,8 +304,8 @@ export class EngineSupervisor {
     } catch (error) {
       if (isCreelError(error, "timeout") && !this.#stop.signal.aborted) {
         this.#suspend(true);
-        this.#silentMs += timeoutMs;
-        if (this.#silentMs >= this.#options.hangLimitMs()) this.#kill();
+        this.#unresponsiveMs += timeoutMs;
+        if (this.#unresponsiveMs >= this.#options.hangLimitMs()) this.#kill();
       }
     }
     this.#lastHealthCheck = elapsed(this.#clock);
@@ -320,7 +320,7 @@ export class EngineSupervisor {
       this.#client.suspend(error);
     } else {
       this.#logger.info({}, "creel-engine responds again");
-      this.#silentMs = 0;
+      this.#unresponsiveMs = 0;
       this.#client.resume();
     }
   }

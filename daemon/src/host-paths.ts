@@ -5,12 +5,12 @@ import type { DaemonConfig } from "./config.ts";
 
 const UNIX = "unix://";
 
-/** The paths of this node that tasks can ask for. */
+/** The node-specific paths that task specs can refer to. */
 export function hostPaths({ hosts, execRoot }: DaemonConfig): HostPaths {
-  const own = hosts.find((host) => host.startsWith(UNIX))?.slice(UNIX.length);
-  const ofSystemd = hosts.some((host) => host.startsWith("fd://")) ? join(execRoot, "creel.sock") : undefined;
+  const unixSocket = hosts.find((host) => host.startsWith(UNIX))?.slice(UNIX.length);
+  const systemdSocket = hosts.some((host) => host.startsWith("fd://")) ? join(execRoot, "creel.sock") : undefined;
   return {
-    apiSocket: ofSystemd ?? (own && resolve(own)),
+    apiSocket: systemdSocket ?? (unixSocket && resolve(unixSocket)),
     isDisk: (path) => existsSync(path) && statSync(path).isBlockDevice(),
   };
 }

@@ -2,7 +2,7 @@ import { type Clock, type CreelError, invalid, type Logger, messageOf, type Time
 import { durationInMillis } from "@creel/shared/duration";
 import type { EngineClient } from "@creel/worker";
 
-/** When images that no container uses are removed automatically. */
+/** The policy for garbage-collecting unused images. */
 export interface ImageGcPolicy {
   /** Removes images that were not used for this long; 0: no limit. */
   maxAgeSeconds: number;
@@ -51,7 +51,7 @@ function percent(text: string): number {
   return Number(number);
 }
 
-/** Applies the policy periodically. `needed` names the images that stay. Returns a function that stops it. */
+/** Applies the policy periodically, retaining the `needed` images. Returns a function that stops the collection. */
 export function startImageGc(
   policy: ImageGcPolicy,
   images: Pick<EngineClient["images"], "collect">,

@@ -4,7 +4,7 @@ import { CreelError, type Logger, messageOf, systemClock } from "@creel/shared";
 
 const RETRY_MS = 1_000;
 /** The machine does not have the address, or cannot resolve its name. */
-const ABSENT = ["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"];
+const ADDRESS_UNAVAILABLE_CODES = ["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"];
 
 /**
  * Listens on a TCP address. If that is absent, as a VPN's is at boot, it resolves at once and keeps trying until the server is
@@ -31,7 +31,7 @@ export async function listenTcp(
     isClosed = true;
   });
   await attempt().catch((error: NodeJS.ErrnoException) => {
-    if (!ABSENT.includes(error.code ?? ""))
+    if (!ADDRESS_UNAVAILABLE_CODES.includes(error.code ?? ""))
       throw new CreelError("listen_failed", { addr, message: error.message }, { cause: error });
     retry(error);
   });

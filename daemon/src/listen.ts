@@ -45,7 +45,7 @@ export async function listenAll(
 ): Promise<() => void> {
   const paths: string[] = [];
   const remove = () => {
-    for (const path of paths.splice(0)) unlinkIfThere(path);
+    for (const path of paths.splice(0)) unlinkIfExists(path);
   };
   try {
     for (const host of parseHosts(config)) {
@@ -175,7 +175,7 @@ function listen(server: Server, options: { path: string } | { fd: number }, name
   });
 }
 
-function unlinkIfThere(path: string): void {
+function unlinkIfExists(path: string): void {
   try {
     unlinkSync(path);
   } catch {

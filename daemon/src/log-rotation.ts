@@ -24,7 +24,7 @@ export async function rotateLogs(
       );
 }
 
-/** Moves the end of a log that is too large to `PATH.1`. */
+/** If the log exceeds `maxBytes`, copies its tail to `PATH.1` and truncates it. */
 export async function rotate(path: string, maxBytes = MAX_LOG_BYTES): Promise<void> {
   const size = (await stat(path).catch(unless("ENOENT")))?.size ?? 0;
   if (size <= maxBytes) return;

@@ -47,7 +47,7 @@ for (const notice of config.notices) logger.warn({ file: config.configFile }, no
 process.on("SIGHUP", async () => {
   try {
     const changed = readConfig(process.argv.slice(2), creelVersion());
-    // a start that has failed is reported where it began
+    // a failed start is reported at the end of this file
     const daemon = await starting.catch(() => undefined);
     if (daemon === undefined) return;
     setLogLevel(logger, changed.logLevel);

@@ -1,26 +1,26 @@
-// V8 and malloc keep the memory that a burst of work has needed. This gives some back at once, and the rest when creeld is calm again.
+// V8 and malloc retain the memory of a burst of work. This returns some to the OS right away, and the rest once creeld is idle.
 import { availableParallelism, loadavg } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { measureMemory } from "node:vm";
 import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 
-const LOOK_MS = 10_000;
-/** The share of a core below which creeld is calm. */
-const CALM = 0.05;
+const POLL_MS = 10_000;
+/** CPU usage, in cores, below which creeld counts as idle. */
+const IDLE_CPU = 0.05;
 /** Less growth is not worth a collection. */
 const GROWTH_BYTES = 16e6;
-/** A creeld that never gets calm collects after growing by this factor. Otherwise it would stay at its highest peak. */
+/** A creeld that is never idle collects after growing by this factor. Otherwise it would stay at its peak size. */
 const BUSY_GROWTH = 1.25;
-/** Compacting holds the thread for a millisecond or two for each MB that is in use. Raft elects another leader after a second. */
+/** Compaction blocks the thread for 1–2 ms per MB in use, and Raft elects another leader after a second. */
 const MAX_COMPACTED_BYTES = 80e6;
-/** With more processes for each core, that would take several times as long. */
+/** Load average per core above which compaction would take several times as long. */
 const MAX_LOAD = 3;
 /** V8 keeps freed pages for two periods of 8 s. */
 const V8_POOL_MS = 18_000;
 /** Buffers are freed in the background after a collection. */
 const SWEEP_MS = 200;
 
-/** Watches this process's resident memory until `signal` aborts. `load` gives the machine's load for each core. */
+/** Watches this process's resident memory until `signal` aborts. `load` returns the load average per core. */
 export async function returnMemory(
   clock: Clock,
   logger: Logger,
@@ -31,28 +31,28 @@ export async function returnMemory(
   let afterTrim = process.memoryUsage.rss();
   while (!signal.aborted) {
     const before = process.cpuUsage();
-    await sleep(clock, LOOK_MS, signal);
+    await sleep(clock, POLL_MS, signal);
     const { user, system } = process.cpuUsage(before);
     const resident = process.memoryUsage.rss();
     lowest = Math.min(lowest, resident);
-    const isCalm = (user + system) / 1000 <= CALM * LOOK_MS && load() <= MAX_LOAD;
+    const isIdle = (user + system) / 1000 <= IDLE_CPU * POLL_MS && load() <= MAX_LOAD;
     afterTrim = Math.min(afterTrim, resident);
-    if (signal.aborted || resident < (isCalm ? lowest + GROWTH_BYTES : afterTrim * BUSY_GROWTH)) continue;
+    if (signal.aborted || resident < (isIdle ? lowest + GROWTH_BYTES : afterTrim * BUSY_GROWTH)) continue;
     try {
       await collect();
-      if (isCalm && getHeapStatistics().used_heap_size < MAX_COMPACTED_BYTES) await compactHeap();
-      await sleep(clock, isCalm ? V8_POOL_MS : SWEEP_MS, signal);
+      if (isIdle && getHeapStatistics().used_heap_size < MAX_COMPACTED_BYTES) await compactHeap();
+      await sleep(clock, isIdle ? V8_POOL_MS : SWEEP_MS, signal);
       trimMalloc();
     } catch (error) {
       logger.debug({ error: messageOf(error) }, "could not give memory back");
     }
     afterTrim = process.memoryUsage.rss();
-    if (isCalm) lowest = afterTrim;
+    if (isIdle) lowest = afterTrim;
     logger.debug({ before: resident, after: afterTrim }, "gave memory back");
   }
 }
 
-/** A measurement starts a collection that marks in small steps. `gc()` would hold the thread several times as long. */
+/** Measuring memory triggers an incremental collection. `gc()` would block the thread several times as long. */
 async function collect(): Promise<void> {
   await measureMemory({ execution: "eager" });
 }

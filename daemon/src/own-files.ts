@@ -1,4 +1,5 @@
-// The disk usage of all in the data root that is no image, container layer, volume or build cache. The engine measures those.
+// Measures disk usage in the data root, except for images, container layers, volumes and build cache, which the engine
+// measures.
 import { execFile } from "node:child_process";
 import { readdir } from "node:fs/promises";
 import type { OwnFiles } from "@creel/shared/api/system";
@@ -13,7 +14,7 @@ function kindOf(name: string): keyof OwnFiles {
   return name === "backups" ? "BackupCache" : "Other";
 }
 
-/** In bytes. */
+/** Returns the size of each category in bytes. */
 export async function measureOwnFiles(dataRoot: string): Promise<OwnFiles> {
   const names = (await readdir(dataRoot)).filter((name) => !MEASURED_BY_ENGINE.test(name));
   const output = await new Promise<string>((resolve, reject) => {

@@ -43,7 +43,7 @@ function isProgram(pid: number, program: RegExp): boolean {
   try {
     return program.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
   } catch {
-    // the process has ended
+    // the process has exited
     return false;
   }
 }

@@ -1,4 +1,4 @@
-// Keeps a task that forks without end from using up the node's process ids.
+// Keeps a fork bomb in a task from exhausting the node's process ids.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 

@@ -1,23 +1,24 @@
-// creel-engine needs a little disk space to start. A file holds it, so that a node with a full disk comes up and can be cleared.
+// creel-engine needs a little disk space to start. A file reserves it, so that a node with a full disk can start and be cleaned
+// up.
 import { randomBytes } from "node:crypto";
 import { appendFileSync, statfsSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { type Logger, messageOf } from "@creel/shared";
 
 const BYTES = 1 << 20;
-/** What a full disk is left of it, for the rest of the daemon's start. */
+/** Space left free on a full disk for the rest of the daemon's startup. */
 const SPARE_BYTES = 128 << 10;
 
 const fileIn = (dataRoot: string): string => join(dataRoot, "start-reserve");
 const sizeOf = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 
-/** Frees the space if the disk has hardly any other. */
+/** Frees the reserve if the disk is almost full. */
 export function releaseStartReserve(dataRoot: string): void {
   const { bavail, bsize } = statfsSync(dataRoot);
   if (bavail * bsize < BYTES && sizeOf(fileIn(dataRoot)) > 0) truncateSync(fileIn(dataRoot));
 }
 
-/** Takes as much of the space as there is. */
+/** Refills the reserve, as far as free space allows. */
 export function holdStartReserve(dataRoot: string, logger: Logger): void {
   const file = fileIn(dataRoot);
   try {

@@ -10,7 +10,7 @@ import { killProxies } from "./proxy/supervisor.ts";
 
 /** A container may have a grace period of any length. The service manager limits the time of a shutdown. */
 const TIMEOUT_MS = 24 * 3_600_000;
-/** How long creel-engine may take to end after its containers. */
+/** How long creel-engine may take to exit after its containers. */
 const END_TIMEOUT_MS = 20_000;
 
 /** Whether a shim has a socket and no exit record (runtime-native/shim/src/protocol.rs). */
@@ -21,8 +21,8 @@ function hasRunningContainers(execRoot: string): boolean {
 }
 
 /**
- * Ends the proxy, all containers, each with its stop signal and grace period, and then creel-engine: before a shutdown of the machine.
- * The next start of creeld starts those again whose restart policy says so.
+ * Prepares a machine shutdown: stops the proxy, all containers (with their stop signals and grace periods), and then
+ * creel-engine. The next start of creeld restarts containers according to their restart policies.
  */
 export async function stopContainers(config: DaemonConfig): Promise<void> {
   const pid = runningDaemon(config.pidfile);
@@ -30,7 +30,7 @@ export async function stopContainers(config: DaemonConfig): Promise<void> {
     throw new CreelError("conflict", {
       message: `creeld is running (PID ${pid}) and would start containers again: stop it first`,
     });
-  // creeld has not announced it if it was stopped earlier, or by another init system
+  // creeld has not announced the shutdown if it was stopped earlier, or by another init system
   const shutdown = existsSync(config.engineSocket) ? shutdownOf(config) : undefined;
   await shutdown?.handOver();
   killProxies(config);
@@ -38,7 +38,7 @@ export async function stopContainers(config: DaemonConfig): Promise<void> {
   await shutdown?.stopped();
 }
 
-/** Undefined without another manager to tell, or without the keys for that. */
+/** Undefined if there is no other manager to notify, or the node's keys are locked. */
 function shutdownOf({ dataRoot, logLevel }: DaemonConfig): Shutdown | undefined {
   const logger = createLogger(logLevel, { program: "creeld" });
   try {
@@ -65,7 +65,7 @@ async function stopEngine({ engineSocket, execRoot }: DaemonConfig): Promise<voi
   const client = connectEngine(engineSocket);
   try {
     await client.engine.shutdown({ stopContainers: true }, { timeoutMs: TIMEOUT_MS });
-    // Then it removes its networks from the machine.
+    // Wait while the engine removes its networks from the machine.
     const end = systemClock.now() + END_TIMEOUT_MS;
     while (livePid(join(execRoot, "engine.pid"), /creel-engine/) !== undefined) {
       if (systemClock.now() > end)

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type Clock, elapsed, type Logger, messageOf, sleep } from "@creel/shared";
 
-/** For how long creeld or the engine may be unresponsive. With a failover lease, its successor has to renew that in time. */
+/** How long creeld or the engine may be unresponsive. Shorter with a failover lease, which the restarted process must renew. */
 export function hangLimitMs(holdsLease: boolean): number {
   return holdsLease ? 12_000 : 120_000;
 }
@@ -14,7 +14,7 @@ export function hangLimitMs(holdsLease: boolean): number {
 const WAITS = 6;
 const CHECK_MS = 1_000;
 
-/** Each line of input is a heartbeat with the seconds of one wait. The input ends with creeld. */
+/** Each input line is a heartbeat that contains the length of one wait in seconds. EOF means that creeld has exited. */
 const SCRIPT = `
 read -r seconds || exit
 missed=0
@@ -31,7 +31,6 @@ kill -KILL $PPID
 echo "creeld did not respond, and was killed by its watchdog" >&2
 `;
 
-/** What {@link runWatchdog} works with. */
 export interface WatchdogOptions {
   pidfile: string;
   env: NodeJS.ProcessEnv;

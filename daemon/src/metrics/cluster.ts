@@ -14,18 +14,18 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
   const health = monitor.health();
   const { nodes, services, tasks } = summariesOf(health);
   const all = [...services.values()];
-  const lasting = all.filter(({ Mode }) => !Mode.endsWith("-job"));
+  const longRunning = all.filter(({ Mode }) => !Mode.endsWith("-job"));
   const each = (of: ServiceSummary[], value: (service: ServiceSummary) => number) =>
     of.map((service): Sample => [{ stack: service.Stack, service: service.Name }, value(service)]);
   scrape.gauge(
     "creel_service_desired_replicas",
     "Desired replicas of a service",
-    each(lasting, ({ Desired }) => Desired),
+    each(longRunning, ({ Desired }) => Desired),
   );
   scrape.gauge(
     "creel_service_running_replicas",
     "Running, healthy replicas",
-    each(lasting, ({ Running }) => Running),
+    each(longRunning, ({ Running }) => Running),
   );
   scrape.counter(
     "creel_service_restarts_total",
@@ -40,7 +40,7 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
       return [{ stack: service.Stack, service: service.Name, task: Name, id: ID.slice(0, 12) }, Restarts];
     }),
   );
-  // of nodes with the same name, such as a machine that has joined again, a ready one counts
+  // if nodes share a name, as after a rejoin, a ready one sorts last and wins
   const byState = [...nodes.values()].sort(
     (a, b) => Number(a.State === "ready") - Number(b.State === "ready"),
   );
@@ -72,7 +72,7 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
   );
 }
 
-/** The cluster's own state has empty labels. What has no backup yet has the time 0. */
+/** The backup of the cluster state has empty labels. The timestamp is 0 if there is no backup yet. */
 function addBackups(scrape: Scrape, view: StoreView): void {
   const { Repository, State, Places = [] } = backupStatus(view, 0);
   if (Repository === "") return;

@@ -56,10 +56,10 @@ export class Metrics implements MetricsBackend {
       buckets: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10],
       registers,
     });
-    this.#node();
-    this.#containers();
-    this.#objects();
-    this.#raft();
+    this.#registerNodeGauges();
+    this.#registerContainerGauges();
+    this.#registerClusterGauges();
+    this.#registerRaftGauges();
   }
 
   request(method: string, route: string, status: number, seconds: number): void {
@@ -75,9 +75,9 @@ export class Metrics implements MetricsBackend {
     this.#process ??= this.#startProcessMetrics();
     await this.#process;
     try {
-      const [lasting, scraped] = await Promise.all([this.#registry.metrics(), this.#scrape()]);
-      // dockerd and prom-client have gauges with the ending of counters, which only untyped metrics may have too
-      const text = lasting.replace(/^(# TYPE \w+_total) gauge$/gm, "$1 untyped") + scraped;
+      const [registered, scraped] = await Promise.all([this.#registry.metrics(), this.#scrape()]);
+      // dockerd and prom-client have gauges ending in _total, a suffix allowed only for counters and untyped metrics
+      const text = registered.replace(/^(# TYPE \w+_total) gauge$/gm, "$1 untyped") + scraped;
       return { contentType: this.#registry.contentType, text };
     } catch (error) {
       throw new CreelError(
@@ -88,7 +88,7 @@ export class Metrics implements MetricsBackend {
     }
   }
 
-  /** The metrics of objects that come and go. */
+  /** Renders the metrics of dynamic objects, such as services, tasks and routes. */
   async #scrape(): Promise<string> {
     const { engine, hostname, dataRoot } = this.#sources;
     const scrape = new Scrape();
@@ -105,7 +105,7 @@ export class Metrics implements MetricsBackend {
     await delay(3 * LAG_PRECISION_MS);
   }
 
-  #node(): void {
+  #registerNodeGauges(): void {
     const { version, commit, engine } = this.#sources;
     this.#gauge(
       "engine_daemon_engine_info",
@@ -114,7 +114,7 @@ export class Metrics implements MetricsBackend {
       async (gauge) => {
         this.#graphdriver ||= await engine.engine.info({}, { timeoutMs: SCRAPE_MS }).then(
           ({ storageDriver }) => storageDriver,
-          // a scrape goes on without an engine that does not answer
+          // the scrape continues if the engine does not respond
           () => "",
         );
         gauge.reset();
@@ -129,7 +129,7 @@ export class Metrics implements MetricsBackend {
     );
   }
 
-  #containers(): void {
+  #registerContainerGauges(): void {
     this.#gauge("creel_engine_up", "Whether creel-engine responded to this scrape", [], async (gauge) =>
       gauge.set((await this.#countContainers()) ? 1 : 0),
     );
@@ -159,7 +159,7 @@ export class Metrics implements MetricsBackend {
           }
           return counts;
         },
-        // a scrape goes on without an engine that does not answer
+        // the scrape continues if the engine does not respond
         () => undefined,
       )
       .finally(() => {
@@ -168,7 +168,7 @@ export class Metrics implements MetricsBackend {
     return this.#counting;
   }
 
-  #objects(): void {
+  #registerClusterGauges(): void {
     this.#managerGauge("swarm_manager_nodes", "Nodes by state", ["state"], (gauge, manager) => {
       tally(gauge, manager.view().nodes(), nodeStateNames, (node) => node.status?.state ?? 0);
     });
@@ -192,7 +192,7 @@ export class Metrics implements MetricsBackend {
     );
   }
 
-  #raft(): void {
+  #registerRaftGauges(): void {
     const metrics = {
       term: "Raft term",
       commit: "Raft commit index",

@@ -1,7 +1,7 @@
 import { LATENCY_BOUNDS, type RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Sample, Scrape } from "./scrape.ts";
 
-/** The requests that have arrived at this node. */
+/** Adds the per-route request metrics of this node's proxy. */
 export function addRouteMetrics(scrape: Scrape, routes: RouteMetrics[]): void {
   scrape.counter(
     "creel_route_requests_total",

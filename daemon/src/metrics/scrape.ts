@@ -3,7 +3,7 @@ type Labels = Record<string, string>;
 /** The labels of a time series, and its value. */
 export type Sample = [labels: Labels, value: number];
 
-/** What was counted elsewhere: one count for each bound, and one for the rest. */
+/** A precomputed histogram: one non-cumulative count per bucket bound, plus one for +Inf. */
 export interface Distribution {
   labels: Labels;
   counts: number[];
@@ -11,11 +11,11 @@ export interface Distribution {
 }
 
 /**
- * Metrics that are read anew for each scrape, in Prometheus' text format. One without samples is left out. prom-client cannot take the
- * buckets of a histogram as they are.
+ * Builds one scrape in Prometheus text format, omitting metrics without samples. Needed because prom-client cannot accept
+ * precomputed histogram buckets.
  */
 export class Scrape {
-  /** By name and labels: of two samples of one series, the last counts. */
+  /** Keyed by name and labels, so the last sample of a series wins. */
   readonly #lines = new Map<string, string>();
 
   gauge(name: string, help: string, samples: Sample[]): void {

@@ -14,7 +14,7 @@ const TASK_METRICS: [string, string, (task: ContainerCounters) => number][] = [
   ["disk_written_bytes_total", "Bytes that a task has written to disks", (task) => task.traffic.diskWrite],
 ];
 
-/** What this machine and its tasks use. The tasks are missing while the engine does not answer. */
+/** Adds the resource usage of this machine and its tasks. Tasks are omitted while the engine is unavailable. */
 export async function addUsageMetrics(
   scrape: Scrape,
   engine: CountingEngine,
@@ -28,7 +28,7 @@ export async function addUsageMetrics(
   scrape.gauge("creel_node_memory_size_bytes", "Memory of the machine", own(machine.memorySize));
   scrape.gauge("creel_node_disk_used_bytes", "Used space of the data root's disk", own(machine.diskUsed));
   scrape.gauge("creel_node_disk_size_bytes", "Size of the data root's disk", own(machine.diskSize));
-  // while the engine is away, the other metrics are still served
+  // still serve the other metrics while the engine is unavailable
   const tasks = await readCounters(engine, false).catch(() => []);
   for (const [name, help, read] of TASK_METRICS) {
     const samples = tasks.map((task): Sample => [labelsOf(task, node), read(task)]);

@@ -3,7 +3,7 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 
 const CHUNK_BYTES = 256 << 10;
-/** Of each file; the proxy begins a new one before. */
+/** Read limit per file. The proxy rotates its log before it reaches this size. */
 const MAX_BYTES = 32 << 20;
 const MAX_LINE_LENGTH = 16 << 10;
 
@@ -12,7 +12,7 @@ export async function lastRequests(rootDir: string, host: string, count: number)
   const marks = [`"host":${JSON.stringify(host)}`, `"route":${JSON.stringify(`${host}/`).slice(0, -1)}`];
   const found: string[] = [];
   for (const name of ["access.log", "access.log.1"]) {
-    for await (const lines of backwards(join(rootDir, name))) {
+    for await (const lines of readLinesBackwards(join(rootDir, name))) {
       for (const line of lines) {
         const matches =
           line.startsWith("{") &&
@@ -25,8 +25,8 @@ export async function lastRequests(rootDir: string, host: string, count: number)
   return found.reverse();
 }
 
-/** The folder is the proxy's, which is not trusted: links are not followed, and nothing is waited for. */
-async function* backwards(path: string): AsyncGenerator<string[]> {
+/** Yields batches of lines, newest first. The untrusted proxy owns the directory, hence O_NOFOLLOW and O_NONBLOCK. */
+async function* readLinesBackwards(path: string): AsyncGenerator<string[]> {
   // there is no log before the first request
   await using file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
     () => undefined,

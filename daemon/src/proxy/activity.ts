@@ -6,7 +6,7 @@ const MAX_WAIT_MS = 60_000;
 
 type Process = Pick<ProxyProcess, "activity" | "countsActivity" | "demand">;
 
-/** Tells the leader about the requests of services. Retired proxies count too: they have the oldest WebSockets. */
+/** Reports each service's request activity to the leader. Retired proxies are included: they hold the oldest WebSockets. */
 export class NodeActivity {
   readonly #processes: () => readonly Process[];
   readonly #clock: Clock;
@@ -31,21 +31,21 @@ export class NodeActivity {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Resolves when a request has come during a sleep that is not in `known`, or after `waitMs`. */
+  /** Long poll: resolves when a scaled-to-zero service gets a request in a sleep period not yet in `known`, or after `waitMs`. */
   awaitDemand(known: Demand | undefined, waitMs: number): Promise<Demand> {
     return new Promise((resolve) => {
-      const answer = (): void => {
+      const respond = (): void => {
         timer.cancel();
-        this.#listeners.delete(look);
+        this.#listeners.delete(check);
         resolve(this.#demand());
       };
-      const look = (): void => {
+      const check = (): void => {
         if (Object.entries(this.#demand().sleeps).some(([id, sleep]) => known?.sleeps[id] !== sleep))
-          answer();
+          respond();
       };
-      const timer = this.#clock.after(Math.min(waitMs, MAX_WAIT_MS), answer);
-      this.#listeners.add(look);
-      look();
+      const timer = this.#clock.after(Math.min(waitMs, MAX_WAIT_MS), respond);
+      this.#listeners.add(check);
+      check();
     });
   }
 

@@ -1,4 +1,4 @@
-// Creel's own requests to a task of this node. They take the way that the proxy takes, and are neither logged nor counted.
+// HTTP probes of this node's tasks. They use the same address as the proxy, but are neither logged nor counted.
 import { once } from "node:events";
 import { request as httpRequest } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
@@ -7,19 +7,19 @@ import { connect as connectTls } from "node:tls";
 import { type Answer, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { contentOf, type Reply } from "./content.ts";
 
-/** Sends one request, and waits for the header of its response, or with `loads` for its content. Never rejects. */
+/** Sends one probe and waits for the response headers or, if `check.loads` is set, the content. Never rejects. */
 export async function ask(address: string, check: Check, timeoutMs: number): Promise<Answer> {
-  const answer = await askBy(check.h2c ? byHttp2 : byHttp1, address, check, timeoutMs);
-  // gRPC passes through any route, and its servers speak nothing else
-  const mayBeGrpc = check.isRoute && !check.h2c && answer.outcome === Outcome.OUTCOME_CLOSED;
-  if (!mayBeGrpc) return answer;
-  const second = await askBy(byHttp2, address, check, timeoutMs);
-  return second.outcome === Outcome.OUTCOME_ANSWERED ? second : answer;
+  const result = await probeWith(check.h2c ? requestHttp2 : requestHttp1, address, check, timeoutMs);
+  // any route may lead to a gRPC server, which speaks only HTTP/2
+  const mayBeGrpc = check.isRoute && !check.h2c && result.outcome === Outcome.OUTCOME_CLOSED;
+  if (!mayBeGrpc) return result;
+  const second = await probeWith(requestHttp2, address, check, timeoutMs);
+  return second.outcome === Outcome.OUTCOME_ANSWERED ? second : result;
 }
 
 type Protocol = (socket: Socket, check: Check) => Promise<Reply>;
 
-async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: number): Promise<Answer> {
+async function probeWith(protocol: Protocol, host: string, check: Check, timeoutMs: number): Promise<Answer> {
   // errors show in the outcome
   const socket = connect({ host, port: check.port }).on("error", () => {});
   let outcome: Outcome = Outcome.OUTCOME_REFUSED;
@@ -27,7 +27,7 @@ async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: 
     await once(socket, "connect");
     outcome = Outcome.OUTCOME_CLOSED;
     if (check.path === "") return { status: 0, headers: {} };
-    return await protocol(check.tls ? secured(socket, check, protocol) : socket, check);
+    return await protocol(check.tls ? wrapInTls(socket, check, protocol) : socket, check);
   };
   const timeout = Promise.withResolvers<Outcome>();
   const timer = setTimeout(
@@ -42,18 +42,18 @@ async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: 
     socket.destroy();
     return { outcome: reply, status: 0 };
   }
-  const answer: Answer = { outcome: Outcome.OUTCOME_ANSWERED, status: reply.status };
-  if (check.loads) answer.content = await contentOf(reply, check.loads, performance.now() - start);
+  const result: Answer = { outcome: Outcome.OUTCOME_ANSWERED, status: reply.status };
+  if (check.loads) result.content = await contentOf(reply, check.loads, performance.now() - start);
   reply.body?.resume();
-  // A server that is cut off in mid-answer logs an error, so it may finish.
-  if (answer.status === 0) socket.destroy();
+  // Let the server finish its response: it would log an error if it were cut off.
+  if (result.status === 0) socket.destroy();
   else setTimeout(() => socket.destroy(), FINISH_MS).unref();
-  return answer;
+  return result;
 }
 
-/** Any certificate will do, as for the proxy: the connection does not leave the node. */
-function secured(socket: Socket, { host }: Check, protocol: Protocol): Socket {
-  const ALPNProtocols = [protocol === byHttp2 ? "h2" : "http/1.1"];
+/** Like the proxy, skips certificate verification: the connection does not leave the node. */
+function wrapInTls(socket: Socket, { host }: Check, protocol: Protocol): Socket {
+  const ALPNProtocols = [protocol === requestHttp2 ? "h2" : "http/1.1"];
   // errors show in the outcome
   return connectTls({ socket, servername: host, ALPNProtocols, rejectUnauthorized: false }).on(
     "error",
@@ -61,7 +61,7 @@ function secured(socket: Socket, { host }: Check, protocol: Protocol): Socket {
   );
 }
 
-/** For the body of an answer. */
+/** Time allowed for the server to finish the response body. */
 const FINISH_MS = 1_000;
 
 function headersOf({ host, isRoute, https, loads, cookie }: Check): Record<string, string> {
@@ -74,7 +74,7 @@ function headersOf({ host, isRoute, https, loads, cookie }: Check): Record<strin
   };
 }
 
-function byHttp1(socket: Socket, check: Check): Promise<Reply> {
+function requestHttp1(socket: Socket, check: Check): Promise<Reply> {
   const headers = { ...headersOf(check), host: check.host, connection: "close" };
   // as lenient as the proxy, or more
   const options = { path: check.path, headers, insecureHTTPParser: true, maxHeaderSize: 1 << 20 };
@@ -91,10 +91,10 @@ function byHttp1(socket: Socket, check: Check): Promise<Reply> {
   });
 }
 
-function byHttp2(socket: Socket, check: Check): Promise<Reply> {
+function requestHttp2(socket: Socket, check: Check): Promise<Reply> {
   return new Promise((resolve, reject) => {
     let speaksHttp2 = false;
-    // some servers of gRPC refuse other requests by resetting their stream
+    // some gRPC servers reject non-gRPC requests by resetting the stream
     const onEnd = () =>
       speaksHttp2 ? resolve({ status: 400, headers: {} }) : reject(new Error("it does not support HTTP/2"));
     const session = connectHttp2(`http://${check.host}`, { createConnection: () => socket })

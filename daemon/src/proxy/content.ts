@@ -3,7 +3,7 @@ import type { Readable } from "node:stream";
 import type { Check, Content } from "@creel/shared/gen/cluster/v1/probation.ts";
 
 const MAX_BYTES = { page: 512 << 10, asset: 256 };
-/** A page may stream without end. */
+/** Time limit for reading a body, which may be an endless stream. */
 const BODY_MS = 1_000;
 const MAX_COOKIES = 20;
 const MAX_FIELD = 4_096;
@@ -15,14 +15,14 @@ export interface Reply {
   body?: Readable;
 }
 
-/** What a browser would act on. `ms`: the time until the header. */
+/** Extracts the redirect, cookies and assets that a browser would act on. `ms` is the time until the headers arrived. */
 export async function contentOf(
   { headers, body }: Reply,
   loads: NonNullable<Check["loads"]>,
   ms: number,
 ): Promise<Content> {
   const isHtml = /^text\/html/i.test(headers["content-type"] ?? "");
-  const html = body && isHtml ? await beginningOf(body, MAX_BYTES[loads]) : "";
+  const html = body && isHtml ? await readPrefix(body, MAX_BYTES[loads]) : "";
   const cookies = (headers["set-cookie"] ?? []).slice(0, MAX_COOKIES).flatMap((each) => each.split(";", 1));
   // most nodes never need the tokenizer's tables
   const found =
@@ -37,7 +37,7 @@ export async function contentOf(
   };
 }
 
-function beginningOf(body: Readable, bytes: number): Promise<string> {
+function readPrefix(body: Readable, bytes: number): Promise<string> {
   const chunks: Buffer[] = [];
   let length = 0;
   return new Promise((resolve) => {

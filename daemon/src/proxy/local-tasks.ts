@@ -9,21 +9,21 @@ const TIMEOUT_MS = 10_000;
 /** How the proxy reaches a task on its own node. */
 export interface LocalTask {
   id: string;
-  /** On a bridge of the node, which all tasks have for their way out. Empty if the task has none. */
+  /** The task's address on the node's bridge for outbound traffic. Empty if it has none. */
   address: string;
   hasHostNetwork: boolean;
-  /** Absent in what the proxy of an earlier release has kept. */
+  /** Absent in entries adopted from the proxy of an earlier release. */
   containerId?: string;
   pid: number;
-  /** It has a health check, and passes it. */
+  /** Whether the task has a health check and passes it. */
   isHealthy?: boolean;
   /** The TCP ports that its image exposes. */
   exposed: number[];
-  /** The only one of them; 0 otherwise. */
+  /** The exposed port if there is exactly one; otherwise 0. */
   port: number;
 }
 
-/** Asks the engine until it answers, as long as `isWanted`. Undefined if the task's container does not run. */
+/** Looks up a task's container, retrying engine errors while `isWanted`. Undefined if the container is not running. */
 export async function findTask(
   id: string,
   isWanted: () => boolean,
@@ -42,13 +42,13 @@ export async function findTask(
   return undefined;
 }
 
-/** Those of the tasks whose containers run; none if the engine does not answer. */
+/** Filters task ids to those with a running container. Empty if the engine does not respond. */
 export async function whichRun(ids: string[], engine: EngineClient): Promise<string[]> {
-  // the leader asks again, and the engine's supervisor logs the cause
+  // the leader retries, and the engine's supervisor logs the cause
   const listed = await engine.containers
     .list({ all: false, labels: { [TASK_LABEL]: "" } }, { timeoutMs: TIMEOUT_MS })
     .catch(() => undefined);
-  // an engine that has hung may answer before it has caught up with the exits
+  // after a hang, the engine may respond before it has processed all exits
   const alive = listed?.containers.filter(({ state }) => existsSync(`/proc/${state?.pid}`));
   const running = new Set(alive?.map(({ spec }) => spec?.labels[TASK_LABEL]));
   return ids.filter((id) => running.has(id));
@@ -89,7 +89,7 @@ export function refusalText(taskId: string, port: string): string {
   return `task ${taskId} accepts no connections on port ${port}: it must listen there, on all addresses`;
 }
 
-/** Why the task gets no requests of a route with this port; empty if it does. */
+/** Explains why a route with this port cannot reach the task; empty if it can. */
 export function obstacleOf({ id, address, exposed, port }: LocalTask, routePort: number): string {
   if (address === "") return `task ${id} has no network that its node can reach`;
   if (routePort !== 0 || port !== 0) return "";

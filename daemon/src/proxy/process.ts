@@ -21,7 +21,7 @@ import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.
 import { livePid } from "../pidfile.ts";
 
 const START_TIMEOUT_MS = 30_000;
-/** A process that does not answer for so long is killed. */
+/** A proxy that does not respond within this time is killed. */
 const CALL_TIMEOUT_MS = 30_000;
 
 /** Where the proxy and its files are. */
@@ -29,9 +29,9 @@ export interface ProxyPaths {
   binary: string;
   /** For control sockets, pidfiles and the key. */
   runDir: string;
-  /** The only folder that the proxy sees; it has the access log. */
+  /** The only directory visible to the proxy; contains the access log. */
   rootDir: string;
-  /** For its own messages. */
+  /** Receives the proxy's stdout and stderr. */
   logFile: string;
 }
 
@@ -48,26 +48,26 @@ export interface ProcessStatus {
   routes: RouteMetrics[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
-  /** Of the tasks of services on probation; absent from the proxy of an earlier release. */
+  /** Request counts of the tasks of services on probation. Not sent by earlier releases. */
   visits?: ({ id: string } & Visits)[];
 }
 
-/** One running creel-proxy, through its control socket. */
+/** A handle to one running creel-proxy, connected to its control socket. */
 export class ProxyProcess {
-  /** Its files are this path with `.sock` and `.pid`. */
+  /** Path prefix of the process's `.sock` and `.pid` files. */
   readonly base: string;
-  /** As it has last said. */
+  /** From the last status response. */
   ports: ProcessStatus["ports"] = [];
   retired = false;
-  /** It needs a successor: it has got SIGTERM, or is of another release. */
+  /** Whether the process must be replaced, because it received SIGTERM or is from another release. */
   isLeaving = false;
   closed = false;
-  /** One of an earlier release does not. */
+  /** Whether the process supports {@link activity}; earlier releases do not. */
   countsActivity = false;
-  /** The sleeps during which it has got a request. */
+  /** For each scaled-to-zero service that has received a request, the sleep period in which it arrived. */
   demand: Demand["sleeps"] = {};
   onDemand: () => void = () => {};
-  /** Called when it has got SIGTERM, and when it has ended. */
+  /** Called when the process receives SIGTERM, and when it exits. */
   onChange: () => void = () => {};
   readonly #socket: Socket;
   readonly #clock: Clock;
@@ -121,21 +121,21 @@ export class ProxyProcess {
     const child = spawn(binary, args, { detached: true, stdio: ["ignore", log, log], cwd: "/", env: {} });
     closeSync(log);
     child.unref();
-    let ended = "";
-    child.once("error", (error) => (ended = error.message));
-    child.once("exit", (code, signal) => (ended ||= `${signal ?? `exit status ${code}`}; see ${logFile}`));
+    let exitStatus = "";
+    child.once("error", (error) => (exitStatus = error.message));
+    child.once("exit", (code, signal) => (exitStatus ||= `${signal ?? `exit status ${code}`}; see ${logFile}`));
     try {
       writeFileSync(`${base}.pid`, `${child.pid}\n`);
       for (
         const end = elapsed(clock) + START_TIMEOUT_MS;
-        ended === "" && elapsed(clock) < end;
+        exitStatus === "" && elapsed(clock) < end;
         await sleep(clock, 5)
       ) {
         // its socket may not be there yet
         const started = await ProxyProcess.adopt(base, clock).catch(() => undefined);
         if (started) return started;
       }
-      throw fail(ended || "it is not responding");
+      throw fail(exitStatus || "it is not responding");
     } catch (error) {
       child.kill("SIGKILL");
       removeFiles(base);
@@ -143,18 +143,18 @@ export class ProxyProcess {
     }
   }
 
-  /** Whether it runs another program file than a new one would. */
+  /** Whether the process runs a different binary than the installed one. */
   isOutdated(binary: string): boolean {
     try {
       // The link of a file that was replaced ends with " (deleted)".
       return readlinkSync(`/proc/${pidOf(this.base)}/exe`) !== realpathSync(binary);
     } catch {
-      // the process has ended, or the new file is not in place yet
+      // the process has exited, or the new file is not in place yet
       return false;
     }
   }
 
-  /** Makes its entries equal to these. Resolves with the errors of those that it cannot read. */
+  /** Syncs the routing entries, sending only changes. Resolves with the errors for entries that the proxy cannot parse. */
   async send(entries: ReadonlyMap<string, string>): Promise<string[]> {
     const sent = this.#sent;
     const set = [...entries].filter(([key, json]) => sent?.get(key) !== json);
@@ -176,17 +176,17 @@ export class ProxyProcess {
     return status;
   }
 
-  /** Only if it {@link countsActivity}: another one hangs up. */
+  /** Requires {@link countsActivity}: an older proxy closes the connection on this call. */
   activity(services: string[]): Promise<ActivityReport["services"]> {
     return this.#call({ activity: { services } });
   }
 
-  /** Resolves when a task that is no longer among its entries has no requests, or after `ms`. */
+  /** Resolves when a task that was removed from the entries has no requests in flight, or after `ms`. */
   drain(task: string, ms: number): Promise<void> {
     return this.#call({ drain: { task, ms } }, ms);
   }
 
-  /** It accepts no more connections, and ends with its last one. */
+  /** Makes the process stop accepting connections, and exit when the last one closes. */
   retire(): Promise<void> {
     this.retired = true;
     return this.#call({ retire: {} });
@@ -197,7 +197,7 @@ export class ProxyProcess {
     this.#socket.destroy();
   }
 
-  /** It keeps running. */
+  /** Closes the control connection; the process keeps running. */
   detach(): void {
     this.onChange = () => {};
     this.#socket.destroy();
@@ -207,7 +207,7 @@ export class ProxyProcess {
     return new Promise((resolve, reject) => {
       if (this.closed) return reject(new CreelError("stopped", { what: "creel-proxy" }));
       const id = this.#nextId++;
-      // Twice, as this process may be the one that was held up.
+      // Two half timeouts, so that a stall of creeld itself does not get the proxy killed.
       let timer = this.#clock.after(takesMs + CALL_TIMEOUT_MS / 2, () => {
         timer = this.#clock.after(CALL_TIMEOUT_MS / 2, () => this.kill());
       });
@@ -231,7 +231,7 @@ export class ProxyProcess {
       this.demand = demand;
       this.onDemand();
     } catch {
-      // a proxy that sends anything else is not trusted
+      // a proxy that sends malformed output is not trusted
       this.kill();
     }
   }
@@ -246,7 +246,7 @@ export function killProxy(base: string): void {
   try {
     if (pid !== undefined) process.kill(pid, "SIGKILL");
   } catch {
-    // it has just ended
+    // it has just exited
   }
 }
 

@@ -7,17 +7,17 @@ import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFi
 
 const MIN_RETRY_MS = 100;
 const MAX_RETRY_MS = 5_000;
-/** A process that has run for so long was not failing. */
+/** Uptime after which the restart backoff is reset. */
 const STABLE_MS = 30_000;
-/** A port of another program is taken once it was free at three looks in a row: that program may only be restarting. */
-const PORT_LOOK_MS = 4_000;
-const FREE_LOOKS = 3;
-/** A port that a service has given up is taken as soon as it is free, since visitors are waiting. */
+/** A port held by another program is bound only after three consecutive polls find it free: the program may be restarting. */
+const PORT_POLL_MS = 4_000;
+const REQUIRED_FREE_POLLS = 3;
+/** Poll faster for a port that a service has just released, since visitors are waiting. */
 const HANDOVER = { forMs: 60_000, lookMs: 200 };
 
 /**
- * Keeps one creel-proxy accepting connections. It is replaced by a successor when it has ended or got SIGTERM, after an upgrade, and
- * when its ports change. Its predecessors finish their connections, and get all changes until then.
+ * Keeps one creel-proxy accepting connections. It is replaced when it exits or receives SIGTERM, after an upgrade, and when its
+ * ports change. Retired processes drain their connections, and keep receiving routing updates meanwhile.
  */
 export class ProxyProcesses {
   /** Why no proxy could be started; empty if one runs, or none is needed. */
@@ -34,7 +34,7 @@ export class ProxyProcesses {
   #timer: Timer | undefined;
   readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
   #startedAt = 0;
-  #freeLooks = 0;
+  #freePolls = 0;
   #handoverUntil = 0;
   #detached = false;
 
@@ -58,12 +58,12 @@ export class ProxyProcesses {
         const adopted = await ProxyProcess.adopt(base, this.#clock);
         const own = await adopted.dump();
         adopted.isLeaving ||= adopted.isOutdated(this.#paths.binary);
-        // A successor that has no entries yet accepts nothing. Its predecessor goes on.
+        // A successor without entries is not accepting yet, so its predecessor keeps serving.
         if (Object.keys(own).length === 0 && !adopted.retired) adopted.kill();
         else this.#add(adopted);
         if (Object.keys(own).length > 0) entries = own;
       } catch {
-        // a proxy that does not answer is replaced
+        // an unresponsive proxy is replaced
         killProxy(base);
         removeFiles(base);
       }
@@ -79,9 +79,9 @@ export class ProxyProcesses {
     );
     if (isHandedOver) this.#handoverUntil = elapsed(this.#clock) + HANDOVER.forMs;
     this.#ports = ports;
-    // a proxy that has ended gets the table with its next start
+    // if a proxy has exited, its replacement gets the full table
     for (const each of this.#all) this.#send(each).catch(() => {});
-    this.#review();
+    this.#reconcile();
   }
 
   async drain(taskId: string, ms: number): Promise<void> {
@@ -111,7 +111,7 @@ export class ProxyProcesses {
         killProxy(added.base);
         removeFiles(added.base);
       }
-      this.#review();
+      this.#reconcile();
     };
     if (added.closed) added.onChange();
   }
@@ -121,43 +121,43 @@ export class ProxyProcesses {
       this.#logger.error({ error }, "creel-proxy cannot read an entry");
   }
 
-  #review(): void {
+  #reconcile(): void {
     if (this.#isStarting || this.#detached) return;
     const [ports, current] = [this.#ports, this.current];
-    // it may have ended already
+    // the process may have exited already
     for (const each of this.#all)
       if (!each.retired && (!ports || each !== current)) each.retire().catch(() => {});
     if (!ports) this.error = "";
-    else if (!current || this.#isUnfit(current, ports)) void this.#replace(ports, current);
+    else if (!current || this.#needsReplacement(current, ports)) void this.#replace(ports, current);
     else if (current.ports.some(({ error }) => error !== ""))
       this.#timer ??= this.#clock.after(
-        elapsed(this.#clock) < this.#handoverUntil ? HANDOVER.lookMs : PORT_LOOK_MS,
-        () => void this.#lookAtPorts(current),
+        elapsed(this.#clock) < this.#handoverUntil ? HANDOVER.lookMs : PORT_POLL_MS,
+        () => void this.#pollPorts(current),
       );
   }
 
-  #isUnfit(current: ProxyProcess, ports: Ports): boolean {
+  #needsReplacement(current: ProxyProcess, ports: Ports): boolean {
     const wanted = Object.values(ports).filter((port) => port !== 0);
     const hasPorts = wanted.join() === current.ports.map(({ port }) => port).join();
-    return current.isLeaving || !hasPorts || this.#freeLooks >= FREE_LOOKS;
+    return current.isLeaving || !hasPorts || this.#freePolls >= REQUIRED_FREE_POLLS;
   }
 
-  async #lookAtPorts({ ports }: ProxyProcess): Promise<void> {
+  async #pollPorts({ ports }: ProxyProcess): Promise<void> {
     const free = await Promise.all(ports.filter(({ error }) => error !== "").map(({ port }) => isFree(port)));
-    this.#freeLooks = free.includes(true) ? this.#freeLooks + 1 : 0;
+    this.#freePolls = free.includes(true) ? this.#freePolls + 1 : 0;
     this.#timer = undefined;
-    this.#review();
+    this.#reconcile();
   }
 
   async #replace(ports: Ports, predecessor: ProxyProcess | undefined): Promise<void> {
     const clock = this.#clock;
     this.#isStarting = true;
-    // One that keeps ending is started ever more seldom.
-    const isSoon = elapsed(clock) - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
-    if (isSoon) await sleep(clock, this.#backoff.next());
+    // Back off if the proxy is crash-looping.
+    const isCrashLooping = elapsed(clock) - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
+    if (isCrashLooping) await sleep(clock, this.#backoff.next());
     else this.#backoff.reset();
     this.#startedAt = elapsed(clock);
-    this.#freeLooks = 0;
+    this.#freePolls = 0;
     try {
       if (this.#detached) return;
       const { runDir } = this.#paths;
@@ -175,7 +175,7 @@ export class ProxyProcesses {
       this.#logger.error({ error: this.error }, "could not start creel-proxy; retrying");
     } finally {
       this.#isStarting = false;
-      this.#review();
+      this.#reconcile();
     }
   }
 }

@@ -8,7 +8,7 @@ import type { EngineClient } from "@creel/worker";
 import { listeningPorts, whichRun } from "./local-tasks.ts";
 import type { ProxySupervisor } from "./supervisor.ts";
 
-/** Lets managers ask about this node's proxy, and try its tasks. */
+/** Serves the RPCs with which managers query this node's proxy and probe its tasks. */
 export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: EngineClient): void {
   const service: NodeProxyServer = {
     report: (_, done) =>

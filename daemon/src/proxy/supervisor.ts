@@ -56,38 +56,38 @@ function addVisits(a: Visits, b: Visits | undefined): Visits {
   };
 }
 
-/** Ends the proxies of a node whose creeld is not running. */
+/** Kills the proxies of a node whose creeld is not running. */
 export function killProxies(roots: Roots): void {
   for (const base of basesIn(pathsOf(roots).runDir)) killProxy(base);
 }
 
 /**
- * This node's creel-proxy: tells it the managers' routes, and where the node's own tasks are. It runs only while there are routes,
- * and goes on without creeld and without managers.
+ * Configures this node's creel-proxy with the managers' routes and the addresses of local tasks. The proxy runs only while
+ * there are routes, and keeps serving without creeld or managers.
  */
 export class ProxySupervisor implements HttpProxy {
   readonly checks: TaskChecks;
   readonly activity: NodeActivity;
   readonly #paths: ProxyPaths;
-  readonly #tools: { engine: EngineClient; clock: Clock; logger: Logger };
+  readonly #dependencies: { engine: EngineClient; clock: Clock; logger: Logger };
   readonly #entries = new Map<string, Entry>();
-  /** The same, as the proxy gets them. */
-  readonly #texts = new Map<string, string>();
+  /** The entries as JSON, as sent to the proxy. */
+  readonly #serialized = new Map<string, string>();
   readonly #processes: ProxyProcesses;
-  /** This node's tasks that the managers list, with their services. */
-  #listed = new Map<string, string>();
-  /** Those of them that were looked for, and those that are being stopped. */
-  readonly #sought = new Set<string>();
+  /** Maps the id of each local task that is a backend to its service id. */
+  #localBackends = new Map<string, string>();
+  /** Backend tasks whose container lookup has been started. */
+  readonly #lookedUp = new Set<string>();
   readonly #draining = new Set<string>();
   #adopted: Promise<void> = Promise.resolve();
   #key: string | undefined;
 
   constructor(roots: Roots, engine: EngineClient, clock: Clock, logger: Logger) {
     this.#paths = pathsOf(roots);
-    this.#tools = { engine, clock, logger: logger.child({ part: "proxy" }) };
-    this.#processes = new ProxyProcesses(this.#paths, this.#texts, clock, this.#tools.logger);
+    this.#dependencies = { engine, clock, logger: logger.child({ part: "proxy" }) };
+    this.#processes = new ProxyProcesses(this.#paths, this.#serialized, clock, this.#dependencies.logger);
     this.activity = this.#processes.activity;
-    this.checks = new TaskChecks(this.#tools, (serviceId) => this.#routesOf(serviceId));
+    this.checks = new TaskChecks(this.#dependencies, (serviceId) => this.#routesOf(serviceId));
   }
 
   /** Adopts a running proxy with its routes, in the background. */
@@ -99,11 +99,11 @@ export class ProxySupervisor implements HttpProxy {
         this.#sync();
       })
       .catch((error: unknown) =>
-        this.#tools.logger.error({ error: messageOf(error) }, "could not adopt creel-proxy"),
+        this.#dependencies.logger.error({ error: messageOf(error) }, "could not adopt creel-proxy"),
       );
   }
 
-  /** Says who this node is, and returns the public key of its proxy. `port`: where the node serves other nodes. */
+  /** Sets the proxy's node identity and returns its public key. `port` is the node's cluster port. */
   join(nodeId: string, port: number): string {
     const key = this.#privateKey();
     void this.#change(() =>
@@ -112,7 +112,7 @@ export class ProxySupervisor implements HttpProxy {
     return createPublicKey(key).export({ type: "spki", format: "der" }).toString("base64");
   }
 
-  /** Ends the proxy, and forgets its routes and its key. */
+  /** Kills the proxy, and deletes its routes and key. */
   async leave(): Promise<void> {
     await this.#change(() => {
       this.#processes.killAll();
@@ -125,7 +125,7 @@ export class ProxySupervisor implements HttpProxy {
   /** The proxy keeps running. */
   async detach(): Promise<void> {
     await this.#adopted;
-    this.#listed.clear();
+    this.#localBackends.clear();
     this.#processes.detach();
   }
 
@@ -145,7 +145,7 @@ export class ProxySupervisor implements HttpProxy {
 
   /** The counters of the routes that have had requests through this node. */
   async metrics(): Promise<RouteMetrics[]> {
-    // a proxy that does not answer has no counters
+    // an unresponsive proxy has no counters
     return (await this.#processes.current?.status().catch(() => undefined))?.routes ?? [];
   }
 
@@ -166,20 +166,20 @@ export class ProxySupervisor implements HttpProxy {
   }
 
   async report(): Promise<ProxyReport> {
-    // the warnings tell of a proxy that does not run
+    // the warnings already cover a proxy that is not running
     const status = await this.#processes.current?.status().catch(() => undefined);
     const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "", taskId: "" }));
-    const ofTasks = new Map(this.#all("task").map((task) => [task.id, this.#problemOf(task)]));
+    const taskProblems = new Map(this.#entriesOfKind("task").map((task) => [task.id, this.#problemOf(task)]));
     for (const { id, isTask, addr, error } of status?.failures ?? []) {
       const cause = error.replace(/ \(os error \d+\)/, "");
-      if (isTask) ofTasks.set(id, refusalText(id, `${addr.split(":").at(-1)} (${cause})`));
+      if (isTask) taskProblems.set(id, refusalText(id, `${addr.split(":").at(-1)} (${cause})`));
       else {
         const text = `cannot reach the proxy of node ${id} at ${addr} (${cause}): this port must be open between the nodes`;
         problems.push({ text, serviceId: "", taskId: "" });
       }
     }
-    for (const [taskId, text] of ofTasks)
-      if (text !== "") problems.push({ text, serviceId: this.#listed.get(taskId) ?? "", taskId });
+    for (const [taskId, text] of taskProblems)
+      if (text !== "") problems.push({ text, serviceId: this.#localBackends.get(taskId) ?? "", taskId });
     return {
       problems: [...problems, ...this.checks.problems],
       metrics: JSON.stringify(status?.routes ?? []),
@@ -187,7 +187,7 @@ export class ProxySupervisor implements HttpProxy {
     };
   }
 
-  /** The requests to the tasks, by their ids. */
+  /** Request counts by task id. */
   async visits(): Promise<Record<string, Visits>> {
     const tasks: Record<string, Visits> = {};
     // a task is listed once for each of its ports
@@ -203,14 +203,14 @@ export class ProxySupervisor implements HttpProxy {
   async awaitAnswer(
     task: Task,
     signal: AbortSignal,
-    tell: (failure: ProbeFailure) => void,
+    onFailure: (failure: ProbeFailure) => void,
   ): Promise<boolean> {
     await this.#adopted;
-    return await this.checks.awaitAnswer(task, signal, tell);
+    return await this.checks.awaitAnswer(task, signal, onFailure);
   }
 
   #problemOf(task: LocalTask): string {
-    const serviceId = this.#listed.get(task.id) ?? "";
+    const serviceId = this.#localBackends.get(task.id) ?? "";
     const backends = this.#entries.get(`backends/${serviceId}`);
     const own =
       backends?.$case === "backends"
@@ -220,17 +220,17 @@ export class ProxySupervisor implements HttpProxy {
     return ports.map((port) => obstacleOf(task, port)).find(Boolean) ?? "";
   }
 
-  /** Those that lead to the service's tasks. */
+  /** The routes that forward to the service's tasks, excluding redirects. */
   #routesOf(serviceId: string): ProxyRoute[] {
     if (!this.#entries.has(`backends/${serviceId}`)) return [];
-    return this.#all("route").filter((route) => route.serviceId === serviceId && route.redirect === "");
+    return this.#entriesOfKind("route").filter((route) => route.serviceId === serviceId && route.redirect === "");
   }
 
   lastRequests(host: string, count: number): Promise<string[]> {
     return lastRequests(this.#paths.rootDir, host, count);
   }
 
-  #all<Case extends Entry["$case"]>(kind: Case): ValueOf<Case>[] {
+  #entriesOfKind<Case extends Entry["$case"]>(kind: Case): ValueOf<Case>[] {
     return [...this.#entries.values()]
       .filter(({ $case }) => $case === kind)
       .map(({ value }) => value as ValueOf<Case>);
@@ -238,12 +238,12 @@ export class ProxySupervisor implements HttpProxy {
 
   #set(key: string, entry: Entry): void {
     this.#entries.set(key, entry);
-    if (entry.$case !== "task" || entry.value.address !== "") this.#texts.set(key, JSON.stringify(entry));
+    if (entry.$case !== "task" || entry.value.address !== "") this.#serialized.set(key, JSON.stringify(entry));
   }
 
   #delete(key: string): void {
     this.#entries.delete(key);
-    this.#texts.delete(key);
+    this.#serialized.delete(key);
   }
 
   async #change(change: () => unknown): Promise<void> {
@@ -253,31 +253,31 @@ export class ProxySupervisor implements HttpProxy {
   }
 
   #sync(): void {
-    const [[identity], [settings]] = [this.#all("identity"), this.#all("settings")];
-    this.#listed = new Map();
-    for (const { serviceId, tasks } of this.#all("backends"))
-      for (const { id, nodeId } of tasks) if (nodeId === identity?.nodeId) this.#listed.set(id, serviceId);
-    for (const ids of [this.#sought, this.#draining])
-      for (const id of ids) if (!this.#listed.has(id)) ids.delete(id);
-    for (const { id } of this.#all("task")) if (!this.#isServing(id)) this.#delete(`task/${id}`);
-    for (const id of this.#listed.keys())
-      if (!this.#entries.has(`task/${id}`) && !this.#sought.has(id)) void this.#seek(id);
+    const [[identity], [settings]] = [this.#entriesOfKind("identity"), this.#entriesOfKind("settings")];
+    this.#localBackends = new Map();
+    for (const { serviceId, tasks } of this.#entriesOfKind("backends"))
+      for (const { id, nodeId } of tasks) if (nodeId === identity?.nodeId) this.#localBackends.set(id, serviceId);
+    for (const ids of [this.#lookedUp, this.#draining])
+      for (const id of ids) if (!this.#localBackends.has(id)) ids.delete(id);
+    for (const { id } of this.#entriesOfKind("task")) if (!this.#isServing(id)) this.#delete(`task/${id}`);
+    for (const id of this.#localBackends.keys())
+      if (!this.#entries.has(`task/${id}`) && !this.#lookedUp.has(id)) void this.#lookUpTask(id);
     this.#processes.sync(
       settings && identity && { http: settings.httpPort, https: settings.httpsPort, peers: identity.port },
     );
   }
 
   #isServing(taskId: string): boolean {
-    return this.#listed.has(taskId) && !this.#draining.has(taskId);
+    return this.#localBackends.has(taskId) && !this.#draining.has(taskId);
   }
 
-  async #seek(taskId: string): Promise<void> {
-    this.#sought.add(taskId);
-    const value = await findTask(taskId, () => this.#isServing(taskId), this.#tools);
+  async #lookUpTask(taskId: string): Promise<void> {
+    this.#lookedUp.add(taskId);
+    const value = await findTask(taskId, () => this.#isServing(taskId), this.#dependencies);
     if (value) await this.#change(() => this.#set(`task/${taskId}`, { $case: "task", value }));
   }
 
-  /** It lasts as long as a proxy can: until the machine stops. */
+  /** Loads or generates the proxy's key. It is stored in the run directory, so it lasts until a reboot, as a proxy can. */
   #privateKey(): string {
     const path = join(this.#paths.runDir, "key");
     this.#key ??= existsSync(path) ? readFileSync(path, "utf8") : undefined;
@@ -287,7 +287,7 @@ export class ProxySupervisor implements HttpProxy {
       mkdirSync(this.#paths.runDir, { recursive: true, mode: 0o700 });
       writeFileSync(path, this.#key, { mode: 0o600 });
     } catch (error) {
-      this.#tools.logger.warn(
+      this.#dependencies.logger.warn(
         { error: messageOf(error) },
         "could not save the proxy's key; the next start makes another",
       );

@@ -7,12 +7,12 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "@creel/worker";
 
 const ENGINE_TIMEOUT_MS = 3_000;
-/** Leaves the engine's threads to the starts of containers. */
-const AT_ONCE = 4;
+/** Kept low, so that engine threads remain free for starting containers. */
+const MAX_CONCURRENT = 4;
 /** The unit of /proc/stat on all architectures that Creel runs on. */
 const TICKS_PER_SECOND = 100;
 
-/** What the kernel has counted for a running container since its start. */
+/** A running container's kernel counters, cumulative since its start. */
 export interface ContainerCounters {
   id: string;
   name: string;
@@ -36,14 +36,14 @@ export type CountingEngine = Pick<EngineClient["containers"], "list" | "stats">;
 export async function readCounters(engine: CountingEngine, all: boolean): Promise<ContainerCounters[]> {
   const limit = { timeoutMs: ENGINE_TIMEOUT_MS };
   const { containers } = await engine.list({ all: false, labels: all ? {} : { [TASK_LABEL]: "" } }, limit);
-  const turns = new Semaphore(AT_ONCE);
+  const semaphore = new Semaphore(MAX_CONCURRENT);
   const hung = new AbortController();
   const read = async (container: Container) => {
     try {
-      const stats = await turns.run(() => engine.stats({ id: container.id }, limit), hung.signal);
+      const stats = await semaphore.run(() => engine.stats({ id: container.id }, limit), hung.signal);
       return stats.running ? [countersOf(container, stats)] : [];
     } catch (error) {
-      // other errors are those of a container that has just ended
+      // other errors mean that the container has just exited
       if (isCreelError(error, "timeout") || isCreelError(error, "engine_unresponsive")) hung.abort(error);
       hung.signal.throwIfAborted();
       return [];
@@ -87,7 +87,7 @@ export interface MachineCounters {
   cpuSeconds: number;
   memory: number;
   memorySize: number;
-  /** Bytes of the data root's file system. Its reserve for root counts for neither, as in `df`'s percentage. */
+  /** Bytes of the data root's file system. Both exclude the blocks reserved for root, as `df`'s percentage does. */
   diskUsed: number;
   diskSize: number;
 }

@@ -3,7 +3,7 @@ import type { HighMemoryTasks } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ContainerCounters } from "./counters.ts";
 
-/** Shares of the limit. They differ so that a task at the threshold does not keep changing the node's description. */
+/** Fractions of the memory limit. The hysteresis keeps a task at the threshold from making the node's description flap. */
 const SHARE = { begins: 0.9, ends: 0.85 };
 const SUSTAINED_MS = 2 * 60_000;
 const MAX_TASKS = 100;
@@ -15,7 +15,7 @@ export class HighMemory {
   #since = new Map<string, Millis>();
   #taskIds: string[] = [];
 
-  /** Takes a measurement of all running tasks. */
+  /** Records one sample of all running tasks. */
   note(containers: Reading[], now: Millis): void {
     const since = new Map<string, Millis>();
     for (const { labels, unreclaimable, memoryLimit } of containers) {

@@ -2,11 +2,11 @@ import type { Millis } from "@creel/shared";
 import type { HistoryReply, HistoryRequest } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 
-/** Each takes 24 KB. Beyond this number, a new series only takes the place of one that has not been written for a while. */
+/** A series takes 24 KB. At this limit, a new series can only replace a stale one. */
 const MAX_SERIES = 200;
 const STALE_MS = 15 * 60_000;
 
-/** Mean values for steps of time, of which the last `count` are kept. */
+/** A ring buffer of mean values for the last `count` time steps. */
 class Ring {
   readonly #stepMs: number;
   readonly #count: number;
@@ -52,12 +52,12 @@ class Ring {
 
 /** The usage of the last hours, in bounded memory. */
 export class UsageHistory {
-  /** The series that was written last comes last. */
+  /** Ordered from least to most recently written. */
   readonly #series = new Map<string, { rings: Ring[]; writtenAt: Millis }>();
   readonly #columns: readonly string[];
   readonly #absent: number;
 
-  /** `absent` stands for a value that is not given: NaN if that means "not measured". */
+  /** `absent` is recorded for missing values; use NaN for "not measured". */
   constructor(columns: readonly string[] = PLOTTED, absent = 0) {
     this.#columns = columns;
     this.#absent = absent;

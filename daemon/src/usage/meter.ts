@@ -21,10 +21,10 @@ import type { HighMemory } from "./high-memory.ts";
 import { UsageHistory } from "./history.ts";
 import { MIN_SPAN_MS, perSecond, requestRates, sampleOf, seriesOf } from "./rates.ts";
 
-/** While nobody asks, a node measures this often; with many tasks less often, so that the share of its processor stays. */
+/** Background sampling interval. It grows with the number of tasks, to keep the CPU overhead constant. */
 const IDLE_MS = 60_000;
 const IDLE_MS_PER_TASK = 2_000;
-/** A rate over a longer time is not the present one. */
+/** A rate over a longer interval does not count as current. */
 const MAX_SPAN_MS = 15_000;
 const MAX_WAITING = 64;
 
@@ -48,11 +48,11 @@ interface Reading {
   usage: CurrentUsage | undefined;
 }
 
-/** Measures this node's tasks for managers that ask, and for its history. */
+/** Samples the resource usage of this node's tasks, on a manager's request and periodically for the history. */
 export class UsageMeter {
   readonly #options: MeterOptions;
   readonly #history = new UsageHistory();
-  readonly #turns = new Semaphore(1, MAX_WAITING);
+  readonly #semaphore = new Semaphore(1, MAX_WAITING);
   #last: Reading | undefined;
   /** Until this time all containers are measured, since a user watches them. */
   #allUntil = 0;
@@ -61,7 +61,7 @@ export class UsageMeter {
     this.#options = options;
   }
 
-  /** Answers managers, and keeps the history until `signal` aborts. */
+  /** Serves the usage RPCs, and records the history until `signal` aborts. */
   serve(server: NodeServer, signal: AbortSignal): void {
     const service: NodeUsageServer = {
       current: unary(({ allContainers }) => this.current(allContainers)),
@@ -75,7 +75,7 @@ export class UsageMeter {
   /** The usage in the last seconds, of the tasks or of `all` containers. */
   current(all: boolean): Promise<CurrentUsage> {
     const { clock } = this.#options;
-    return this.#turns.run(async () => {
+    return this.#semaphore.run(async () => {
       if (all) this.#allUntil = clock.now() + MAX_SPAN_MS;
       let reading = await this.#read(all);
       while (!reading.usage) {
@@ -87,7 +87,7 @@ export class UsageMeter {
     });
   }
 
-  /** The history up to now; without the last moments if the engine does not answer. */
+  /** The history up to now. The latest step is missing if the engine does not respond. */
   async history(request: HistoryRequest): Promise<HistoryReply> {
     const now = this.#options.clock.now();
     const stepStart = now - (now % (request.step * 1000));
@@ -105,7 +105,7 @@ export class UsageMeter {
 
   async #record(): Promise<void> {
     try {
-      await this.#turns.run(() => this.#read(false));
+      await this.#semaphore.run(() => this.#read(false));
     } catch (error) {
       this.#options.logger.debug({ error: messageOf(error) }, "cannot measure the tasks' usage");
     }
@@ -120,7 +120,7 @@ export class UsageMeter {
     return await this.#measure(all, comparable && span < MAX_SPAN_MS);
   }
 
-  async #measure(wantsAll: boolean, isPresent: boolean): Promise<Reading> {
+  async #measure(wantsAll: boolean, isCurrent: boolean): Promise<Reading> {
     const { engine, proxy, dataRoot, clock } = this.#options;
     const all = wantsAll || clock.now() < this.#allUntil;
     const [containers, routes] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
@@ -143,7 +143,7 @@ export class UsageMeter {
         this.#history.add(series, before.at, at, values);
     }
     const byId = new Map(containers.map((each) => [each.id, each]));
-    // after a proxy that did not answer, its whole count would look like a burst
+    // keep the old counters if the proxy did not respond, or its next totals would look like a burst
     const byRoute =
       before && routes.length === 0 ? before.routes : new Map(routes.map((each) => [each.Route, each]));
     this.#last = {
@@ -152,7 +152,7 @@ export class UsageMeter {
       containers: byId,
       machine,
       routes: byRoute,
-      usage: isPresent ? usage : undefined,
+      usage: isCurrent ? usage : undefined,
     };
     return this.#last;
   }

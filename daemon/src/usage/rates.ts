@@ -1,4 +1,4 @@
-// From two readings of counters to rates.
+// Computes rates from two readings of cumulative counters.
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { PlottedUsage } from "@creel/shared/api/usage";
 import type { ContainerSample, CurrentUsage, Traffic } from "@creel/shared/gen/cluster/v1/usage.ts";
@@ -6,11 +6,11 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { ALL_TASKS, MACHINE, PLOTTED } from "@creel/shared/usage-series";
 import type { ContainerCounters } from "./counters.ts";
 
-/** A rate over less time says little. */
+/** Rates over a shorter interval are too noisy. */
 export const MIN_SPAN_MS = 1_000;
 
-/** An empty id: of no service. */
-type OfService = Partial<PlottedUsage> & { serviceId: string };
+/** `serviceId` is empty for usage that belongs to no service. */
+type ServiceUsage = Partial<PlottedUsage> & { serviceId: string };
 
 export function perSecond(amount: number, ms: number): number {
   return amount > 0 && ms > 0 ? (amount * 1000) / ms : 0;
@@ -40,7 +40,7 @@ export function sampleOf(now: ContainerCounters, earlier: ContainerCounters | un
   };
 }
 
-/** A route's requests a second since the reading before. A new proxy counts from 0. */
+/** A route's requests per second since the previous reading. Handles the counter reset of a new proxy. */
 export function requestRates(
   now: RouteMetrics,
   earlier: RouteMetrics | undefined,
@@ -58,10 +58,10 @@ export function requestRates(
 /** The values of the machine, of all tasks together, and of each service. */
 export function seriesOf(
   { containers, cpu, memory }: CurrentUsage,
-  requests: OfService[],
+  requests: ServiceUsage[],
 ): [string, Partial<PlottedUsage>][] {
   const tasks = containers.map(
-    ({ serviceId, cpu, memory, rate }): OfService => ({
+    ({ serviceId, cpu, memory, rate }): ServiceUsage => ({
       serviceId,
       CPU: cpu,
       Memory: memory,

@@ -1,14 +1,14 @@
-// The number that a task reports for its service's scaling rule.
+// Scrapes the custom autoscaling metric that a task exposes over HTTP.
 import { get } from "node:http";
 import type { MetricSource } from "@creel/shared/gen/cluster/v1/load.ts";
 
 const TIMEOUT_MS = 1_500;
 const MAX_BYTES = 2 * 2 ** 20;
 
-/** An obstacle is a sentence without its subject, the task. It never quotes the answer. */
+/** The metric, or a failure message to be prefixed with the task's name. The message never quotes the response. */
 export type Reported = { metric: number } | { obstacle: string };
 
-/** Asks the task at `address`. Follows no redirect, and never rejects. */
+/** Fetches the metric from the task at `address`. Follows no redirects, and never rejects. */
 export function askForNumber(address: string, { port, path, name }: MetricSource): Promise<Reported> {
   const where = `:${port}${path}`;
   return new Promise((resolve) => {

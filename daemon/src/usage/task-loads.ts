@@ -18,51 +18,51 @@ import { UsageHistory } from "./history.ts";
 import { askForNumber, type Reported } from "./reported-number.ts";
 
 const ENGINE_TIMEOUT_MS = 2_000;
-/** Leaves the engine's threads to the starts of containers. */
-const AT_ONCE = 4;
+/** Kept low, so that engine threads remain free for starting containers. */
+const MAX_CONCURRENT = 4;
 
-interface Tools {
+interface TaskLoadDependencies {
   engine: EngineClient;
   containerOf(taskId: string): string | undefined;
   clock: Clock;
   logger: Logger;
 }
 
-/** Measures the tasks that the leader names, and keeps the history of the load while this node leads. */
-export function serveTaskLoads(server: NodeServer, tools: Tools): void {
+/** Serves the autoscaler's RPCs: measures the requested tasks, and stores the load history while this node is the leader. */
+export function serveTaskLoads(server: NodeServer, dependencies: TaskLoadDependencies): void {
   const history = new UsageHistory(LOAD_COLUMNS, Number.NaN);
   const record = ({ span, services }: LoadRecord): void => {
-    const now = tools.clock.now();
+    const now = dependencies.clock.now();
     for (const [id, { values }] of Object.entries(services)) history.add(id, now - span, now, values);
   };
   const service: NodeLoadServer = {
-    measure: unary(({ tasks }) => measure(tasks, tools)),
+    measure: unary(({ tasks }) => measure(tasks, dependencies)),
     record: unary(async (request) => {
       record(request);
       return {};
     }),
-    history: unary(async (request) => history.read(request, tools.clock.now())),
+    history: unary(async (request) => history.read(request, dependencies.clock.now())),
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(NodeLoadService, service, { measure: managers, record: managers, history: managers });
 }
 
-async function measure(questions: TaskQuestion[], tools: Tools): Promise<MeasureReply> {
-  const turns = new Semaphore(AT_ONCE);
-  const answer = async (question: TaskQuestion): Promise<[string, TaskLoad]> => {
-    const { taskId } = question;
+async function measure(queries: TaskQuestion[], dependencies: TaskLoadDependencies): Promise<MeasureReply> {
+  const semaphore = new Semaphore(MAX_CONCURRENT);
+  const measureTask = async (query: TaskQuestion): Promise<[string, TaskLoad]> => {
+    const { taskId } = query;
     const [cpu, reported] = await Promise.all([
-      question.cpu ? turns.run(() => processorTime(taskId, tools)) : undefined,
-      question.metric && reportOf(taskId, question.metric, turns, tools),
+      query.cpu ? semaphore.run(() => readCpuTime(taskId, dependencies)) : undefined,
+      query.metric && readCustomMetric(taskId, query.metric, semaphore, dependencies),
     ]);
     return [taskId, { cpu, obstacle: "", ...reported }];
   };
-  return { tasks: Object.fromEntries(await Promise.all(questions.map(answer))) };
+  return { tasks: Object.fromEntries(await Promise.all(queries.map(measureTask))) };
 }
 
-async function processorTime(
+async function readCpuTime(
   taskId: string,
-  { engine, containerOf, logger }: Tools,
+  { engine, containerOf, logger }: TaskLoadDependencies,
 ): Promise<ProcessorTime | undefined> {
   const id = containerOf(taskId);
   if (id === undefined) return undefined;
@@ -77,14 +77,14 @@ async function processorTime(
   }
 }
 
-async function reportOf(
+async function readCustomMetric(
   taskId: string,
   source: MetricSource,
-  turns: Semaphore,
-  tools: Tools,
+  semaphore: Semaphore,
+  dependencies: TaskLoadDependencies,
 ): Promise<Reported> {
   let attempts = 0;
-  const task = await turns.run(() => findTask(taskId, () => attempts++ < 1, tools));
+  const task = await semaphore.run(() => findTask(taskId, () => attempts++ < 1, dependencies));
   if (!task) return { obstacle: "was not found on its node" };
   if (task.address === "") return { obstacle: "has no network that its node can reach" };
   return await askForNumber(task.address, source);

@@ -1,15 +1,15 @@
 import { type Clock, dropOldest } from "@creel/shared";
 
-/** Handshakes of one address that have failed or are unfinished. A client opens some dozens at once. */
+/** Failed or unfinished handshakes allowed per address. A client opens dozens of connections at once. */
 const BURST = 100;
-/** After that, one more in this time. */
+/** Once the burst is used up, one handshake is allowed per interval. */
 const INTERVAL_MS = 1_000;
 const MAX_ADDRESSES = 10_000;
 
-/** Limits the processor time that an address can take with handshakes that identify no user. */
+/** A per-address leaky bucket that limits the CPU time spent on TLS handshakes that authenticate no user. */
 export class FailedHandshakes {
   readonly #clock: Clock;
-  /** When each address will have nothing against it; the least recent first. */
+  /** The time at which each address's bucket is empty again; least recently used first. */
   readonly #clearAt = new Map<string, number>();
 
   constructor(clock: Clock) {
@@ -27,7 +27,7 @@ export class FailedHandshakes {
     return true;
   }
 
-  /** A user has shown their certificate from this address, so others there no longer hold it up. */
+  /** Resets the address's limit after a user has authenticated from it. */
   succeeded(address: string): void {
     this.#clearAt.delete(address);
   }

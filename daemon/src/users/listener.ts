@@ -10,13 +10,13 @@ import { Guests } from "@creel/shared/tls";
 import { FailedHandshakes } from "./failed-handshakes.ts";
 import { UserSession } from "./session.ts";
 
-/** Connections that have not shown a user's certificate. The oldest makes room for a new one. */
+/** Limit on unauthenticated connections. A new one evicts the oldest. */
 const MAX_GUESTS = 256;
 const MAX_GUEST_MS = 10_000;
-/** How long the port stays open after the last user is removed, to tell them so. */
+/** How long the port stays open after the last user is removed, so that they get an explanation. */
 const LINGER_MS = 24 * 60 * 60_000;
 /** One command opens several connections, which get one entry in the audit log. */
-const RECORD_MS = 5_000;
+const AUDIT_DEDUP_MS = 5_000;
 const RETRY_MS = 5_000;
 const TCP_KEEP_ALIVE_MS = 30_000;
 
@@ -27,7 +27,7 @@ export interface UsersEndpoint {
   advertised: string;
 }
 
-/** A manager's TLS port for users. It is open only while the cluster has some. */
+/** A manager's TLS port for users. It is open only while the cluster has users. */
 export class UserListener {
   readonly #context: ApiContext;
   readonly #endpoint: UsersEndpoint;
@@ -39,7 +39,7 @@ export class UserListener {
   readonly #recorded = new Map<string, number>();
   #directory: UserDirectory | undefined;
   #server: Server | undefined;
-  /** What the server's certificate was made of. */
+  /** The CA and host names for which the current server certificate was issued. */
   #certified = "";
   #pending: Promise<void> = Promise.resolve();
   #timer: Timer | undefined;
@@ -57,7 +57,7 @@ export class UserListener {
     return this.#error === "" ? [] : [`WARNING: users cannot connect to this manager: ${this.#error}`];
   }
 
-  /** Serves these users from now on, and no others. Undefined closes the port. Resolves when the port is as it should be. */
+  /** Replaces the set of users; undefined closes the port. Resolves once the port has been reconciled. */
   update(directory: UserDirectory | undefined): Promise<void> {
     this.#directory = directory;
     for (const [fingerprint, session] of this.#sessions) {
@@ -71,7 +71,7 @@ export class UserListener {
   async #reconcile(): Promise<void> {
     const { clock, logger } = this.#context;
     const directory = this.#directory;
-    const again = (ms: number) => {
+    const reconcileAfter = (ms: number) => {
       this.#timer = clock.after(ms, () => void this.update(this.#directory));
     };
     this.#timer?.cancel();
@@ -81,11 +81,11 @@ export class UserListener {
     try {
       await this.#open(directory);
       this.#error = "";
-      if (openFor !== undefined) again(openFor);
+      if (openFor !== undefined) reconcileAfter(openFor);
     } catch (error) {
       if (this.#error === "") logger.error({ error: messageOf(error) }, "cannot serve users; retrying");
       this.#error = messageOf(error);
-      again(RETRY_MS);
+      reconcileAfter(RETRY_MS);
     }
   }
 
@@ -103,14 +103,14 @@ export class UserListener {
     const secure = { ...own, ca, minVersion: "TLSv1.3" as const };
     if (this.#server) this.#server.setSecureContext(secure);
     else {
-      // who is no user gets a sentence in place of a TLS alert
+      // accept any client, so that a non-user gets a readable error instead of a TLS alert
       const options = { requestCert: true, rejectUnauthorized: false, noDelay: true };
-      const server = createServer({ ...secure, ...options }, (socket) => this.#admit(socket));
-      server.prependListener("connection", (socket: Socket) => this.#greet(socket));
+      const server = createServer({ ...secure, ...options }, (socket) => this.#onSecureConnection(socket));
+      server.prependListener("connection", (socket: Socket) => this.#onConnection(socket));
       server.on("tlsClientError", (_, socket) => socket.destroy());
       const { host, port } = this.#endpoint;
       await once(server.listen({ host, port }), "listening");
-      // a connection that cannot be accepted, for lack of file descriptors, does not end the listener
+      // an accept error, such as running out of file descriptors, must not stop the listener
       server.on("error", () => {});
       this.#server = server;
     }
@@ -134,23 +134,23 @@ export class UserListener {
     return [...new Set([advertised, this.#context.hostname(), "localhost", ...local, ...named])].sort();
   }
 
-  #greet(socket: Socket): void {
+  #onConnection(socket: Socket): void {
     const address = socket.remoteAddress ?? "";
     if (!this.#failures.begin(address)) return void socket.destroy();
     this.#guests.add(socket);
   }
 
-  #admit(socket: TLSSocket): void {
+  #onSecureConnection(socket: TLSSocket): void {
     socket.on("error", () => socket.destroy());
-    const user = this.#userOf(socket);
+    const user = this.#authenticate(socket);
     if (typeof user === "string") {
-      this.#record(socket, user);
-      this.#refuse(socket, user);
+      this.#auditRejection(socket, user);
+      this.#reject(socket, user);
       return;
     }
     this.#guests.release(socket);
     this.#failures.succeeded(socket.remoteAddress ?? "");
-    // attached clients close their side and read on
+    // attached clients half-close the connection and keep reading
     socket.allowHalfOpen = true;
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     const { fingerprint } = user;
@@ -164,8 +164,8 @@ export class UserListener {
     });
   }
 
-  /** The user whose very certificate the client has proved to have, or why there is none. */
-  #userOf(socket: TLSSocket): User | string {
+  /** Returns the user whose fingerprint matches the client certificate, or the reason for rejecting it. */
+  #authenticate(socket: TLSSocket): User | string {
     const { fingerprint256, subject } = socket.getPeerCertificate();
     if (fingerprint256 === undefined) return "the client has sent no certificate";
     const users = this.#directory?.users ?? [];
@@ -178,26 +178,26 @@ export class UserListener {
     return `the user ${subject.CN} ${isReplaced ? "has a newer certificate" : "was removed"}`;
   }
 
-  /** Records the attempt of somebody who was a user. Strangers could fill the log, under any name. */
-  #record(socket: TLSSocket, reason: string): void {
+  /** Audits a rejected former user. Unknown clients are skipped: they could flood the log under any name. */
+  #auditRejection(socket: TLSSocket, reason: string): void {
     const { audit, clock, hostname } = this.#context;
     const { fingerprint256, subject } = socket.getPeerCertificate();
     const expired = this.#directory?.users.find(({ fingerprint }) => fingerprint === fingerprint256);
     if (!socket.authorized && !expired) return;
     const [User, From, now] = [String(subject.CN), socket.remoteAddress, clock.now()];
-    for (const [key, at] of this.#recorded) if (at <= now - RECORD_MS) this.#recorded.delete(key);
+    for (const [key, at] of this.#recorded) if (at <= now - AUDIT_DEDUP_MS) this.#recorded.delete(key);
     if (this.#recorded.has(`${User} ${From}`)) return;
     this.#recorded.set(`${User} ${From}`, now);
     const entry = { Time: new Date(now).toISOString(), User, Via: "tls", From, Node: hostname() };
     audit.add("refused", { ...entry, Action: "connect", Object: "", Detail: reason, Result: "refused" });
   }
 
-  /** Answers without reading the request, so that nothing of the API is open to strangers. */
-  #refuse(socket: TLSSocket, reason: string): void {
+  /** Responds with 401 without parsing the request, so that no API code is exposed to unauthenticated clients. */
+  #reject(socket: TLSSocket, reason: string): void {
     const error = new CreelError("not_a_user", { node: this.#context.hostname(), reason });
     const body = JSON.stringify({ message: messageWithHint(error) });
     const head = `HTTP/1.1 401 Unauthorized\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n`;
-    // clients take no response before their request
+    // clients do not accept a response before they have sent their request
     socket.once("data", (start: Buffer) => socket.end(start.includes("HEAD /") ? head : head + body));
   }
 }

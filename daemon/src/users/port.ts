@@ -4,13 +4,13 @@ import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import type { NodeAddresses } from "../cluster/addresses.ts";
 import { UserListener } from "./listener.ts";
 
-/** Keeps the users' port as the cluster's state says, while this node is a manager. */
+/** Keeps the TLS port for users in sync with the cluster state, while this node is a manager. */
 export class UserPort {
   #listener: UserListener | undefined;
   #unsubscribe: () => void = () => {};
   #settled: Promise<void> = Promise.resolve();
 
-  /** Follows this manager from now on; none closes the port. */
+  /** Starts watching this manager's users; undefined closes the port. */
   follow(context: ApiContext, member: { manager: Manager; addresses: NodeAddresses } | undefined): void {
     this.#unsubscribe();
     void this.#listener?.update(undefined);
@@ -29,7 +29,7 @@ export class UserPort {
     update();
   }
 
-  /** Resolves when the port serves the users that this manager knows, or cannot. */
+  /** Resolves when the latest change of users has been applied to the port, or has failed. */
   settled(): Promise<void> {
     return this.#settled;
   }

@@ -4,7 +4,7 @@ import { type Api, type ApiContext, type Caller, createApi, limitedContext } fro
 import type { Timer } from "@creel/shared";
 import type { User } from "@creel/shared/gen/cluster/v1/users.ts";
 
-/** Of one user to one manager. */
+/** Per user and manager. */
 const MAX_CONNECTIONS = 256;
 /** How long a user's API is kept without connections: a client's requests build on each other. */
 const IDLE_MS = 5 * 60_000;
@@ -36,9 +36,9 @@ export class UserSession {
     this.#sockets.add(socket);
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      this.#plan();
+      this.#scheduleExpiry();
     });
-    this.#plan();
+    this.#scheduleExpiry();
     const { server } = await this.#served;
     if (!socket.destroyed) server.emit("connection", socket);
   }
@@ -66,18 +66,18 @@ export class UserSession {
         origin: async () => ({ user: name, via: "tls", from: socket.remoteAddress }),
       }),
     });
-    // it gets its connections from us, but enforces its time limits only from this event on
+    // the server never listens itself, but enforces its timeouts only after this event
     server.emit("listening");
     return { api, server };
   }
 
-  #plan(): void {
+  #scheduleExpiry(): void {
     this.#timer?.cancel();
     if (this.#hasEnded) return;
     const { clock } = this.#context;
     const left = this.user.expiresAt - clock.now();
     if (left <= 0) this.end();
     else if (this.#sockets.size === 0) this.#timer = clock.after(IDLE_MS, () => this.end());
-    else this.#timer = clock.after(left, () => this.#plan());
+    else this.#timer = clock.after(left, () => this.#scheduleExpiry());
   }
 }
