@@ -21,8 +21,8 @@ export interface AssignmentTargets {
 }
 
 /**
- * Carries out what the leader has assigned to this node. Networks and endpoints come before the tasks that use them. What ends comes
- * first: a new network cannot be created while a removed one, kept by its tasks, has its name or VXLAN identifier.
+ * Applies the leader's assignments. Networks and endpoints are set up before the tasks that use them. Stops and removals come
+ * first: a new network cannot be created while a removed one, still held by its tasks, has its name or VXLAN id.
  */
 export async function applyAssignments(
   { networks, attachments, secretsAndConfigs, tasks, reporter, proxy }: AssignmentTargets,

@@ -2,12 +2,12 @@ import { CreelError } from "@creel/shared";
 import type { Assignments, BackendChange } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Balancer } from "@creel/shared/gen/engine/v1/network.ts";
 
-/** The balancers that the leader has assigned to this node. The leader sends changes of backends, and the engine takes whole balancers. */
+/** Caches this node's load balancers, because the leader sends backend deltas and the engine accepts only whole balancers. */
 export class AssignedBalancers {
-  /** By the ids of their networks and their own. */
+  /** Keyed by network id, then balancer id. */
   readonly #networks = new Map<string, Map<string, Balancer>>();
 
-  /** To be called with all assignments, before they are carried out. Adds the balancers whose backends change to `endpoints`. */
+  /** Call with every assignment message before applying it. Expands `backendChanges` into whole balancers in `endpoints`. */
   complete({ full, removeNetworks, endpoints, backendChanges }: Assignments): void {
     if (full) this.#networks.clear();
     for (const id of removeNetworks) this.#networks.delete(id);

@@ -1,3 +1,5 @@
+// The interfaces through which the worker reaches the outside world. The simulation substitutes its own implementations.
+
 import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -18,13 +20,13 @@ export interface Engine {
   describe(): Promise<{ description: NodeDescription; instance: string }>;
   /** Whether the container's own memory limit caused its last OOM kill, if that is known. */
   wasKilledAtLimit?(containerId: string): boolean | undefined;
-  /** Pulls the image unless this node has it, of a tag the current one. Rejects with the registry's error, or when `signal` aborts. */
+  /** Pulls the image if it is missing or its tag is outdated. Rejects with the registry's error, or when `signal` aborts. */
   ensureImage(ref: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void>;
   /** Running and stopped containers with that label. */
   containersWithLabel(label: string): Promise<Container[]>;
   /** All running and stopped containers. */
   allContainers(): Promise<Container[]>;
-  /** With `reuse`, that stopped container gets the name and spec instead, if it can. Returns the id of either. */
+  /** Returns the container's id. If possible, the stopped container `reuse` gets the name and spec instead of a new one. */
   createContainer(name: string, spec: ContainerSpec, reuse?: string): Promise<string>;
   startContainer(id: string): Promise<void>;
   /** SIGTERM (or the container's own signal), then SIGKILL after `graceSeconds`. */
@@ -38,24 +40,24 @@ export interface Engine {
   listeners(id: string): Promise<ContainerListeners>;
   /** Calls `onChange` within about a second when the listeners of a task's container may have changed, until `signal` aborts. */
   watchListeners(onChange: (id: string) => void, signal: AbortSignal): void;
-  /** What happens on the connections to the ports on which the container listens. */
+  /** Activity on the connections to the container's listening ports. */
   clientActivity?(id: string): Promise<ClientActivity>;
-  /** Runs a command in a running container, and returns the end of its output. It goes on if `signal` aborts. */
+  /** Runs a command in a running container and returns the tail of its output. Aborting `signal` does not kill the command. */
   exec(id: string, hook: Hook, signal: AbortSignal): Promise<{ exitCode: number; output: string }>;
   /** When the volume was created, in seconds since the epoch; undefined if it does not exist. */
   volumeCreatedAt(name: string): Promise<number | undefined>;
-  /** Also asks the plugins; undefined if there is none of that name. */
+  /** Also queries volume plugins; undefined if there is no such volume. */
   findVolume(name: string): Promise<Volume | undefined>;
   /** Whether the container's volumes and folders are known to be unmodified since this time, in ms since the epoch. */
   isDataUnchanged?(containerId: string, since: number, signal: AbortSignal): Promise<boolean>;
-  /** Sets these labels of a volume that exists; its others stay. */
+  /** Merges these labels into those of an existing volume. */
   labelVolume(name: string, labels: Record<string, string>): Promise<void>;
   networks(): Promise<Network[]>;
   /** Creates the network unless there is one with that id. */
   createNetwork(network: Network): Promise<void>;
   removeNetwork(id: string): Promise<void>;
   applyEndpoints(request: ApplyRequest): Promise<void>;
-  /** The data-path addresses of the nodes that have stopped answering. With such, it takes three seconds. */
+  /** The data path addresses of unresponsive nodes. Takes three seconds if there are any. */
   silentNodes(): Promise<string[]>;
   /**
    * Calls `onChange` with the id of each container whose state or health may have changed, and `onUnresponsive` when the
@@ -74,9 +76,9 @@ export interface TaskWithFiles {
 
 /** Writes the files that were sent with a stack to this node's disk. */
 export interface FileWriter {
-  /** Writes those that are not kept in a volume for this task alone, and returns their mounts. */
+  /** Writes this task's private copies of the files that are not stored in a volume, and returns their mounts. */
   copy(task: TaskWithFiles): Promise<Mount[]>;
-  /** Updates those in the task's volumes, which have to exist. Rejects if that would overwrite what a task has written. */
+  /** Updates the files in the task's volumes, which must exist. Rejects if that would overwrite changes made by a task. */
   fillVolumes(task: TaskWithFiles, options: { dryRun: boolean }): Promise<void>;
   /** Removes the copies of a task. */
   remove(taskId: string): Promise<void>;
@@ -84,7 +86,7 @@ export interface FileWriter {
   tasks(): Promise<string[]>;
 }
 
-/** What a task can ask for whose path differs between nodes. */
+/** Node-specific paths that task specs can refer to. */
 export interface HostPaths {
   /** The socket of this node's API, if it has one. */
   apiSocket: string | undefined;
@@ -105,7 +107,7 @@ export interface DispatcherStream {
 /** Opens a stream to the manager at `addr` (host:port); rejects with `remote_unreachable` if it cannot connect. */
 export type DispatcherConnector = (addr: string) => Promise<DispatcherStream>;
 
-/** Why the proxy gets no answer from a task. */
+/** Why a task does not respond to the proxy's probe. */
 export interface ProbeFailure {
   code: TaskError;
   text: string;
@@ -117,13 +119,13 @@ export interface HttpProxy {
   /** Whether it sends requests to the tasks of the service. */
   hasRoutes(serviceId: string): boolean;
   /**
-   * Asks a task until it answers, and meanwhile tells why it does not. Resolves with false if its service has no route, or when
+   * Probes a task until it responds, reporting failures meanwhile. Resolves with false if its service has no route, or when
    * `signal` aborts; never rejects.
    */
-  awaitAnswer(task: Task, signal: AbortSignal, tell: (failure: ProbeFailure) => void): Promise<boolean>;
-  /** Sends the task no more requests. Resolves when those that it has have ended, or after `ms`; never rejects. */
+  awaitAnswer(task: Task, signal: AbortSignal, onFailure: (failure: ProbeFailure) => void): Promise<boolean>;
+  /** Stops routing to the task. Resolves when its requests in flight have finished, or after `ms`; never rejects. */
   drain(taskId: string, ms: number): Promise<void>;
 }
 
-/** How recently a container's clients were active, and how long they have waited for answers. */
+/** How recently a container's clients were active, and how long they have waited for responses. */
 export type ClientActivity = Pick<ListeningReply, "quietMillis" | "unansweredMillis">;

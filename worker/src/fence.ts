@@ -5,10 +5,9 @@ import { ApplyRequest } from "@creel/shared/gen/engine/v1/network.ts";
 import type { AssignedBalancers } from "./balancers.ts";
 import type { Engine, HttpProxy } from "./dependencies.ts";
 
-const PAUSE_MS = 1_000;
+const POLL_MS = 1_000;
 const NONE: Primaries = { managers: [], services: [] };
 
-/** What {@link Fence} works with. */
 export interface FenceOptions {
   engine: Pick<Engine, "silentNodes" | "applyEndpoints">;
   balancers: AssignedBalancers;
@@ -20,25 +19,26 @@ export interface FenceOptions {
 }
 
 /**
- * Closes the addresses of primaries on a node that is cut off from half of the managers and half of the members: those may choose
- * another primary, of which this node would not hear. The leader's next full assignments open them again.
+ * Prevents split-brain traffic. If this node is partitioned from at least half of the managers and half of a service's members,
+ * they may elect a new primary without its knowledge, so it removes that service's backends from its load balancers and proxy.
+ * The leader's next full assignments restore them.
  */
 export class Fence {
   readonly #options: FenceOptions;
   #primaries = NONE;
   readonly #routing = new Map<string, RoutingEntry>();
-  /** The services from whose members the node was cut off when it last looked. */
-  #cutOff = new Set<string>();
-  readonly #closed = new Set<string>();
+  /** The services from whose members the node was partitioned at the last check. */
+  #partitioned = new Set<string>();
+  readonly #fenced = new Set<string>();
   #isWatching = false;
 
   constructor(options: FenceOptions) {
     this.#options = options;
   }
 
-  /** To be called with all assignments, before they are carried out. */
+  /** Call with every assignment message before applying it. */
   assigned({ full, primaries, routing }: Assignments): void {
-    if (full) for (const each of [this.#routing, this.#closed]) each.clear();
+    if (full) for (const each of [this.#routing, this.#fenced]) each.clear();
     for (const key of routing?.remove ?? []) this.#routing.delete(key);
     for (const [key, entry] of Object.entries(routing?.set ?? {}))
       if (entry.kind?.$case === "backends") this.#routing.set(key, entry);
@@ -50,40 +50,40 @@ export class Fence {
     const { clock, logger, signal } = this.#options;
     this.#isWatching = true;
     while (this.#primaries.services.length > 0 && !signal.aborted) {
-      await this.#look().catch((error: unknown) =>
+      await this.#checkPartition().catch((error: unknown) =>
         logger.debug(
           { error: messageOf(error) },
           "could not find out whether this node is cut off; retrying",
         ),
       );
-      await sleep(clock, PAUSE_MS, signal);
+      await sleep(clock, POLL_MS, signal);
     }
     this.#isWatching = false;
   }
 
-  async #look(): Promise<void> {
+  async #checkPartition(): Promise<void> {
     const { engine, session, logger, signal } = this.#options;
-    const silent = new Set(await engine.silentNodes());
+    const unreachable = new Set(await engine.silentNodes());
     const isLost = (nodes: string[]) =>
-      nodes.length > 0 && 2 * nodes.filter((node) => silent.has(node)).length >= nodes.length;
+      nodes.length > 0 && 2 * nodes.filter((node) => unreachable.has(node)).length >= nodes.length;
     const { managers, services } = this.#primaries;
-    const cutOff = services
+    const partitioned = services
       .filter(({ nodes }) => isLost(managers) && isLost(nodes))
       .map(({ serviceId }) => serviceId);
-    // a session that was opened in spite of the silence brings every change
-    const due = cutOff.filter((id) => !this.#closed.has(id) && !(session.connected && this.#cutOff.has(id)));
-    if (due.length > 0 && !signal.aborted) {
-      logger.warn({ services: due }, "this node is cut off, and closes the addresses of primaries");
+    // no need to fence again if the session reconnected despite the partition: it delivers every change
+    const toFence = partitioned.filter((id) => !this.#fenced.has(id) && !(session.connected && this.#partitioned.has(id)));
+    if (toFence.length > 0 && !signal.aborted) {
+      logger.warn({ services: toFence }, "this node is cut off, and closes the addresses of primaries");
       try {
-        for (const id of due) await this.#close(id);
+        for (const id of toFence) await this.#fence(id);
       } finally {
         session.reconnect();
       }
     }
-    this.#cutOff = new Set(cutOff);
+    this.#partitioned = new Set(partitioned);
   }
 
-  async #close(serviceId: string): Promise<void> {
+  async #fence(serviceId: string): Promise<void> {
     const { engine, balancers, proxy } = this.#options;
     for (const [key, { kind }] of this.#routing) {
       if (kind?.$case !== "backends" || kind.value.serviceId !== serviceId) continue;
@@ -94,6 +94,6 @@ export class Fence {
       const set = [{ ...balancer, backends: [] }];
       await engine.applyEndpoints(ApplyRequest.fromPartial({ networkId: balancer.networkId, set }));
     }
-    this.#closed.add(serviceId);
+    this.#fenced.add(serviceId);
   }
 }

@@ -32,7 +32,6 @@ export interface AddressLease {
   release(): void;
 }
 
-/** What {@link Attachments} works with. */
 export interface AttachmentsOptions {
   engine: Pick<Engine, "allContainers">;
   clock: Clock;
@@ -211,7 +210,6 @@ export class Attachments {
   }
 }
 
-/** Whether the container has this attachment. */
 function usesAddress(
   { spec, networks, endpoints }: Container,
   { networkId, address }: NodeAttachment,

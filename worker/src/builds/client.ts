@@ -37,7 +37,7 @@ const CHANNEL_OPTIONS = {
   // a node that builds is busy, and pings queue behind the build context
   "grpc.keepalive_timeout_ms": 20_000,
 } as const;
-/** These errors are the node's fault, not the Dockerfile's. A call that a stopping node resets ends with `internal`. */
+/** Errors caused by the node rather than the Dockerfile. A call that a stopping node resets fails with `internal`. */
 const NODE_FAILURES: CreelError["code"][] = [
   "remote_unreachable",
   "clocks_differ",
@@ -48,12 +48,12 @@ const NODE_FAILURES: CreelError["code"][] = [
   "internal",
 ];
 
-/** The parts of the manager's own node. */
+/** Dependencies on the manager's own node. */
 export interface BuildClientOptions {
   engine: EngineClient;
   fetcher: ImageFetcher;
   identity: IdentitySource;
-  /** Only root can enter it. */
+  /** Accessible only to root. */
   socketDir: string;
 }
 
@@ -133,7 +133,7 @@ export class BuildNodeClient {
   async #fetchLayers(request: CreateImageRequest, build: string, signal: AbortSignal): Promise<string> {
     const { engine, fetcher } = this.#local;
     for await (const { digest } of this.#calls.offer(request, { signal })) {
-      // never the key of a step, whose result the other node could then choose
+      // a random key: with a step's key, the other node could poison that step's cached result
       const key = randomBytes(32).toString("hex");
       await fetcher.ensure({ ...requestByDigest(digest, platformOf(request.config)), cacheKey: key }, signal);
       return (await engine.builds.findStep({ build, key }, { signal })).image;

@@ -46,33 +46,33 @@ function engineBuilds(
   allowSocket: (path: string) => void,
 ): Pick<BuildsServer, string> {
   return {
-    begin: streaming(builds.begin),
-    waitUntilDeleted: single(builds.waitUntilDeleted),
-    credentials: single(builds.credentials),
-    receiveFiles: streaming(builds.receiveFiles),
-    readFile: single(builds.readFile),
-    listFiles: single(builds.listFiles),
-    checksum: single(builds.checksum),
-    findStep: single(builds.findStep),
-    writeFiles: streaming(builds.writeFiles),
-    rebase: single(builds.rebase),
-    importStep: single(builds.importStep),
-    fetchUrl: streaming((request, call) => builds.fetchUrl({ ...request, registry: registry() }, call)),
-    fetchGit: streaming((request, call) => builds.fetchGit({ ...request, registry: registry() }, call)),
-    run: streaming((request, call) => {
+    begin: cancellableStream(builds.begin),
+    waitUntilDeleted: cancellableUnary(builds.waitUntilDeleted),
+    credentials: cancellableUnary(builds.credentials),
+    receiveFiles: cancellableStream(builds.receiveFiles),
+    readFile: cancellableUnary(builds.readFile),
+    listFiles: cancellableUnary(builds.listFiles),
+    checksum: cancellableUnary(builds.checksum),
+    findStep: cancellableUnary(builds.findStep),
+    writeFiles: cancellableStream(builds.writeFiles),
+    rebase: cancellableUnary(builds.rebase),
+    importStep: cancellableUnary(builds.importStep),
+    fetchUrl: cancellableStream((request, call) => builds.fetchUrl({ ...request, registry: registry() }, call)),
+    fetchGit: cancellableStream((request, call) => builds.fetchGit({ ...request, registry: registry() }, call)),
+    run: cancellableStream((request, call) => {
       if (request.spec?.security?.privileged && !allowInsecureBuilds)
         throw invalid(
           "security.insecure is not allowed: the build node needs creeld --allow-insecure-builds",
         );
       return builds.run(request, call);
     }),
-    openSession: single(async (request, call) => {
+    openSession: cancellableUnary(async (request, call) => {
       // the client's file descriptor is on another machine
       const reply = await builds.openSession({ ...request, client: undefined }, call);
       allowSocket(reply.socket);
       return reply;
     }),
-    receiveArchive: streaming(async function* (request, call) {
+    receiveArchive: cancellableStream(async function* (request, call) {
       for await (const reply of builds.receiveArchive(request, call)) {
         if (reply.kind?.$case === "socket") allowSocket(reply.kind.value);
         yield reply;
@@ -85,14 +85,14 @@ function nodeBuilds(options: BuildServiceOptions, sockets: Set<string>): NodeBui
   const { engine, fetcher, registry } = options;
   const offers = new Map<string, number>();
   return {
-    pull: streaming((request, call) =>
+    pull: cancellableStream((request, call) =>
       engine.images.pull({ ...request, peerSocket: "", registry: registry() }, call),
     ),
-    fetchBase: single(async ({ digest, platform }, { signal }) => {
+    fetchBase: cancellableUnary(async ({ digest, platform }, { signal }) => {
       await fetcher.ensure(requestByDigest(digest, platform), signal);
       return {};
     }),
-    offer: streaming((request, { signal }) => offer(options, offers, request, signal)),
+    offer: cancellableStream((request, { signal }) => offer(options, offers, request, signal)),
     attach(call) {
       call.once("data", ({ data }: Chunk) => {
         const path = data.toString();
@@ -103,7 +103,10 @@ function nodeBuilds(options: BuildServiceOptions, sockets: Set<string>): NodeBui
   };
 }
 
-/** `offers` counts the calls for each image that exists only for them. Its layers stay in the build cache. */
+/**
+ * Creates the built image, yields its manifest, and keeps the image available until the call is cancelled. `offers` holds the
+ * reference counts of images that exist only for such calls. Their layers stay in the build cache after removal.
+ */
 async function* offer(
   { engine, logger }: BuildServiceOptions,
   offers: Map<string, number>,
@@ -146,11 +149,11 @@ function cancellationOf(call: NodeJS.EventEmitter & { cancelled: boolean }): Can
   return { signal: abort.signal };
 }
 
-function single<Q, A>(work: (request: Q, call: Cancellable) => Promise<A>): handleUnaryCall<Q, A> {
+function cancellableUnary<Q, A>(work: (request: Q, call: Cancellable) => Promise<A>): handleUnaryCall<Q, A> {
   return unary((request, call) => work(request, cancellationOf(call)));
 }
 
-function streaming<Q, A>(
+function cancellableStream<Q, A>(
   work: (request: Q, call: Cancellable) => AsyncIterable<A>,
 ): handleServerStreamingCall<Q, A> {
   return async (call) => {

@@ -14,11 +14,11 @@ const HANDSHAKE_MS = 5_000;
 const MAX_CHAIN = 5;
 /** Caddy has its keys in `.local/share/caddy/certificates/CA/HOST`. */
 const KEY_DEPTH = 7;
-/** Of a proxy that is installed on the machine itself. */
+/** Key directories of proxies that are installed directly on the host. */
 const HOST_FOLDERS = ["/etc/letsencrypt/archive", "/var/lib/caddy"];
 const PEM_KEY = /-----BEGIN [A-Z ]{0,4}PRIVATE KEY-----[^-]+-----END [A-Z ]{0,4}PRIVATE KEY-----/g;
 
-/** By host, the chain and key in PEM. The handshake decides which of a proxy's files is in use. */
+/** Returns each host's chain and key as PEM. A TLS handshake determines which of the proxy's key files is in use. */
 export async function findCertificates(
   docker: Docker,
   { hosts, containerIds }: CertificateSearch,
@@ -37,7 +37,7 @@ export async function findCertificates(
   return await search(address, hosts, [...roots.flat(), ...HOST_FOLDERS]);
 }
 
-/** The same for a proxy that runs as a task of Creel. */
+/** Like {@link findCertificates}, for a proxy that runs as a Creel task. */
 export async function findTaskCertificates(
   { engine }: StepContext,
   taskId: string,
@@ -83,7 +83,7 @@ export function keysIn(text: string): KeyObject[] {
     try {
       return createPrivateKey(pem);
     } catch {
-      // the proxy cannot be using it either
+      // an unparsable key cannot be in use by the proxy either
       return [];
     }
   });

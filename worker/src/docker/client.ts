@@ -60,7 +60,7 @@ export class Docker {
     if (!sockets || !existsSync(sockets.docker)) return undefined;
     const socket = resolved(sockets.docker);
     // A connection would make systemd start a stopped dockerd, and with it all containers with `restart: always`.
-    return socket !== resolved(sockets.own ?? "") && (await runsDockerd())
+    return socket !== resolved(sockets.own ?? "") && (await isDockerdRunning())
       ? new Docker(socket, signal)
       : undefined;
   }
@@ -105,20 +105,20 @@ export class Docker {
     );
     const status = response.statusCode ?? 0;
     if (status < 400 || status === accepted) return response;
-    const said = (await text(response)).replace(/^\{"message":"(.*)"\}\s*$/s, "$1");
-    const message = `Docker on ${hostname()}: ${said}`;
+    const detail = (await text(response)).replace(/^\{"message":"(.*)"\}\s*$/s, "$1");
+    const message = `Docker on ${hostname()}: ${detail}`;
     throw status >= 500 ? new CreelError("conflict", { message }) : failure(message);
   }
 }
 
-/** An error that is worth another attempt. */
+/** Builds a retryable error. */
 export function unreachable(message: string): CreelError {
   return new CreelError("remote_unreachable", { addr: `Docker on ${hostname()}`, message });
 }
 
 let lastPid = "";
 
-async function runsDockerd(): Promise<boolean> {
+async function isDockerdRunning(): Promise<boolean> {
   for (const pid of [lastPid, ...(await readdir("/proc"))].filter((name) => /^\d+$/.test(name))) {
     // the process may have exited
     if ((await readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")) !== "dockerd\n") continue;

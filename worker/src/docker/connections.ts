@@ -5,10 +5,10 @@ import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
 import { isRunning, type ListedContainer } from "./client.ts";
 import { projectOf } from "./writers.ts";
 
-/** Whether Swarm has started it. */
+/** Whether the container is a Swarm task. */
 export const isTask = ({ Labels }: ListedContainer): boolean => Boolean(Labels?.["com.docker.swarm.task.id"]);
 
-/** Such as `network proxy` and `volume uploads`. */
+/** The container's user-defined networks and its volumes, as strings such as `network proxy` and `volume uploads`. */
 export function resourcesOf({ NetworkSettings, Mounts }: ListedContainer): string[] {
   const networks = Object.keys(NetworkSettings?.Networks ?? {}).filter(
     (name) => !PREDEFINED_NETWORKS.includes(name),
@@ -17,7 +17,7 @@ export function resourcesOf({ NetworkSettings, Mounts }: ListedContainer): strin
   return [...networks.map((name) => `network ${name}`), ...volumes.map(({ Name }) => `volume ${Name}`)];
 }
 
-/** The running projects that are connected to this one, directly or through others. Swarm does not record the files of its stacks. */
+/** The running projects transitively connected to `start`. Swarm stacks are excluded, as Swarm does not record their files. */
 export function connectedProjects(containers: ListedContainer[], start: string): ConnectedProject[] {
   const resources = new Map<string, Set<string>>();
   for (const [project, own] of Map.groupBy(
@@ -37,7 +37,7 @@ export function connectedProjects(containers: ListedContainer[], start: string):
   return found.slice(1).sort((a, b) => a.project.localeCompare(b.project));
 }
 
-/** Whether it is a replica of one of these projects. A container of `docker compose run` is not. */
+/** Whether the container is a replica of one of these projects. One-off containers of `docker compose run` are not. */
 export function isReplicaOf(container: ListedContainer, projects: string[]): boolean {
   return (
     projects.includes(projectOf(container) ?? "") &&

@@ -1,4 +1,4 @@
-// Looks into the folders that Docker's containers mount.
+// Scans the directories that Docker's containers mount.
 import { createHash } from "node:crypto";
 import { open, opendir, readFile, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
@@ -13,14 +13,14 @@ const DATABASE_DEPTH = 4;
 /** SHA-256, in hex. */
 export const sha256 = (data: string | Buffer): string => createHash("sha256").update(data).digest("hex");
 
-/** The regular files at and below a path, the nearest first. It gives up early in large trees, and follows no link. */
+/** Yields the regular files under a path, breadth-first. Truncates large trees, and follows no symlinks. */
 export async function* filesBelow(root: string, maxDepth: number): AsyncGenerator<string> {
-  // what has vanished or cannot be read is passed over
+  // skip paths that have vanished or are unreadable
   if ((await stat(root).catch(() => undefined))?.isFile()) return yield root;
   const folders = [{ path: root, depth: 1 }];
   for (const { path, depth } of folders) {
     let count = 0;
-    // likewise
+    // skip directories that have vanished or are unreadable
     for await (const entry of await opendir(path).catch(() => [])) {
       if (entry.isFile()) yield join(path, entry.name);
       else if (entry.isDirectory() && depth < maxDepth && folders.length < MAX_FOLDERS)
@@ -35,12 +35,12 @@ export async function findDatabase(root: string): Promise<string | undefined> {
   for await (const path of filesBelow(root, DATABASE_DEPTH)) {
     if (isDatabaseFolder([basename(path)])) return dirname(path);
     if (/\.(aof|mdb|duckdb)$/.test(path)) return path;
-    if (/\.(db3?|sqlite\d?|rdb)$/.test(path) && isDataFile("", await startOf(path))) return path;
+    if (/\.(db3?|sqlite\d?|rdb)$/.test(path) && isDataFile("", await readFileHeader(path))) return path;
   }
   return undefined;
 }
 
-async function startOf(path: string): Promise<Buffer | undefined> {
+async function readFileHeader(path: string): Promise<Buffer | undefined> {
   // it may have vanished
   await using file = await open(path).catch(() => undefined);
   return (await file?.read(Buffer.alloc(DATA_START_BYTES)))?.buffer;

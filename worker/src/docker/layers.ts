@@ -1,12 +1,12 @@
-// Hands a replica's writable layer and host name from Docker's container to Creel's, and back. Both engines keep the layer in an
-// overlayfs upper directory, so a copy of it also has the deletions, and nothing of the volumes.
+// Transfers a replica's writable layer and host name from Docker's container to Creel's, and back. Both engines store the layer
+// in an overlayfs upper directory, so a copy includes deletions and excludes volumes.
 //
-//   step or event          the replica's staged files
-//   stage                  are copied from Docker
-//   a container starts     move into it, which makes it the heir
-//   hold                   will be taken from the current container when that is removed
-//   give back              replace Docker's layer
-//   release                are deleted
+// The files pass through a staging directory per replica:
+// - `stage` copies them from Docker.
+// - The next container to start receives them, and is recorded as the `heir`.
+// - `hold` marks the current container, so that its files are staged again before it is removed.
+// - `giveBack` replaces Docker's layer with the staged files.
+// - `release` deletes them.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdir, rename } from "node:fs/promises";
@@ -32,18 +32,18 @@ const FILTERS = ["trusted.overlay.origin", "trusted.overlay.uuid", "security.sel
 
 type Environment = Pick<StepContext, "engine" | "dir" | "clock">;
 
-/** What the node remembers of a replica. */
+/** The persisted state of one replica's layer transfer. */
 interface Handover {
   hostname: string;
   /** The digest of the image that the files belong to. */
   image: string;
-  /** The next container gets the host name and the staged files. */
+  /** Whether the next container will receive the host name and the staged files. */
   isWaiting: boolean;
   /** While a migration from Docker is under way: when its first pass began. */
   stagedAt?: number | undefined;
-  /** The container that has got them. */
+  /** Id of the container that received the staged files. */
   heir?: string | undefined;
-  /** The container whose files go back to Docker. */
+  /** Id of the container whose files will be returned to Docker. */
   held?: string | undefined;
 }
 
@@ -52,7 +52,7 @@ const replicaOf = ({ labels }: ContainerSpec): string => (labels[TASK_NAME] ?? "
 
 const instances = new WeakMap<Environment["engine"], MigratedLayers>();
 
-/** The handovers of a node. Every method can be repeated after a crash. */
+/** Manages this node's layer transfers. All methods are idempotent, so they can be retried after a crash. */
 export class MigratedLayers {
   readonly #env: Environment;
   readonly #dir: string;
@@ -73,7 +73,7 @@ export class MigratedLayers {
     return instances.getOrInsertComputed(engine, () => new MigratedLayers({ engine, dir, clock }));
   }
 
-  /** The engine for tasks, whose containers take part in the handovers. */
+  /** Wraps the engine, so that creating, starting and removing task containers performs pending transfers. */
   attach(engine: Engine): Engine {
     return {
       ...engine,
@@ -87,10 +87,10 @@ export class MigratedLayers {
     };
   }
 
-  /** One pass from Docker's layer. `last`: its container has stopped. */
+  /** Runs one copy pass from Docker's layer. `last` marks the final pass, after Docker's container has stopped. */
   stage(context: StepContext, layer: MigratedLayer, image: string, last: boolean): Promise<void> {
     const { replica, path, hostname } = layer;
-    return this.#inTurn(replica, async () => {
+    return this.#withLock(replica, async () => {
       const files = this.#path(replica, "files");
       if (!last) {
         await this.#forget(replica);
@@ -108,9 +108,9 @@ export class MigratedLayers {
     });
   }
 
-  /** Marks the replica's current container, if it has the image of Docker's. */
+  /** Marks the replica's current container as held, if it uses the same image as Docker's. */
   hold({ replica, hostname }: MigratedLayer, image: string): Promise<void> {
-    return this.#inTurn(replica, async () => {
+    return this.#withLock(replica, async () => {
       if (this.#handovers.get(replica)?.held) return;
       const { containers } = await this.#env.engine.containers.list({ all: true, labels: {} });
       const current = containers
@@ -122,9 +122,9 @@ export class MigratedLayers {
     });
   }
 
-  /** Gives Docker's stopped container the files of the held one. Its former layer stays beside it, with this suffix. */
+  /** Copies the held container's files into Docker's stopped container, whose previous layer is retained under `suffix`. */
   giveBack({ replica, path }: MigratedLayer, suffix: string, signal: AbortSignal): Promise<void> {
-    return this.#inTurn(replica, async () => {
+    return this.#withLock(replica, async () => {
       const { held, heir } = this.#handovers.get(replica) ?? {};
       const [files, next, former] = [this.#path(replica, "files"), `${path}.creel`, `${path}.${suffix}`];
       if (!held) return;
@@ -133,7 +133,7 @@ export class MigratedLayers {
         await removeTree(next);
         if (held === heir) await this.#copy(files, next, [`--link-dest=${files}`], signal);
         else {
-          // A later container lacks what Compose has put into Docker's, and has empty files as the mount points of configs.
+          // Merge into Docker's layer: a later container lacks the files that Compose added, and has empty config mount points.
           await this.#copy(path, next, [], signal);
           for (const option of ["--ignore-existing", "--min-size=1"])
             await this.#copy(files, next, [option], signal);
@@ -147,7 +147,7 @@ export class MigratedLayers {
 
   /** Ends the handover. With `keepsFiles`, staged files stay for the stack's next deployment. Returns whether any were waiting. */
   release({ replica }: MigratedLayer, keepsFiles: boolean): Promise<boolean> {
-    return this.#inTurn(replica, async () => {
+    return this.#withLock(replica, async () => {
       const handover = this.#handovers.get(replica);
       if (handover && (handover.isWaiting ? keepsFiles : handover.heir))
         await this.#record(replica, { ...handover, held: undefined, stagedAt: undefined });
@@ -166,7 +166,7 @@ export class MigratedLayers {
     if (!this.#handovers.values().some(({ isWaiting }) => isWaiting)) return await start();
     const { spec } = await this.#env.engine.containers.inspect({ id });
     const replica = replicaOf(spec);
-    await this.#inTurn(replica, async () => {
+    await this.#withLock(replica, async () => {
       const handover = this.#handovers.get(replica);
       if (!handover?.isWaiting || handover.held) return await start();
       const files = this.#path(replica, "files");
@@ -174,12 +174,12 @@ export class MigratedLayers {
         await this.#copy(files, await this.#layerOf(id), [`--link-dest=${files}`]);
       // a failed deployment may remove the container before the rollback begins
       const held = handover.stagedAt && existsSync(files) ? id : undefined;
-      // first, so that the files never replace what the container has written
+      // recorded before the start, so that a retry never overwrites the container's own writes
       await this.#record(replica, { ...handover, heir: id, held, isWaiting: false });
       try {
         await start();
       } catch (error) {
-        // either another container follows, or this one runs and only the answer was lost
+        // either another container will follow, or this one is running and only the response was lost
         await this.#record(replica, { ...handover, heir: id });
         throw error;
       }
@@ -190,7 +190,7 @@ export class MigratedLayers {
   async #beforeRemoval(id: string): Promise<void> {
     const [replica] = this.#handovers.entries().find(([, { held, heir }]) => (held ?? heir) === id) ?? [];
     if (replica === undefined) return;
-    await this.#inTurn(replica, async () => {
+    await this.#withLock(replica, async () => {
       const { held, isWaiting } = this.#handovers.get(replica) ?? {};
       if (held === id) await this.#save(replica);
       else if (!held && !isWaiting) await this.#forget(replica);
@@ -240,8 +240,8 @@ export class MigratedLayers {
     return join(this.#dir, replica, name);
   }
 
-  /** Work on one replica never overlaps. */
-  async #inTurn<T>(replica: string, work: () => Promise<T>): Promise<T> {
+  /** Serializes the work on one replica. */
+  async #withLock<T>(replica: string, work: () => Promise<T>): Promise<T> {
     const result = (this.#queues.get(replica) ?? Promise.resolve()).then(work, work);
     this.#queues.set(replica, result);
     try {

@@ -1,4 +1,4 @@
-// Finds the websites that a migration can affect, and requests them at this node's own ports.
+// Finds the websites that a migration can affect, and probes them on this node's ports.
 
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
@@ -13,7 +13,7 @@ const TLS_PORTS = [443, 8443];
 const WEB_PORTS = [80, 3000, 4000, 5000, 8000, 8080, 9000, ...TLS_PORTS];
 const TIMEOUT_MS = 10_000;
 const MAX_SITES = 400;
-const AT_ONCE = 16;
+const MAX_CONCURRENT = 16;
 
 interface Listener {
   scheme: "http" | "https";
@@ -21,28 +21,28 @@ interface Listener {
   port: number;
 }
 
-/** Those of a proxy that runs on the machine itself, or in its network namespace. */
+/** The listeners of a proxy that runs directly on the host, or in its network namespace. */
 const DEFAULT_LISTENERS: Listener[] = [
   { scheme: "http", address: LOOPBACK, port: 80 },
   { scheme: "https", address: LOOPBACK, port: 443 },
 ];
 
-/** The possible sites of a project and of those connected to it. Only a request tells which of them exist. */
+/** Lists candidate sites of a project and its connected projects. Only a probe shows which of them exist. */
 export async function findSites(docker: Docker, { project, pages }: SiteSearch): Promise<MigratedSite[]> {
   const listed = await docker.containers();
   const projects = [project, ...connectedProjects(listed, project).map((each) => each.project)];
   const running = listed.filter(({ State }) => isRunning(State));
   const own = running.filter((each) => isReplicaOf(each, projects));
   const resources = new Set(own.flatMap(resourcesOf));
-  const near = running.filter(
+  const related = running.filter(
     (each) => own.includes(each) || resourcesOf(each).some((name) => resources.has(name)),
   );
   const named = await Promise.all(
-    near.map(async ({ Id, Labels }) => pagesOf(Labels ?? {}, (await docker.container(Id))?.Config.Env ?? [])),
+    related.map(async ({ Id, Labels }) => pagesOf(Labels ?? {}, (await docker.container(Id))?.Config.Env ?? [])),
   );
-  const proxies = [...DEFAULT_LISTENERS, ...near.filter(isProxy).flatMap(listenersOf)];
+  const proxies = [...DEFAULT_LISTENERS, ...related.filter(isProxy).flatMap(listenersOf)];
   // the port of a Swarm task may move to another node
-  const direct = near.filter((each) => !isTask(each)).flatMap(listenersOf);
+  const direct = related.filter((each) => !isTask(each)).flatMap(listenersOf);
   const sites = [
     ...[...pages, ...named.flat()].flatMap((page) => proxies.flatMap((listener) => siteAt(listener, page))),
     ...direct.flatMap((each) => siteAt(each, isIPv6(each.address) ? `[${each.address}]` : each.address)),
@@ -91,18 +91,18 @@ function siteAt({ scheme, address, port }: Listener, page: string): MigratedSite
   return [MigratedSite.fromPartial({ url: url.href, host, address, port })];
 }
 
-/** The sites with their current responses. Names are not resolved, and redirects are not followed. */
+/** Probes the sites and returns them with their status. Does not resolve names or follow redirects. */
 export async function visitSites(sites: MigratedSite[], signal: AbortSignal): Promise<MigratedSite[]> {
-  const visited = [...sites];
+  const probed = [...sites];
   const queue = sites.entries();
   const work = async (): Promise<void> => {
-    for (const [index, site] of queue) visited[index] = { ...site, ...(await visit(site, signal)) };
+    for (const [index, site] of queue) probed[index] = { ...site, ...(await probeSite(site, signal)) };
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
-  return visited;
+  await Promise.all(Array.from({ length: MAX_CONCURRENT }, work));
+  return probed;
 }
 
-function visit(site: MigratedSite, signal: AbortSignal): Promise<Pick<MigratedSite, "status" | "served">> {
+function probeSite(site: MigratedSite, signal: AbortSignal): Promise<Pick<MigratedSite, "status" | "served">> {
   const { protocol, host, pathname } = new URL(site.url);
   const options = {
     host: site.address,

@@ -1,4 +1,4 @@
-// A node's steps in a migration from or to Docker. Each can be repeated, and none removes anything of Docker's.
+// A node's steps in a migration from or to Docker. Each is idempotent, and none deletes any of Docker's data.
 
 import { connect } from "node:net";
 import { pipeline } from "node:stream/promises";
@@ -26,7 +26,7 @@ import { requireNoWriter } from "./writers.ts";
 const POLL_MS = 100;
 const STEADY_MS = 3_000;
 
-/** Most steps fail on a node without Docker. */
+/** Runs one migration step. Most steps fail on a node without Docker. */
 export async function doDockerStep(
   context: StepContext,
   { kind }: DockerStep,
@@ -35,7 +35,7 @@ export async function doDockerStep(
     return { certificates: await findTaskCertificates(context, kind.value.taskId, kind.value.hosts) };
   const docker = await Docker.find(context);
   if (kind?.$case === "survey") return { survey: docker && (await survey(context, docker, kind.value)) };
-  if (kind?.$case === "layer") return { warnings: await handOver(context, docker, kind.value) };
+  if (kind?.$case === "layer") return { warnings: await runLayerStep(context, docker, kind.value) };
   if (!docker) throw unreachable("dockerd is not running");
   switch (kind?.$case) {
     case "importImage":
@@ -67,7 +67,7 @@ export async function doDockerStep(
       await setRestartPolicy(docker, kind.value.id, kind.value.restart);
       return void (kind.value.running && (await docker.post(`/containers/${kind.value.id}/start`)));
     case "confirm":
-      return void (await confirm(context, docker, kind.value));
+      return void (await requireStable(context, docker, kind.value));
     case "stopService":
     case "startService":
       return void (await switchService(docker, kind.value, kind.$case === "startService"));
@@ -78,8 +78,8 @@ export async function doDockerStep(
   }
 }
 
-/** Returns warnings. */
-async function handOver(
+/** Runs one action of a writable layer's transfer, and returns warnings. */
+async function runLayerStep(
   context: StepContext,
   docker: Docker | undefined,
   { action, container, image, suffix, isForward, isRollback, redeploys }: LayerStep,
@@ -111,7 +111,7 @@ async function handOver(
   return [];
 }
 
-/** Swarm stops its own tasks, so these are only waited for. */
+/** Stops a container and waits for its exit. Swarm stops its own tasks, so for those it only waits. */
 async function stop(
   { clock, signal }: StepContext,
   docker: Docker,
@@ -125,8 +125,8 @@ async function stop(
   while (isRunning((await docker.container(id))?.State.Status ?? "")) await sleep(clock, POLL_MS, signal);
 }
 
-/** A container may exit because its database was not ready yet. One that exits with 0 has done its work. */
-async function confirm(
+/** Throws if the container keeps exiting. It is restarted once, as its database may not have been ready. Exit code 0 is fine. */
+async function requireStable(
   { clock, signal }: StepContext,
   docker: Docker,
   { id }: MigratedContainer,
@@ -148,7 +148,7 @@ function setRestartPolicy(docker: Docker, id: string, policy: string): Promise<v
   });
 }
 
-/** Returns its digest in Creel. It takes no tag that another image has, since other stacks may mean that one. */
+/** Imports an image from Docker and returns its digest in Creel. Never moves an existing tag, which other stacks may use. */
 async function importImage(
   { engine: { images }, signal }: StepContext,
   docker: Docker,
@@ -161,7 +161,7 @@ async function importImage(
     try {
       for await (const { kind } of images.loadUnnamed({ quiet: true }, { signal })) {
         if (kind?.$case === "done") [loaded] = kind.value.ids;
-        // the engine reports an archive that is cut off
+        // the engine reports a truncated archive
         if (kind?.$case === "socket")
           pipeline(archive, connect({ path: kind.value, allowHalfOpen: true }).resume()).catch(() => {});
       }

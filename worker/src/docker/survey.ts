@@ -1,4 +1,4 @@
-// What Docker has of a project on this node. A survey changes nothing.
+// Takes a read-only inventory of a project's Docker containers and volumes on this node.
 
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -37,7 +37,7 @@ export async function survey(
 ): Promise<DockerSurvey> {
   const [all, volumes] = await Promise.all([docker.containers(), listVolumes(docker)]);
   const listed = all.filter((each) => !isReplicaOf(each, query.together));
-  // the plan also goes by the ports and volumes that the node reports
+  // the migration plan also uses the ports and volumes in the node's description
   if (query.details) context.describeNode();
   const info = query.details ? await docker.get<DockerInfo>("/info") : undefined;
   const containers: DockerContainer[] = [];

@@ -14,8 +14,8 @@ import { failure } from "../volumes/environment.ts";
 import type { Docker, DockerInfo } from "./client.ts";
 import { readSmallFile, sha256 } from "./files.ts";
 
-/** No node meets it. A global service has no replicas to set to 0. */
-const NOWHERE = "node.id==moved-to-creel";
+/** Stops a global service, which cannot be scaled to 0: no node satisfies this constraint. */
+const UNSATISFIABLE_CONSTRAINT = "node.id==moved-to-creel";
 
 interface Service {
   ID: string;
@@ -105,7 +105,7 @@ export async function readSwarmFile(
   return { data };
 }
 
-/** Swarm removes a task's anonymous volumes with it, unless another container has them. This one never starts. */
+/** Creates a never-started container that references a task's anonymous volumes, so that Swarm does not remove them with it. */
 export async function holdVolumes(docker: Docker, { id, name }: MigratedContainer): Promise<void> {
   const task = await docker.container(id);
   const volumes = task?.Mounts?.filter(({ Name = "" }) => isAnonymous(Name)) ?? [];
@@ -128,22 +128,22 @@ export async function holdVolumes(docker: Docker, { id, name }: MigratedContaine
 }
 
 /** Stops all tasks of a service, or starts them again where their data is. */
-export async function switchService(docker: Docker, service: SwarmService, runs: boolean): Promise<void> {
+export async function switchService(docker: Docker, service: SwarmService, shouldRun: boolean): Promise<void> {
   const { Spec, Version } = await docker.get<Service>(`/services/${service.id}`);
   const { Mode, TaskTemplate: task } = Spec;
   const before = JSON.stringify(Spec);
   const constrain = (added: string[]): void => {
-    const kept = task.Placement?.Constraints?.filter((each) => each !== NOWHERE) ?? [];
+    const kept = task.Placement?.Constraints?.filter((each) => each !== UNSATISFIABLE_CONSTRAINT) ?? [];
     task.Placement = { ...task.Placement, Constraints: [...new Set([...kept, ...added])] };
   };
   const isStopped = Mode.Replicated
     ? Mode.Replicated.Replicas === 0
-    : task.Placement?.Constraints?.includes(NOWHERE);
-  if (runs && !isStopped) return;
-  if (Mode.Replicated) Mode.Replicated.Replicas = runs ? (service.replicas ?? 1) : 0;
-  else constrain(runs ? [] : [NOWHERE]);
-  if (runs && service.pinnedNodeId) constrain([`node.id==${service.pinnedNodeId}`]);
-  for (const [Target, Source] of runs ? Object.entries(service.volumes) : []) {
+    : task.Placement?.Constraints?.includes(UNSATISFIABLE_CONSTRAINT);
+  if (shouldRun && !isStopped) return;
+  if (Mode.Replicated) Mode.Replicated.Replicas = shouldRun ? (service.replicas ?? 1) : 0;
+  else constrain(shouldRun ? [] : [UNSATISFIABLE_CONSTRAINT]);
+  if (shouldRun && service.pinnedNodeId) constrain([`node.id==${service.pinnedNodeId}`]);
+  for (const [Target, Source] of shouldRun ? Object.entries(service.volumes) : []) {
     const others = task.ContainerSpec.Mounts?.filter((mount) => mount.Target !== Target) ?? [];
     task.ContainerSpec.Mounts = [...others, { Type: "volume", Source, Target }];
   }

@@ -1,4 +1,4 @@
-// Writable files that Docker mounts from the node, and of which Creel has the client's copy in a volume.
+// Migrates writable files that Docker bind-mounts from the node, but that Creel keeps in a volume, uploaded by the client.
 import { constants, existsSync } from "node:fs";
 import { copyFile, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -14,7 +14,10 @@ export function requireUnchanged({ path, digest }: UploadedFile): void {
     throw failure(`${path} has changed during the migration: set x-creel-kind: data on its mount`);
 }
 
-/** Gives Docker Creel's version, if that differs. In a rollback it may be the cause, so it is only saved. Returns warnings. */
+/**
+ * Copies Creel's version of a changed file back to Docker's path, and returns warnings. In a rollback the change may have
+ * caused the failure, so it is saved beside the original instead.
+ */
 export async function returnFile(
   context: StepContext,
   { volume, path }: UploadedFile,

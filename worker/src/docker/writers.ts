@@ -1,4 +1,4 @@
-// Finds Docker's containers that write where Creel's tasks do.
+// Finds Docker containers that write to the same directories as Creel's tasks.
 import { hostname } from "node:os";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
 import type { DatabaseWriter, DockerQuery } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -16,11 +16,11 @@ export interface ListedVolume {
   Options: Record<string, string> | null;
 }
 
-/** Its name, without the leading slash. */
+/** The container's name, without the leading slash. */
 export const nameOf = ({ Names, Id }: ListedContainer): string =>
   Names.find((name) => name.lastIndexOf("/") === 0)?.slice(1) ?? Id;
 
-/** Its Swarm stack or Compose project. Compose also labels the images that it builds, so the project's label alone proves nothing. */
+/** The container's Swarm stack or Compose project. The project label alone is not enough: it can be inherited from an image. */
 export function projectOf({ Labels }: ListedContainer): string | undefined {
   if (Labels?.["com.docker.swarm.task.id"]) return Labels[STACK_LABEL];
   return Labels?.["com.docker.compose.oneoff"] ? Labels["com.docker.compose.project"] : undefined;
@@ -48,7 +48,10 @@ function writtenPaths({ Mounts }: ListedContainer, volumes: Map<string, ListedVo
     .filter((path) => path !== "" && !isSystemPath(path));
 }
 
-/** A container of another project that mounts a parent folder does not count: that is a backup tool or a file manager. */
+/**
+ * Finds the containers that can write to a database under the queried paths. Unless `allWriters` is set, a container of another
+ * project that mounts a parent directory is ignored: it is a backup tool or a file manager.
+ */
 export async function databaseWriters(
   docker: Docker,
   containers: ListedContainer[],

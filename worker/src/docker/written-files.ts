@@ -1,4 +1,4 @@
-// What a container of Docker has written outside its volumes.
+// Finds the files that a Docker container has written outside its volumes.
 
 import { readFile } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -11,7 +11,7 @@ import { filesBelow } from "./files.ts";
 
 const MAX_NAMED = 4;
 const MAX_DEPTH = 32;
-/** These are copied too, but are not worth a line of the plan. */
+/** These paths are copied too, but not listed in the migration plan. */
 const TEMPORARY =
   /^\/(tmp|run|var\/(run|tmp|cache|log))(\/|$)|\/(__pycache__|\.cache|docker-init)(\/|$)|\.pid$/;
 
@@ -39,14 +39,14 @@ export async function surveyLayer(
   };
 }
 
-/** Docker's own list takes long, since it compares all files with the image's. */
+/** Prefers walking the upper directory: Docker's `/changes` is slow, since it compares all files with the image. */
 async function changedPaths(docker: Docker, id: string, upper: string | undefined): Promise<string[]> {
   if (upper) return await Array.fromAsync(filesBelow(upper, MAX_DEPTH), (path) => path.slice(upper.length));
   const changes = await docker.inspect<{ Path: string }[] | null>(`/containers/${id}/changes`);
   return changes?.map(({ Path }) => Path) ?? [];
 }
 
-/** With these features of overlayfs, which Creel turns off, Docker's layer may only point to a file's content. */
+/** With `metacopy` or `redirect_dir`, which Creel disables, Docker's layer may only reference a file's content. */
 async function canCopyLayers({ engine }: StepContext): Promise<boolean> {
   for (const feature of ["metacopy", "redirect_dir"]) {
     // an older kernel lacks the feature

@@ -41,7 +41,7 @@ type Service = Record<string, { responseStream: boolean }>;
 /** Long, because stopping a container takes as long as its grace period. */
 const DEFAULT_TIMEOUT_MS = 10 * 60_000;
 
-/** The call that lists containers, with its own memory of the last list. */
+/** Creates a `list` call with its own decoder cache. */
 function listCall(calls: <S>(service: Service) => PromiseClient<S>): PromiseClient<ContainersServer>["list"] {
   const decoder = new ContainerListDecoder();
   const list = { ...ContainersService.list, responseDeserialize: (data: Buffer) => decoder.decode(data) };
@@ -51,7 +51,7 @@ function listCall(calls: <S>(service: Service) => PromiseClient<S>): PromiseClie
 /** Connects to the creel-engine that listens on the UNIX socket `socket`; reconnects automatically. */
 export function connectEngine(socket: string): EngineClient {
   const channel = new Channel(`unix:${socket}`, credentials.createInsecure(), {
-    // the engine knows earlier releases by the lack of this name, and prepares the node for their engine
+    // the engine recognizes an earlier creeld by the absence of this name, and prepares the node for a downgrade
     "grpc.primary_user_agent": "creeld",
     "grpc.initial_reconnect_backoff_ms": 50,
     "grpc.max_reconnect_backoff_ms": 200,
@@ -74,7 +74,7 @@ export function connectEngine(socket: string): EngineClient {
   const calls = <S>(service: Service) => suspension.guard(direct<S>(service), service);
   const { info } = direct<EngineServer>(EngineService);
   const containers = calls<ContainersServer>(ContainersService);
-  // lists of all containers and of those that run are asked for again and again
+  // the unfiltered lists are polled often, so each has a decoder cache
   const [all, running] = [listCall(calls), listCall(calls)];
   return {
     socket,

@@ -6,20 +6,20 @@ const CONTAINERS_TAG = (1 << 3) | 2;
 /** In an encoded container, its id follows the field's tag and length. */
 const ID_START = 2;
 
-interface Known {
+interface CacheEntry {
   encoded: Buffer;
   container: Container;
 }
 
 /**
- * Decodes lists of containers. One whose encoding is the same as in the list before is the same object, so it must not be
- * changed: decoding a thousand containers takes longer than all other steps of `docker ps`.
+ * Decodes container lists, reusing the previous list's object if a container's bytes are unchanged. Callers must therefore not
+ * mutate the results. Decoding a thousand containers takes longer than all other steps of `docker ps`.
  */
 export class ContainerListDecoder {
-  #last = new Map<string, Known>();
+  #last = new Map<string, CacheEntry>();
 
   decode(data: Buffer): ListContainersReply {
-    const next = new Map<string, Known>();
+    const next = new Map<string, CacheEntry>();
     const reader = new BinaryReader(data);
     while (reader.pos < reader.len) {
       const tag = reader.uint32();
@@ -29,9 +29,9 @@ export class ContainerListDecoder {
       }
       const encoded = reader.bytes() as Buffer;
       const id = encoded.toString("latin1", ID_START, ID_START + encoded.readUInt8(1));
-      const known = this.#last.get(id);
-      const container = known?.encoded.equals(encoded) ? known.container : Container.decode(encoded);
-      // also for a known one: the memory of the list before is freed
+      const cached = this.#last.get(id);
+      const container = cached?.encoded.equals(encoded) ? cached.container : Container.decode(encoded);
+      // store the new slice even on a cache hit, so that the previous buffer can be freed
       next.set(id, { encoded, container });
     }
     this.#last = next;

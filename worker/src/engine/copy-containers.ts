@@ -10,13 +10,13 @@ const IMAGE = "creel-copy:empty";
 const EMPTY_ARCHIVE = Buffer.alloc(1_024);
 const IMPORT_TIMEOUT_MS = 60_000;
 
-/** Containers without files that never run: through them `creel volume cp` reaches a volume, as `creel cp` would. */
+/** Manages empty, never-started helper containers that mount a volume, so that `creel volume cp` can work like `creel cp`. */
 export class CopyContainers {
   readonly #client: EngineClient;
   readonly #logger: Logger;
   /** The number of connections, by volume. */
-  readonly #users = new Map<string, number>();
-  readonly #turns = new Semaphore(1);
+  readonly #refCounts = new Map<string, number>();
+  readonly #semaphore = new Semaphore(1);
 
   constructor(client: EngineClient, logger: Logger) {
     this.#client = client;
@@ -25,24 +25,24 @@ export class CopyContainers {
 
   /** The name of the volume's container, which stays until {@link release}. */
   acquire(volume: string): Promise<string> {
-    return this.#turns.run(async () => {
-      const users = this.#users.get(volume) ?? 0;
-      if (users === 0) await this.#create(volume);
-      this.#users.set(volume, users + 1);
+    return this.#semaphore.run(async () => {
+      const refCount = this.#refCounts.get(volume) ?? 0;
+      if (refCount === 0) await this.#create(volume);
+      this.#refCounts.set(volume, refCount + 1);
       return copyContainerOf(volume);
     });
   }
 
   release(volume: string): Promise<void> {
-    const users = (this.#users.get(volume) ?? 1) - 1;
-    if (users > 0) this.#users.set(volume, users);
-    else this.#users.delete(volume);
+    const refCount = (this.#refCounts.get(volume) ?? 1) - 1;
+    if (refCount > 0) this.#refCounts.set(volume, refCount);
+    else this.#refCounts.delete(volume);
     return this.tidy();
   }
 
-  /** Removes what no connection uses, also that of a creeld that has died. Never rejects. */
+  /** Removes unused helper containers, including those left by a crashed creeld. Never rejects. */
   async tidy(): Promise<void> {
-    await this.#turns
+    await this.#semaphore
       .run(() => this.#removeUnused())
       .catch((error: unknown) =>
         this.#logger.warn({ error: messageOf(error) }, "could not clean up after volume cp"),
@@ -52,7 +52,7 @@ export class CopyContainers {
   async #removeUnused(): Promise<void> {
     const { containers, images } = this.#client;
     const all = (await containers.list({ all: true, labels: { [LABEL]: "true" } })).containers;
-    const unused = all.filter(({ spec }) => !this.#users.has(spec?.mounts[0]?.source ?? ""));
+    const unused = all.filter(({ spec }) => !this.#refCounts.has(spec?.mounts[0]?.source ?? ""));
     for (const { id } of unused) await containers.remove({ id, force: true, volumes: false });
     if (unused.length > 0 && unused.length === all.length)
       await images.remove({ ref: IMAGE, force: false, noPrune: false });
@@ -60,10 +60,10 @@ export class CopyContainers {
 
   async #create(name: string): Promise<void> {
     const { containers, volumes } = this.#client;
-    // the engine would create one that is missing
+    // fail if the volume is missing, which the engine would otherwise create
     await volumes.inspect({ name });
     await this.#removeUnused();
-    if (this.#users.size === 0) await this.#importImage();
+    if (this.#refCounts.size === 0) await this.#importImage();
     const spec = ContainerSpec.fromPartial({
       image: IMAGE,
       entrypoint: ["/"],

@@ -34,7 +34,7 @@ export interface NodeFacts {
   genericResources: Pick<NodeResources, "generic" | "named">;
   /** The node's certificate and the roots that it trusts, PEM. */
   identity(): { certificate: string; root: string };
-  /** What this node has made of the cluster's plugins. */
+  /** The state of the cluster's plugins on this node. */
   clusterPlugins?(): Promise<NodePlugin[]>;
   /** An address of this node that its machine does not have. */
   lostAddress?(): LostAddress | undefined;
@@ -197,7 +197,7 @@ function cachedCertificateFields(facts: NodeFacts): () => Partial<NodeDescriptio
   };
 }
 
-/** Adds the devices of the node's CDI specs. A kind that the node's configuration has stays as it is there. */
+/** Adds the devices of the node's CDI specs as generic resources. Kinds set in the node's configuration take precedence. */
 function withDevices(
   { generic, named }: NodeFacts["genericResources"],
   found: NamedDevice[],
@@ -209,10 +209,7 @@ function withDevices(
   return { generic, named: { ...named, ...namesByKind(counted) }, devices: { counted } };
 }
 
-/**
- * Volumes that were named by a user, as the names of others are random. If there are too many: those of tasks, then the
- * newest.
- */
+/** Selects the named (not anonymous) volumes. If there are too many, prefers those used by tasks, then the newest. */
 async function reportedVolumes({ containers }: EngineClient, volumes: Volume[]): Promise<Volume[]> {
   const named = volumes.filter(({ name }) => !/^[0-9a-f]{64}$/.test(name));
   if (named.length <= MAX_REPORTED_VOLUMES) return named;
@@ -238,7 +235,7 @@ async function watch(
   logger: Logger,
 ): Promise<void> {
   let first = true;
-  // for the kills before creeld started; if the engine does not answer, the loop lists them again
+  // collects OOM kills from before creeld started; on failure, the loop lists them when it reconnects
   reportAll(client, oomKills, () => {}).catch(() => {});
   while (!signal.aborted) {
     try {

@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { addAbortSignal } from "node:stream";
 
-/** The pieces of Docker's frames on a socket of the engine, each with the number of its stream and whether it ends its frame. */
+/** Demultiplexes Docker's stream format from an engine socket. Yields [stream number, data, whether the frame is complete]. */
 export async function* framesOf(
   path: string,
   signal: AbortSignal,

@@ -3,7 +3,7 @@ import type { OomKill, OomKills } from "@creel/shared/gen/cluster/v1/objects.ts"
 import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
 import { wasAtLimit } from "./kernel-log.ts";
 
-/** How long a kill is reported, and so how long it is a problem. */
+/** How long a kill is reported, which is also how long it shows as a problem. */
 const RECENT_MS = 60 * 60_000;
 const MAX_SERVICES = 100;
 

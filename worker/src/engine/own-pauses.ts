@@ -1,11 +1,12 @@
-// The engine refuses some calls for a paused container. If Creel itself has paused it, for a backup or a standby copy, they wait instead.
+// The engine rejects some calls for a paused container. If Creel itself paused it, for a backup or a standby copy, such calls
+// wait and retry instead.
 import { isCreelError } from "@creel/shared";
 
-/** Pauses take turns. The counter tells a caller that one has ended while its call was under way. */
+/** Only one pause runs at a time. The counter lets a caller detect that a pause ended during its call. */
 let current: Promise<void> | undefined;
 let endedCount = 0;
 
-/** Runs work that pauses containers, and resumes them within a time limit. */
+/** Marks `work` as an internal pause. It must resume the containers that it pauses within a time limit. */
 export async function asOwnPause<T>(work: () => Promise<T>): Promise<T> {
   const { promise, resolve } = Promise.withResolvers<void>();
   current = promise;
@@ -23,7 +24,7 @@ export function ownPause(): Promise<void> | undefined {
   return current;
 }
 
-/** Wraps a call so that it is repeated after a pause of {@link asOwnPause}. A user's pause still refuses it. */
+/** Wraps a call so that it is retried after {@link withInternalPause} ends. A pause by a user still makes it fail. */
 export function waitingForOwnPause<Args extends unknown[], T>(
   call: (...args: Args) => Promise<T>,
 ): (...args: Args) => Promise<T> {

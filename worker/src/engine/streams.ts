@@ -108,7 +108,7 @@ async function sendLogs(
   const id = containerOf(taskId) ?? (await findContainer(client, taskId));
   if (options === undefined) return;
   if (id !== undefined) return await relay(await client.containers.logs({ ...options, id }), call);
-  // a later task may have its container, and then the log is among the kept ones
+  // a later task may have reused the container, in which case the log is among the retained logs
   const tail = options.tail < 0 ? undefined : options.tail;
   const search = SearchLogsRequest.fromPartial({
     ...options,

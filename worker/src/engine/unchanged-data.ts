@@ -4,12 +4,12 @@ import type { Millis } from "@creel/shared";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Engine } from "../dependencies.ts";
 
-/** Files are stamped by a clock that may be one tick of the kernel behind. */
+/** File timestamps come from a coarse clock that may lag by one kernel tick. */
 const TICK_MS = 10;
 
 /**
- * Whether nothing in these mounts has been modified since a time. False if that cannot be seen, or `signal` aborts first. Owners and
- * modes do not count, as entrypoints set them at each start.
+ * Whether nothing in these mounts has been modified since `since`. False if that cannot be determined, or `signal` aborts
+ * first. Changes of owner and mode are ignored, as entrypoints set them at each start.
  */
 export async function isDataUnchanged(
   findVolume: Engine["findVolume"],
@@ -31,7 +31,7 @@ export async function isDataUnchanged(
   async function pathOf({ type, source }: Mount): Promise<string | undefined> {
     if (type === "bind") return await realpath(source);
     const volume = await findVolume(source);
-    // any other is mounted only while a container runs
+    // other volumes are mounted only while a container runs
     return volume?.driver === "local" && !volume.options.device ? volume.mountpoint : undefined;
   }
 

@@ -4,7 +4,7 @@ import { driverDigest, hasDriver } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 
-/** What the managers need to tell whose these volumes are. */
+/** Summarizes the volumes' stacks and drivers, from which the managers determine their owners. */
 export function volumeFacts(volumes: Volume[]): VolumeFacts {
   const stacks = volumes.map(({ name, labels }) => [name, labels[STACK_LABEL] ?? ""] as const);
   const withDriver = volumes.filter(({ driver, options }) => hasDriver(driver, options));

@@ -19,13 +19,13 @@ import type { Engine } from "../dependencies.ts";
 import type { Renew } from "./renewal.ts";
 
 const RENEW_MS = 3_000;
-/** Renewals under way at once. */
+/** Maximum number of concurrent renewal rounds. */
 const MAX_ROUNDS = 6;
 const RETRY_MS = 500;
 /** A task does not start on a lease that is about to expire. */
 const START_RESERVE_MS = 15_000;
 const EXTEND_TIMEOUT_MS = 8_000;
-/** Covers the long term. An engine of an older release never accepts a release. */
+/** Attempts to clear removed leases: enough to span the extended term. Bounded because older engines always reject that. */
 const RELEASE_ROUNDS = leaseTermMs(true) / RENEW_MS;
 
 /** The engine's and the leader's side of leases. */
@@ -44,10 +44,13 @@ interface Options {
   signal: AbortSignal;
 }
 
-/** Renews this node's failover leases, and passes them to the containers of the tasks that need them. */
+/**
+ * Renews this node's failover leases, and sets their deadlines on the containers that write the leased data. A container is
+ * killed when its lease expires, so the leader can then fail the data over without risking two writers.
+ */
 export class LeaseKeeper {
   readonly #options: Options;
-  readonly #turn = new Semaphore(1);
+  readonly #semaphore = new Semaphore(1);
   /** Unknown before the first assignments. */
   #leases: Lease[] | undefined;
   #grants = new Map<string, { version: number; killAt: number }>();
@@ -55,7 +58,7 @@ export class LeaseKeeper {
   /** While positive, containers may have a lease that has been removed. */
   #releaseRounds = 0;
   #isRenewing = false;
-  #rounds = 0;
+  #activeRounds = 0;
   #failures = 0;
   #extension: Promise<void> | undefined;
 
@@ -67,7 +70,7 @@ export class LeaseKeeper {
     return this.#leases?.some(({ state }) => state !== "revoked") ?? false;
   }
 
-  /** To be called with all assignments, before they are carried out. */
+  /** Call with every assignment message before applying it. */
   assigned({ full, leases }: Assignments): void {
     if (!leases && (!full || this.#leases?.length === 0)) return;
     this.#leases = leases?.leases ?? [];
@@ -77,33 +80,33 @@ export class LeaseKeeper {
     if (!this.#isRenewing) void this.#keepRenewing();
   }
 
-  /** Gives a container its lease, if it needs one. False: it may not start yet. */
+  /** Sets a container's lease, if it needs one. Returns false if the container must not start yet. */
   async admit(containerId: string): Promise<boolean> {
     const { engine, ports } = this.#options;
     if (!this.#leases?.length && this.#releaseRounds === 0) return true;
     const container = await engine.inspectContainer(containerId);
     if (this.#leasesOf(container).length === 0) return true;
-    return await this.#turn.run(async () => {
+    return await this.#semaphore.run(async () => {
       const now = await ports.time();
       const leases = this.#leasesOf(container);
       if (leases.some((lease) => (this.#killTimeOf(lease) ?? 0) < now + START_RESERVE_MS)) return false;
-      await this.#set(container, leases, now);
+      await this.#setContainerLease(container, leases, now);
       return true;
     });
   }
 
-  /** For an orderly stop of creeld, after the signal has aborted: neither an upgrade nor a reboot is to cause a failover. */
+  /** Requests the extended term during a graceful stop (after the signal aborts), so an upgrade or reboot causes no failover. */
   extend(): Promise<void> {
     const { clock, logger } = this.#options;
     if (!this.#leases?.length) return Promise.resolve();
-    const over = new AbortController();
+    const timedOut = new AbortController();
     const attempt = async (): Promise<void> => {
-      while (!(await this.#renew(true)) && !over.signal.aborted) await sleep(clock, RETRY_MS);
-      if (!over.signal.aborted) await this.#apply();
+      while (!(await this.#renew(true)) && !timedOut.signal.aborted) await sleep(clock, RETRY_MS);
+      if (!timedOut.signal.aborted) await this.#apply();
     };
     this.#extension ??= withTimeout(clock, EXTEND_TIMEOUT_MS, "the leader", attempt()).catch(
       (error: unknown) => {
-        over.abort();
+        timedOut.abort();
         logger.warn(
           { error: messageOf(error) },
           "cannot extend the failover leases; their tasks stop unless creeld is back within 30 s",
@@ -118,7 +121,7 @@ export class LeaseKeeper {
     const { clock, signal } = this.#options;
     this.#isRenewing = true;
     while (!signal.aborted && (this.#leases?.length || this.#releaseRounds > 0)) {
-      if (this.#rounds < MAX_ROUNDS) void this.#round();
+      if (this.#activeRounds < MAX_ROUNDS) void this.#round();
       await sleep(clock, RENEW_MS, signal);
     }
     this.#isRenewing = false;
@@ -126,7 +129,7 @@ export class LeaseKeeper {
 
   async #round(): Promise<void> {
     const { logger, signal } = this.#options;
-    this.#rounds++;
+    this.#activeRounds++;
     try {
       const hasFailed = this.#leases?.length && !(await this.#renew(false));
       this.#failures = hasFailed ? this.#failures + 1 : 0;
@@ -136,11 +139,11 @@ export class LeaseKeeper {
     } catch (error) {
       logger.debug({ error: messageOf(error) }, "cannot pass the leases to the engine");
     } finally {
-      this.#rounds--;
+      this.#activeRounds--;
     }
   }
 
-  /** The term counts from before the request, so that it ends earlier here than the leader assumes. */
+  /** The term is counted from before the request, so that it always expires here before it does on the leader. */
   async #renew(extend: boolean): Promise<boolean> {
     const { ports, logger, signal } = this.#options;
     try {
@@ -161,7 +164,7 @@ export class LeaseKeeper {
 
   #apply(): Promise<void> {
     const { engine, ports } = this.#options;
-    return this.#turn.run(async () => {
+    return this.#semaphore.run(async () => {
       const [leases = [], rounds] = [this.#leases, this.#releaseRounds];
       this.#releaseRounds = Math.max(rounds - 1, 0);
       const reports = leases.flatMap(({ id }): LeaseReport | [] => {
@@ -177,7 +180,7 @@ export class LeaseKeeper {
         writers.map(async (container) => {
           const own = this.#leasesOf(container);
           if (own.length === 0 && rounds === 0) return;
-          await this.#set(container, own, now).catch((error: unknown) => {
+          await this.#setContainerLease(container, own, now).catch((error: unknown) => {
             if (isCreelError(error, "no_such_container")) return;
             isReleased &&= own.length > 0;
             for (const report of reports)
@@ -190,9 +193,9 @@ export class LeaseKeeper {
     });
   }
 
-  async #set({ id }: Container, leases: Lease[], sentAt: number): Promise<void> {
+  async #setContainerLease({ id }: Container, leases: Lease[], sentAt: number): Promise<void> {
     const times = leases.flatMap((lease) => this.#killTimeOf(lease) ?? []);
-    // it keeps what an earlier creeld has given it
+    // the container keeps the deadline that an earlier creeld set
     if (times.length < leases.length && !times.includes(0)) throw invalid("a lease has not been granted yet");
     const killAt = minOf(times);
     const term = leases.length > 0 ? { killAt, stopAt: Math.max(killAt - LEASE_GRACE_MS, 0) } : undefined;

@@ -10,10 +10,12 @@ import type { NodeConnector } from "@creel/shared/tls";
 /** An overloaded leader's late grant is still worth having. */
 const CALL_TIMEOUT_MS = 15_000;
 
-/** Asks the leader for this node's leases. */
+/** Requests the renewal of this node's leases from the leader. */
 export type Renew = (request: RenewLeases) => Promise<GrantedLeases>;
 
-/** Asks all managers at once, so that a dead one costs no time. It does not depend on the session, whose heartbeat may be slow. */
+/**
+ * Calls all managers in parallel, so that a dead one causes no delay. Independent of the session, whose heartbeat may be slow.
+ */
 export function leaseRenewal(peers: NodeConnector, managers: () => readonly string[]): Renew {
   return (request) =>
     Promise.any(

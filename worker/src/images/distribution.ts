@@ -4,7 +4,7 @@ import type { FetchImageProgress } from "@creel/shared/gen/cluster/v1/images.ts"
 /** Nodes that fetch an image at the same time. */
 const MAX_CONCURRENT = 32;
 
-/** A node that is to fetch an image. `unable`: why it cannot; empty: it can. */
+/** A node that should fetch an image. `unable` is the reason why it cannot, or empty. */
 export interface DistributionTarget {
   id: string;
   hostname: string;

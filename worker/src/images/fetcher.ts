@@ -11,7 +11,7 @@ import type { PeerDirectory } from "./peers.ts";
 import type { TransferTracker } from "./transfer-tracker.ts";
 
 const PINNED = /^(.+)@(sha256:[0-9a-f]{64})$/;
-/** For a registry to say what a tag means, if this node has an image with that tag. */
+/** Timeout for resolving a tag at the registry when this node already has an image with that tag. */
 const RESOLVE_TIMEOUT_MS = 5_000;
 
 /** A request for an image on this node. */
@@ -33,7 +33,6 @@ export interface PullProgress {
   total: number;
 }
 
-/** What an {@link ImageFetcher} works with. */
 export interface ImageFetcherOptions {
   client: Pick<EngineClient, "images">;
   nodes: PeerDirectory;
@@ -67,8 +66,8 @@ export class ImageFetcher {
   }
 
   /**
-   * Resolves when this node has the image, of a tag the registry's current one; with true if it had it already. The error of a failed pull holds the registry's
-   * response and the nodes that were contacted.
+   * Pulls the image if it is missing or its tag is outdated. Resolves with true if no pull was needed. The error of a failed
+   * pull includes the registry's response and the nodes that were contacted.
    */
   async ensure(
     request: ImageRequest,
@@ -77,7 +76,7 @@ export class ImageFetcher {
   ): Promise<boolean> {
     if (!request.cacheKey && (await this.#isPresent(request.ref)) && !(await this.#isOutdated(request)))
       return true;
-    const pull = this.#share(request);
+    const pull = this.#joinOrStartPull(request);
     const timer = onProgress && setInterval(() => onProgress(sumOf(pull.layers.values())), 500);
     try {
       await Promise.race([pull.done, aborted(signal)]);
@@ -96,8 +95,8 @@ export class ImageFetcher {
   }
 
   /**
-   * Whether the registry has another image under the tag than this node. A build whose name has no registry is not looked for, and
-   * a registry that does not answer keeps no task from starting.
+   * Whether the tag points to a different image at the registry. Local builds without a registry in their name are not checked,
+   * and an unreachable registry does not keep a task from starting.
    */
   async #isOutdated({ ref, auth }: ImageRequest): Promise<boolean> {
     if (digestOf(ref) !== undefined || isImageId(ref)) return false;
@@ -118,7 +117,7 @@ export class ImageFetcher {
     }
   }
 
-  #share(request: ImageRequest): Pull {
+  #joinOrStartPull(request: ImageRequest): Pull {
     const key = JSON.stringify(request);
     const known = this.#pulls.get(key);
     if (known) {

@@ -7,7 +7,7 @@ import type { UsedTags } from "./used-tags.ts";
 
 type Images = Pick<EngineClient["images"], "inspect" | "getManifest">;
 
-/** The images that a name may mean on this node: the one that has the name, and the one that a task has last run under it. */
+/** The local images that a reference may resolve to: the one currently tagged, and the one that a task last ran under the tag. */
 export async function findImages(images: Images, ref: string, used?: UsedTags): Promise<FoundImage[]> {
   const last = digestOf(ref) === undefined ? used?.get(ref) : undefined;
   const [named, run] = await Promise.all([
@@ -28,7 +28,7 @@ async function findImage(images: Images, ref: string): Promise<FoundImage | unde
     .catch(unless("no_such_image"));
   if (!manifest && !digest) return undefined;
   const { os, architecture, variant, createdNanos, config } = image;
-  // of an index, this node knows only its own platform
+  // for a multi-platform index, this node knows only its own platform
   const isSingle = manifest !== undefined && !/index|list/.test(manifest.mediaType);
   return {
     image: ResolveReply.fromPartial({

@@ -17,22 +17,22 @@ import { REST_MS, type TransferTracker } from "./transfer-tracker.ts";
 
 const STAT_TIMEOUT_MS = 5_000;
 const STALL_TIMEOUT_MS = 15_000;
-/** The number of nodes that a pull asks first, as each takes a TLS connection. It asks others only if these lack the content. */
+/** Number of peers queried first. Each costs a TLS connection, so others are queried only if these lack the content. */
 const FIRST_GROUP_SIZE = 5;
-/** The most of those that are chosen because they have the image. The others may be fetching it too, and pass it on. */
-const HOLDERS = 2;
+/** Places in the first group reserved for peers known to have the image. The rest may be fetching it too, and can relay it. */
+const MAX_PREFERRED_HOLDERS = 2;
 const GROUP_SIZE = 24;
-/** How long a request waits while all nodes with the blob are busy; the engine waits a minute, and asks five times. */
+/** How long a request waits while all nodes with the blob are busy. The engine waits a minute per attempt, and makes five. */
 const BUSY_TIMEOUT_MS = 40_000;
 const MIN_WAIT_MS = 50;
 const MAX_WAIT_MS = 1_000;
-/** Slow answers mean overloaded nodes, so the next query waits this many times as long as the last one took. */
+/** Slow responses indicate overload, so the next query waits this multiple of the last one's duration. */
 const SLOW_WAIT_FACTOR = 5;
 const MAX_SLOW_WAIT_MS = 3_000;
 /** Consecutive attempts without any data. */
 const MAX_FAILED_ATTEMPTS = 10;
-/** Assumed of a node whose answer is late. It may be slow because it is getting the blob, and will then pass it on. */
-const SILENT: ContentStat = { size: -1, sending: 0, sent: 0, receiving: true };
+/** Assumed for a peer whose response timed out: it may be busy receiving the blob, and can then relay it. */
+const TIMED_OUT_STAT: ContentStat = { size: -1, sending: 0, sent: 0, receiving: true };
 
 type Source = SourceCandidate<ImagePeer>;
 
@@ -64,9 +64,9 @@ export class PeerDownloads {
   readonly #sources = new Map<string, string>();
   /** Nodes whose last call timed out; after a second timeout they count as unavailable. */
   readonly #timedOut = new Set<string>();
-  /** When each blob was first asked for. */
+  /** When each blob was first requested. */
   readonly #wantedSince = new Map<string, Millis>();
-  /** By digest: tells the other nodes that this one is no longer getting the blob. */
+  /** By digest, the callback that stops advertising this node as receiving the blob. */
   readonly #receiving = new Map<string, () => void>();
   #isClosed = false;
   #nodes: Promise<ImagePeer[]> | undefined;
@@ -75,18 +75,18 @@ export class PeerDownloads {
     this.#options = options;
   }
 
-  /** Host names of the nodes that were contacted, by this node or for it. */
+  /** Host names of the nodes that were contacted, by this node or by a manager on its behalf. */
   get contactedNodes(): string[] {
     return [...this.#contacted].sort();
   }
 
   /** The manifest from the first node that has it; undefined if none has it. */
   async manifest(name: string, digest: string): Promise<ImageManifest | undefined> {
-    for (const group of groups(await this.#others())) {
-      const answers = group.map((node) =>
+    for (const group of groups(await this.#availablePeers())) {
+      const responses = group.map((node) =>
         this.#call(node, (calls) => calls.manifest({ name, digest }, { timeoutMs: STALL_TIMEOUT_MS })),
       );
-      const found = (await Promise.all(answers)).find((manifest) => manifest?.digest === digest);
+      const found = (await Promise.all(responses)).find((manifest) => manifest?.digest === digest);
       if (found) return found;
     }
     return undefined;
@@ -97,12 +97,12 @@ export class PeerDownloads {
     // a complete blob that is requested again from the start failed its verification
     const previous = this.#sources.get(digest);
     if (previous !== undefined && offset === 0) this.#suspect.add(`${previous} ${digest}`);
-    const source = await this.#source(digest, signal);
+    const source = await this.#waitForSource(digest, signal);
     if (typeof source === "string") return source;
     return { size: source.stat.size, bytes: this.#read(digest, offset, source, signal) };
   }
 
-  /** The pull has ended. Until now the engine may have been storing blobs, for which other nodes wait. */
+  /** Call when the pull has finished. Blobs count as being received until then, as the engine may still be storing them. */
   close(): void {
     this.#isClosed = true;
     for (const digest of this.#receiving.keys()) this.#endReceiving(digest);
@@ -113,30 +113,30 @@ export class PeerDownloads {
     this.#receiving.delete(digest);
   }
 
-  async #others(): Promise<ImagePeer[]> {
+  async #availablePeers(): Promise<ImagePeer[]> {
     const { nodes, image, random } = this.#options;
     this.#nodes ??= nodes.list(image).then((all) => {
       for (const { hostname, hasImage } of all) if (hasImage === false) this.#contacted.add(hostname);
-      return inOrder(all, random);
+      return prioritize(all, random);
     });
     return (await this.#nodes).filter((node) => node.isAvailable());
   }
 
   /** Waits for a node that has the blob and is not busy sending it. */
-  async #source(digest: string, signal: AbortSignal): Promise<Source | "busy" | "absent"> {
+  async #waitForSource(digest: string, signal: AbortSignal): Promise<Source | "busy" | "absent"> {
     const { clock, random } = this.#options;
-    // nobody may wait for a node that waits itself
+    // avoid deadlock: no peer may wait for a node that is itself waiting
     this.#endReceiving(digest);
     const since = elapsed(clock);
     const fairUntil = this.#wantedSince.getOrInsert(digest, since) + REST_MS;
     for (let tries = 1; ; tries++) {
-      const askedAt = elapsed(clock);
+      const queriedAt = elapsed(clock);
       const candidates = await this.#candidates(digest);
       const selected = selectSource(candidates, elapsed(clock) < fairUntil, random);
       if (typeof selected !== "string") return selected;
-      if (selected === "absent" && !candidates.some(({ stat }) => stat === SILENT)) return "absent";
+      if (selected === "absent" && !candidates.some(({ stat }) => stat === TIMED_OUT_STAT)) return "absent";
       if (elapsed(clock) - since >= BUSY_TIMEOUT_MS || signal.aborted) return "busy";
-      const slowWaitMs = Math.min(SLOW_WAIT_FACTOR * (elapsed(clock) - askedAt), MAX_SLOW_WAIT_MS);
+      const slowWaitMs = Math.min(SLOW_WAIT_FACTOR * (elapsed(clock) - queriedAt), MAX_SLOW_WAIT_MS);
       const waitMs = Math.max(backoff(MIN_WAIT_MS, MAX_WAIT_MS, tries, 1.5), slowWaitMs);
       await sleep(clock, waitMs * (0.5 + random.next()), signal);
     }
@@ -144,13 +144,13 @@ export class PeerDownloads {
 
   async #candidates(digest: string): Promise<Source[]> {
     const candidates: Source[] = [];
-    for (const group of groups(await this.#others())) {
+    for (const group of groups(await this.#availablePeers())) {
       const stats = group.map(async (node) => {
-        const answer = await this.#call(node, (calls) =>
+        const response = await this.#call(node, (calls) =>
           calls.stat({ digests: [digest] }, { timeoutMs: STAT_TIMEOUT_MS }),
         );
         const isLate = this.#timedOut.has(node.id) && node.isAvailable();
-        const stat = answer?.blobs[0] ?? (isLate ? SILENT : undefined);
+        const stat = response?.blobs[0] ?? (isLate ? TIMED_OUT_STAT : undefined);
         return stat && { node, stat, suspect: this.#suspect.has(`${node.id} ${digest}`) };
       });
       for (const candidate of await Promise.all(stats)) if (candidate) candidates.push(candidate);
@@ -163,9 +163,9 @@ export class PeerDownloads {
   async #call<T>(node: ImagePeer, work: (calls: ImagePeer["calls"]) => Promise<T>): Promise<T | undefined> {
     this.#contacted.add(node.hostname);
     try {
-      const answer = await work(node.calls);
+      const response = await work(node.calls);
       this.#timedOut.delete(node.id);
-      return answer;
+      return response;
     } catch (error) {
       const code = error instanceof CreelError ? error.code : "internal";
       if (code === "timeout" && !this.#timedOut.has(node.id)) this.#timedOut.add(node.id);
@@ -212,7 +212,7 @@ export class PeerDownloads {
         if (position >= size) break;
         failedAttempts = position > start ? 0 : failedAttempts + 1;
         await sleep(clock, failedAttempts * MIN_WAIT_MS, signal);
-        const next = failedAttempts < MAX_FAILED_ATTEMPTS ? await this.#source(digest, signal) : "absent";
+        const next = failedAttempts < MAX_FAILED_ATTEMPTS ? await this.#waitForSource(digest, signal) : "absent";
         if (typeof next === "string") throw new CreelError("no_such_blob", { digest });
         source = next;
       }
@@ -254,13 +254,13 @@ export class PeerDownloads {
   }
 }
 
-/** In random order, but first some that have the image, and then the likely ones. */
-function inOrder(nodes: ImagePeer[], random: Random): ImagePeer[] {
+/** Orders the peers: a few known holders, then likely holders, then the rest, each in random order. */
+function prioritize(nodes: ImagePeer[], random: Random): ImagePeer[] {
   const shuffled = nodes
     .map((node) => ({ node, key: random.next() - Number(node.likely) }))
     .sort((a, b) => a.key - b.key)
     .map(({ node }) => node);
-  const holders = shuffled.filter(({ hasImage }) => hasImage).slice(0, HOLDERS);
+  const holders = shuffled.filter(({ hasImage }) => hasImage).slice(0, MAX_PREFERRED_HOLDERS);
   return [...holders, ...shuffled.filter((node) => !holders.includes(node))];
 }
 

@@ -94,7 +94,7 @@ export class ClusterPeers implements PeerDirectory {
       .map((node) => this.#peerOf(node));
   }
 
-  /** It is connected to when it is first used, as most are not. */
+  /** Connects lazily, as most peers are never used. */
   #peerOf({ id, hostname, addr, likely, hasImage }: ImageNode): ImagePeer {
     const { clock } = this.#options;
     const connection = () => this.#connect(id, addr);
@@ -141,7 +141,7 @@ export class ClusterPeers implements PeerDirectory {
     this.#closeAllBut(new Set());
   }
 
-  /** Asks the managers in turn until one responds. */
+  /** Tries the managers in turn until one responds. */
   async #fetchNodes(image: string) {
     const { identity, managers, logger } = this.#options;
     const search = image !== "";

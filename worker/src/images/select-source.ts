@@ -2,10 +2,10 @@ import { minOf, type Random } from "@creel/shared";
 import type { ContentStat } from "@creel/shared/gen/cluster/v1/images.ts";
 import { SMALL_BLOB_BYTES } from "./transfer-tracker.ts";
 
-/** A node is overused if it has sent a blob this many times more often than another node that has it or receives it. */
+/** A node is overused once it has sent this many more copies of a blob than another node that has or is receiving it. */
 const MAX_EXTRA_COPIES = 2;
 
-/** A node's answer about one blob. */
+/** A node's status for one blob. */
 export interface SourceCandidate<Node> {
   node: Node;
   stat: ContentStat;
@@ -31,7 +31,7 @@ export function selectSource<Node>(
   const shares = candidates.filter(
     ({ stat, suspect: doubtful }) => !doubtful && (stat.size >= 0 || stat.receiving),
   );
-  // a transfer has a receiver, also if that has not been asked or does not know yet
+  // an active transfer implies a receiver that has sent nothing, even if it was not queried or does not report it yet
   const leastSent = minOf(shares.map(({ stat }) => (stat.sending > 0 ? 0 : stat.sent)));
   const isOverused = ({ stat }: SourceCandidate<Node>) =>
     stat.size >= SMALL_BLOB_BYTES && stat.sent >= leastSent + MAX_EXTRA_COPIES * stat.size;
