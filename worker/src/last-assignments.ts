@@ -1,4 +1,4 @@
-// What a node needs to serve after a boot while there is no leader.
+// Persists the last assignments, so that a node can resume serving after a reboot even if there is no leader.
 
 import { type Clock, type Logger, messageOf, type Timer } from "@creel/shared";
 import {
@@ -33,7 +33,7 @@ interface Options {
   logger: Logger;
 }
 
-/** Whether it does no harm if another node has taken over the task meanwhile, and its container needs nothing that was in memory. */
+/** Whether a task can restart without the leader: a duplicate on another node is harmless, and it needs no in-memory state. */
 export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: Task): boolean {
   const { container, restart } = spec;
   const runsOnce = jobIteration > 0 || restart?.condition === "none" || container.runOptions?.startedByClient;
@@ -47,7 +47,7 @@ export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: T
   return desiredState === TaskState.TASK_STATE_RUNNING && !runsOnce && !isExclusive && needs.length === 0;
 }
 
-/** Adds up the leader's assignments, and saves what is safe to resume. It saves no spec, secret or config. */
+/** Accumulates the leader's assignments, and saves the part that is safe to resume. Never saves specs, secrets or configs. */
 export class AssignmentRecorder {
   readonly #options: Options;
   readonly #tasks = new Set<string>();
@@ -107,7 +107,7 @@ export class AssignmentRecorder {
     return this.#saving;
   }
 
-  /** The addresses of primaries are closed: another member may have taken over. */
+  /** Services with a primary are saved without backends: another member may have taken over by the next boot. */
   #snapshot(withKeys: boolean): LastAssignments {
     const networks = [...this.#networks].filter(([, { network }]) => withKeys || !network?.encrypted);
     const endpoints = networks.map(
@@ -124,10 +124,10 @@ export class AssignmentRecorder {
     );
     const entries = [...this.#routing].flatMap(([key, { kind }]): [string, RoutingEntry][] => {
       if (kind?.$case === "certificate" && !withKeys) return [];
-      // Drains and pauses may be over.
+      // Drains and pauses may have ended by the next boot.
       if (kind?.$case === "peer")
         return [[key, { kind: { ...kind, value: { ...kind.value, isDrained: false, pausedUntil: 0 } } }]];
-      // without users, it lets nobody in
+      // drop the credentials; a protected route without users denies everyone
       if (kind?.$case === "route" && !withKeys)
         return [[key, { kind: { ...kind, value: { ...kind.value, users: [] } } }]];
       if (kind?.$case === "backends" && this.#withPrimary.includes(kind.value.serviceId))

@@ -3,7 +3,6 @@ import { Backoff, type Clock, type Logger, messageOf, sleep } from "@creel/share
 const RETRY_MS = 1_000;
 const MAX_RETRY_MS = 30_000;
 
-/** What {@link Reconciler} works with. */
 export interface ReconcilerOptions {
   clock: Clock;
   logger: Logger;

@@ -11,11 +11,11 @@ import { callLeader, type NodeConnector } from "@creel/shared/tls";
 
 /** The longest time by which slow replacements delay a shutdown. */
 const HANDOVER_TIMEOUT_MS = 60_000;
-/** The same for the writers of data with a standby copy to stop, and for the copy. */
+/** Time allowed for stopping the writers of volumes with a standby copy, and for the final sync. */
 const LAST_COPY_TIMEOUT_MS = 60_000;
 const CALL_TIMEOUT_MS = 5_000;
 const POLL_MS = 250;
-/** For the other nodes to learn of a change, and for requests in flight. */
+/** Time for a change to reach the other nodes, and for requests in flight to finish. */
 const SETTLE_MS = 1_500;
 
 export interface ShutdownOptions {
@@ -28,7 +28,7 @@ export interface ShutdownOptions {
 /** Announces the machine's shutdown to the leader. Never rejects: without a leader, the shutdown counts as a crash. */
 export class Shutdown {
   readonly #options: ShutdownOptions;
-  #isHeard = true;
+  #isAcknowledged = true;
   #leader = "";
 
   constructor(options: ShutdownOptions) {
@@ -41,26 +41,26 @@ export class Shutdown {
     const end = elapsed(clock) + HANDOVER_TIMEOUT_MS;
     while ((await this.#send("handover"))?.remainingTasks && elapsed(clock) < end)
       await sleep(clock, POLL_MS);
-    if (this.#isHeard) await sleep(clock, SETTLE_MS);
+    if (this.#isAcknowledged) await sleep(clock, SETTLE_MS);
   }
 
   /** Resolves when the containers can be stopped. `endSession` is called once their replacements run. */
   async handOver(endSession?: () => Promise<void>): Promise<void> {
     const { clock } = this.#options;
     await this.announce();
-    if (!this.#isHeard) return;
+    if (!this.#isAcknowledged) return;
     // without a session, no task could be stopped
-    if (endSession) await this.#makeLastCopies();
+    if (endSession) await this.#syncStandbys();
     await endSession?.();
     if (await this.#send("stopping")) await sleep(clock, SETTLE_MS);
   }
 
-  /** No container runs any more. */
+  /** Notifies the leader that all containers have stopped. */
   async stopped(): Promise<void> {
     await this.#send("stopped");
   }
 
-  async #makeLastCopies(): Promise<void> {
+  async #syncStandbys(): Promise<void> {
     const { peers, logger } = this.#options;
     try {
       using peer = peers.open<StandbysServer>(
@@ -77,7 +77,7 @@ export class Shutdown {
 
   async #send(stage: ShutdownNotice["stage"]): Promise<ShutdownReply | undefined> {
     const { peers, managers, clock, logger } = this.#options;
-    if (!this.#isHeard) return undefined;
+    if (!this.#isAcknowledged) return undefined;
     try {
       const reply = await callLeader({ managers, clock, retryForMs: CALL_TIMEOUT_MS }, async (addr) => {
         using peer = peers.open<DispatcherServer>(
@@ -89,11 +89,11 @@ export class Shutdown {
         this.#leader = addr;
         return await peer.calls.announceShutdown({ stage });
       });
-      this.#isHeard = !reply.isIgnored;
+      this.#isAcknowledged = !reply.isIgnored;
       return reply;
     } catch (error) {
       logger.warn({ error: messageOf(error) }, "cannot announce this node's shutdown");
-      this.#isHeard = false;
+      this.#isAcknowledged = false;
       return undefined;
     }
   }

@@ -10,7 +10,7 @@ const MAX_SMALL_TRANSFERS = 64;
 /** Number of blobs whose counts are kept. */
 const MAX_COUNTED = 4096;
 
-/** A node that has sent more than its share of a blob rests for so long at most: the others may be stuck. Then its counts expire. */
+/** How long at most peers avoid an overused node, in case the other sources are stuck. Idle counts expire after this time. */
 export const REST_MS = 120_000;
 
 interface Count {

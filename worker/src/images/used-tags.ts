@@ -12,8 +12,8 @@ export interface UsedTag {
 }
 
 /**
- * What the tags meant that tasks have run on this node. Tasks get their images by digest, so without this a tag would be gone
- * with the node that has built its image.
+ * Remembers which digest each tag resolved to for this node's tasks. Tasks pull by digest, so the tag would otherwise be lost
+ * together with the node that built the image.
  */
 export class UsedTags {
   readonly #path: string;
@@ -33,7 +33,7 @@ export class UsedTags {
     return this.#tags.get(fullName(ref));
   }
 
-  /** A task runs `name:tag@digest`; references without a digest are ignored. Never rejects. */
+  /** Records that a task runs `name:tag@digest`; references without a digest are ignored. Never rejects. */
   async note(ref: string): Promise<void> {
     const digest = digestOf(ref);
     const tag = fullName(withoutDigest(ref));

@@ -17,11 +17,13 @@ export interface CheckResult {
   full?: FullDisk | undefined;
 }
 
-/** Checks the places on one recorded disk. They take turns, so that a disk that hangs blocks only one of Node's four I/O threads. */
+/**
+ * Checks the data paths on one recorded disk. Checks are serialized, so a hung disk blocks only one of Node's four I/O threads.
+ */
 export class DiskCheck {
   readonly #disk: Disk;
   readonly #clock: Clock;
-  readonly #turns = new Semaphore(1);
+  readonly #semaphore = new Semaphore(1);
   /** The inode that each path had when it was last found on this disk. */
   readonly #verified = new Map<string, string>();
   #full: FullDisk | undefined;
@@ -31,9 +33,11 @@ export class DiskCheck {
     this.#clock = clock;
   }
 
-  /** The periodic check, which is cheap while the paths stay as they are. It never touches a file server, which may not answer. */
+  /**
+   * The periodic check, which is cheap while the paths are unchanged. It never accesses a network file system, which may hang.
+   */
   poll(paths: string[]): Promise<CheckResult[]> {
-    return this.#turns.run(async () => {
+    return this.#semaphore.run(async () => {
       if (this.#disk.isShared)
         return paths.map(() => ({ condition: isMounted(this.#disk) ? "ok" : "missing" }));
       const results: CheckResult[] = [];
@@ -47,9 +51,9 @@ export class DiskCheck {
     });
   }
 
-  /** The check before a place is used. */
+  /** The full check of a path, run before it is used. */
   verify(path: string): Promise<CheckResult> {
-    return this.#turns.run(async () => {
+    return this.#semaphore.run(async () => {
       // Two new file systems can have the same device number and root inode.
       if (this.#disk.uuid) this.#verified.delete(path);
       const condition = await this.#identify(path);

@@ -1,4 +1,4 @@
-// Which disk holds a path, and whether that disk works.
+// Identifies the disk that holds a path, and checks its health.
 import { execFile } from "node:child_process";
 import { access, constants, type FileHandle, open, readFile, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -10,7 +10,10 @@ import { type MountEntry, readMounts } from "@creel/shared/mounts";
 const O_PATH = 0o10000000;
 const BLKID_TIMEOUT_MS = 10_000;
 const SHARED_TYPES = /^(nfs|cifs|smb|ceph|lustre|beegfs|gpfs|gfs2|ocfs2|9p|virtiofs|fuse(\.|$))/;
-/** A disk is nearly full from `from` percent until it is below `until`. Changes below `step` are not worth a Raft entry. */
+/**
+ * Usage thresholds in percent, with hysteresis: set at `from`, cleared below `until`. Changes below `step` are not reported, as
+ * each report costs a Raft entry.
+ */
 const FULL = { from: 90, until: 85, step: 2 };
 
 /** A mounted file system. It has no device number, because those change between boots. */
@@ -37,13 +40,13 @@ export function isMounted({ mountPoint }: Disk): boolean {
   return mountPoint === "/" || readMounts().some((each) => each.mountPoint === mountPoint);
 }
 
-/** A disk that covers the recorded one counts as replaced. */
+/** A disk that is mounted over the recorded one counts as a replacement. */
 export function compareDisks(recorded: Disk, found: Disk): "ok" | "missing" | "replaced" {
   if (found.mountPoint !== recorded.mountPoint) return isMounted(recorded) ? "replaced" : "missing";
   return recorded.uuid && found.uuid && recorded.uuid !== found.uuid ? "replaced" : "ok";
 }
 
-/** Creates no file, so an idle disk can sleep and a full one passes. */
+/** Checks that the disk is writable without creating a file, so that an idle disk can spin down and a full one passes. */
 export async function writeCondition(path: string): Promise<"ok" | "read-only" | "failed"> {
   try {
     await using directory = await openNearest(path, constants.O_RDONLY);

@@ -28,7 +28,11 @@ export interface PlaceUser {
   hasStandby: boolean;
 }
 
-/** Records the disk of each place when it is first used, and checks it from then on. shared/src/data/places.ts has the table. */
+/**
+ * Keeps tasks from using the wrong disk, such as the empty mount point of an unmounted one. A "place" is the data root, a
+ * volume or a host directory. Its disk is recorded on first use and checked from then on. shared/src/data/places.ts defines
+ * which access each condition allows.
+ */
 export class Places {
   readonly #options: PlacesOptions;
   readonly #records: PlaceRecords;
@@ -56,7 +60,7 @@ export class Places {
     await this.#records.save();
   }
 
-  /** Records the place's present disk. Its content is not accepted with that: a restore may bring back an emptied state. */
+  /** Accepts the place's current disk, but not its content: a restore may bring back a state that had been emptied. */
   async acceptDisk(name: string, change: Partial<PlaceRecord> = {}): Promise<void> {
     const { path, disk, wasWritable } = await this.#newRecord(name);
     const record = { writers: {}, ...this.#records.get(name), path, disk, wasWritable, ...change };
@@ -76,7 +80,9 @@ export class Places {
     return this.acceptDisk(name, { writers, acceptedAt: now });
   }
 
-  /** The disk that belongs above this path but is not mounted, unless a place there has since been accepted without it. */
+  /**
+   * Returns the recorded disk that should hold this path but is unmounted, unless a place there was since accepted without it.
+   */
   absentDiskOf(path: string): Disk | undefined {
     const records = this.#records.entries().map(([, record]) => record);
     const disk = records.findLast(
@@ -86,7 +92,7 @@ export class Places {
     return latest?.disk?.mountPoint === disk?.mountPoint ? disk : undefined;
   }
 
-  /** What has happened to the place's content since a time. */
+  /** Whether, since the given time, an operator accepted the place's content, or a task started while it was empty. */
   historyOf(name: string, since: Millis): { wasAccepted: boolean; startedEmpty: boolean } {
     const { acceptedAt = 0, emptyAt = 0 } = this.#records.get(name) ?? {};
     return { wasAccepted: acceptedAt > since, startedEmpty: emptyAt > since };

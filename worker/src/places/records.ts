@@ -5,7 +5,9 @@ import type { Disk } from "./disk.ts";
 
 const MAX_RECORDS = 2_000;
 
-/** What a node remembers of a place. It is stored outside, since programs such as initdb need an empty directory. */
+/**
+ * The persisted record of a volume or host directory. Stored elsewhere, since programs such as initdb need an empty directory.
+ */
 export interface PlaceRecord {
   path: string;
   /** Undefined within the data root, which may move to another disk with all that it contains. */

@@ -16,12 +16,12 @@ import type { Reporter } from "../reporter/reporter.ts";
 
 const STATUSES_PER_REPORT = 500;
 const DEFAULT_HEARTBEAT_MS = 5000;
-/** For the leader to confirm the session, which needs a majority of the managers. */
+/** Time allowed for the leader to confirm the session, which needs a quorum. */
 const WELCOME_TIMEOUT_MS = 10_000;
-/** The stream is closed after so many heartbeat periods without a message; the leader gives nodes three. */
+/** Heartbeat periods without a message after which the stream is closed. The leader allows nodes three. */
 const MAX_SILENT_PERIODS = 1.5;
 
-/** What a session needs from the rest of the worker. */
+/** Callbacks from the session into the rest of the worker. */
 export interface SessionHandlers {
   describe(): Promise<{ description: NodeDescription; instance: string }>;
   taskStates(): Promise<OwnTasks>;
@@ -187,7 +187,7 @@ export class SessionStream {
     const { handlers, logger, onAssigned } = this.#options;
     this.#assigning = this.#assigning
       .then(async () => {
-        // the next stream begins with all assignments
+        // the next stream begins with full assignments
         if (this.#hasEnded) return;
         await handlers.assign(assignments);
         this.#assignmentsAck = assignments.sequence;

@@ -17,14 +17,14 @@ import { RemovalEvidence } from "./removal.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";
 
 const PROTOCOL = 1;
-/** For a manager to accept the stream: a process that hangs still accepts connections. Doubles with each attempt. */
+/** Time allowed for a manager to accept the stream, since a hung process still accepts connections. Doubles with each attempt. */
 const MIN_ACCEPT_TIMEOUT_MS = 2000;
 const MAX_ACCEPT_TIMEOUT_MS = 10_000;
-/** For the leader to process a goodbye. */
+/** Time allowed for the leader to process a goodbye. */
 const GOODBYE_TIMEOUT_MS = 2_000;
-/** What is to be sent within this time is sent together. */
+/** Reports within this interval are batched. */
 const BATCH_MS = 2;
-/** Before connecting to the leader that another manager has named. */
+/** Delay before following a redirect to the leader. */
 const REDIRECT_MS = 20;
 
 export interface SessionOptions {
@@ -75,7 +75,7 @@ export class Session {
     this.#stream?.close();
   }
 
-  /** Tries these managers, too. If one is new, the current stream may lead to an address that it has left. */
+  /** Adds manager addresses. A new one triggers a reconnect, as the current stream may lead to a manager's old address. */
   addManagers(addrs: string[]): void {
     const added = addrs.filter((addr) => !this.#managers.includes(addr));
     if (added.length === 0) return;
@@ -83,7 +83,7 @@ export class Session {
     this.reconnect();
   }
 
-  /** Stops for good, and lets the managers know, so that they need not wait for missing heartbeats. */
+  /** Stops permanently and notifies the leader, so that it need not wait for missed heartbeats. */
   async leave(): Promise<void> {
     this.#stop.abort();
     const stream = this.#stream;
@@ -105,7 +105,7 @@ export class Session {
     return this.connected ? "" : this.#error;
   }
 
-  /** There are task statuses or acknowledgements to send. */
+  /** Schedules a batch of pending task statuses and acknowledgements. */
   scheduleReports(): void {
     if (this.#batch !== undefined) return;
     this.#batch = this.#options.clock.after(BATCH_MS, () => {

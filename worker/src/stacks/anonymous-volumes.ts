@@ -8,13 +8,13 @@ import { removeTree } from "@creel/shared/remove-tree";
 import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "../engine/client.ts";
 
-/** The file beside a volume's content which says that it is complete. */
+/** Marker file, next to a volume's content, that records a completed takeover. */
 const TAKEN_OVER = "taken-over";
 const LINK_TIMEOUT_MS = 30 * 60_000;
 
 /**
- * Gives a volume that no task has run with the content of the anonymous one that the previous task of its slot has at the same place.
- * The files are linked, so that takes no room, and can be repeated if it is cut off.
+ * Fills a still unused volume from the anonymous volume that the slot's previous task had at the same mount target. The files
+ * are hard-linked, so this needs no disk space and can be repeated if interrupted.
  */
 export async function takeOverAnonymous(client: EngineClient, taskId: string, mount: Mount): Promise<void> {
   const withLabel = async (name: string, value: string) =>
@@ -39,7 +39,7 @@ export async function takeOverAnonymous(client: EngineClient, taskId: string, mo
     BigInt(to.createdNanos) < BigInt(from.createdNanos) ||
     started.some((each) => volumeOf(each) === to.name);
   if (mayHaveData || from.driver !== "local") return;
-  // what the image has put there
+  // remove the files that were copied from the image
   for (const name of await readdir(to.mountpoint)) await removeTree(join(to.mountpoint, name));
   await promisify(execFile)("cp", ["-a", "-l", `${from.mountpoint}/.`, to.mountpoint], {
     timeout: LINK_TIMEOUT_MS,

@@ -6,20 +6,20 @@ import type { Owner } from "./folder.ts";
 const MAX_BYTES = 1 << 20;
 const TIMEOUT_MS = 30_000;
 
-/** The ids that a container's process gets. `user`: as in its spec; empty for that of the image. */
+/** Resolves the uid and gid of a container's process. An empty `user` means the image's user. */
 export async function containerUser(client: EngineClient, image: string, user: string): Promise<Owner> {
   const named = user || ((await client.images.inspect({ ref: image })).config?.user ?? "");
   const [name = "", group = ""] = named.split(":");
   if (name === "" || name === "root") return { uid: 0, gid: 0 };
   if (isNumber(name) && isNumber(group)) return { uid: Number(name), gid: Number(group) };
-  // only containers have files that can be read
+  // an image's files can be read only through a container
   const spec = ContainerSpec.fromPartial({ image, entrypoint: ["/"], networkMode: "none" });
   const { id } = await client.containers.create({ name: "", spec });
   try {
     const users = await linesOf(client, id, "/etc/passwd");
     const [, , uid = name, gid = "0"] = users.find((fields) => fields[isNumber(name) ? 2 : 0] === name) ?? [];
     const groups = group === "" || isNumber(group) ? [] : await linesOf(client, id, "/etc/group");
-    // the container of an unknown user does not start, and says why
+    // an unknown user falls back to root here; starting the container reports the error
     return {
       uid: Number(uid) || 0,
       gid: Number(groups.find((fields) => fields[0] === group)?.[2] ?? (group || gid)) || 0,
@@ -31,7 +31,7 @@ export async function containerUser(client: EngineClient, image: string, user: s
 
 const isNumber = (text: string) => /^\d+$/.test(text);
 
-/** The fields of each line of a file; none if it is missing. The archive's headers are between NULs, and have no such lines. */
+/** Reads a colon-separated file from a container; empty if missing. Splitting at NULs too avoids parsing the tar headers. */
 async function linesOf({ containers }: EngineClient, id: string, path: string): Promise<string[][]> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   let text = "";

@@ -10,15 +10,14 @@ const O_PATH = 0o10000000;
 const TEMPORARY = ".creel-new";
 const SYNC_TIMEOUT_MS = 10 * 60_000;
 
-/** Who owns a file. */
 export interface Owner {
   uid: number;
   gid: number;
 }
 
 /**
- * An open folder in which containers may change anything at any time. Each operation names one entry of it and follows no
- * link, so none can be led out of it.
+ * A handle to a directory that containers may modify concurrently. Every operation addresses a single entry relative to the
+ * descriptor and follows no symlinks, so none can escape the directory.
  */
 export class Folder {
   readonly #handle: fs.FileHandle;
@@ -32,7 +31,7 @@ export class Folder {
     return new Folder(await fs.open(path, O_RDONLY | O_DIRECTORY));
   }
 
-  /** Runs `work` in the folder with the last part of `path`; undefined if there is no such folder. */
+  /** Calls `work` with the parent directory and base name of `path`. Undefined if the parent does not exist. */
   async at<T>(path: string, work: (parent: Folder, name: string) => Promise<T>): Promise<T | undefined> {
     const [first, ...rest] = path.split("/");
     if (first === "..") return undefined;
@@ -62,7 +61,7 @@ export class Folder {
     }
   }
 
-  /** The names of the files in it. */
+  /** Lists the names of the regular files. */
   async files(): Promise<string[]> {
     const entries = await fs.readdir(pathOf(this.#handle), { withFileTypes: true });
     return entries.filter((entry) => entry.isFile()).map(({ name }) => name);
@@ -78,7 +77,7 @@ export class Folder {
     return { uid, gid };
   }
 
-  /** Replaces an entry by a file, in one step, and syncs it to the disk. */
+  /** Atomically replaces an entry with a file, and syncs it to disk. */
   async writeFile(name: string, data: Buffer, mode: number, owner: Owner): Promise<void> {
     await this.remove(TEMPORARY);
     await this.createFile(TEMPORARY, data, mode, owner, { sync: true });
@@ -109,7 +108,7 @@ export class Folder {
     return fs.rename(this.#path(name), to.#path(newName));
   }
 
-  /** Syncs the names of its entries to the disk. */
+  /** Syncs the directory itself, but not its files' content. */
   sync(): Promise<void> {
     return this.#handle.sync();
   }

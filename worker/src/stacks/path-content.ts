@@ -2,9 +2,11 @@ import { createHash } from "node:crypto";
 import { opendir, stat } from "node:fs/promises";
 import { isPlaceholder } from "@creel/shared/data-files";
 
-/** Empty for a path without content, and undefined for a missing one. Nodes that share a folder, as by NFS, get the same text. */
+/**
+ * Identifies a path by its inode, so nodes that share it over NFS get the same value. "" if it is empty, undefined if missing.
+ */
 export async function fingerprintOf(path: string): Promise<string | undefined> {
-  // a path that cannot be looked at cannot be mounted
+  // a path that cannot be accessed cannot be mounted either
   const stats = await stat(path, { bigint: true }).catch(() => undefined);
   if (!stats) return undefined;
   const fingerprint = createHash("sha256")

@@ -1,4 +1,4 @@
-// Removes what a node has of a preview, once the managers have removed its services.
+// Removes a preview's logs, volumes and images from this node, once the managers have removed its services.
 import { CreelError, isCreelError } from "@creel/shared";
 import type { PreviewRemains } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { type Image, ListImagesRequest, type Volume } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -24,7 +24,7 @@ export async function removePreviewRemains(engine: EngineClient, remains: Previe
   return (await removeImages(engine, remains)) || volumes.length > 0;
 }
 
-/** The preview's own volumes. Those with what a restore has replaced come first, as they are found by the others. */
+/** The preview's own volumes. Copies set aside by a restore come first, as they can be found only through their originals. */
 function volumesOf(all: Volume[], { stack, copiedVolumes, sharedVolumes }: PreviewRemains): Volume[] {
   const own = all.filter(({ name, labels }) => {
     const owner = labels[STACK_LABEL] ?? (copiedVolumes.includes(name) ? stack : undefined);
@@ -59,7 +59,7 @@ async function removeImages(engine: EngineClient, remains: PreviewRemains): Prom
 
 const namesOf = ({ repoTags, repoDigests }: Image): string[] => [...repoTags, ...repoDigests];
 
-/** Those of the references whose images the node has. */
+/** Maps image id to reference, for the references whose images this node has. */
 async function refsById({ images }: EngineClient, refs: string[]): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const ref of refs) {
@@ -77,7 +77,7 @@ async function removeName({ images }: EngineClient, ref: string): Promise<boolea
     await images.remove({ ref, force: false, noPrune: true });
     return true;
   } catch (error) {
-    // it has gone with another of its names, or a container that is not the preview's uses it
+    // the image was removed along with another of its names, or a container outside the preview uses it
     if ((["no_such_image", "image_in_use", "conflict"] as const).some((code) => isCreelError(error, code)))
       return false;
     throw error;

@@ -13,27 +13,30 @@ import { removePreviewRemains } from "./preview-remains.ts";
 import { KEPT } from "./service.ts";
 import type { StackTags } from "./stack-tags.ts";
 
-/** The gRPC service with which managers look at this node's volumes, and make it remove old images and previews. `path`: a file for its notes. */
+/**
+ * The gRPC service with which managers compare this node's volumes with their specs, and remove old images and previews. `path`
+ * is the file that records the deployed images.
+ */
 export function stackResourcesService(
   engine: EngineClient,
   stackTags: StackTags,
   path: string,
   logger: Logger,
 ): StackResourcesServer {
-  const turns = new Semaphore(1);
+  const semaphore = new Semaphore(1);
   return {
     compareVolumes: unary(async ({ volumes }) => ({
       volumes: (await Promise.all(volumes.map((wanted) => compare(engine, wanted)))).flat(),
     })),
     removeOldImages: unary(async (request) => {
       await stackTags.removeOld(request);
-      await turns.run(() => removeOldImages(engine, request, path, logger));
+      await semaphore.run(() => removeOldImages(engine, request, path, logger));
       return {};
     }),
     removePreview: unary((remains) =>
-      turns.run(async () => {
+      semaphore.run(async () => {
         const removed = await removePreviewRemains(engine, remains);
-        await changeNotes(path, async (known) => void known.delete(remains.stack));
+        await updateDeployedImages(path, async (known) => void known.delete(remains.stack));
         return { removed };
       }),
     ),
@@ -56,7 +59,7 @@ async function compare({ volumes }: EngineClient, wanted: WantedVolume): Promise
   ];
 }
 
-/** Removes only images that the node has seen in a stack's history. Those of a stack that is gone stay for its next deployment. */
+/** Removes images that have dropped out of a stack's history. Images of a removed stack are retained for its next deployment. */
 async function removeOldImages(
   engine: EngineClient,
   { histories, inUse }: ImageHistories,
@@ -64,7 +67,7 @@ async function removeOldImages(
   logger: Logger,
 ): Promise<void> {
   const needed = new Set([...inUse, ...histories.flatMap(({ images }) => images)].map(digestOf));
-  await changeNotes(path, async (known) => {
+  await updateDeployedImages(path, async (known) => {
     for (const { stack, images } of histories) {
       const left: string[] = [];
       for (const ref of (known.get(stack) ?? []).filter((each) => !images.includes(each)))
@@ -74,8 +77,8 @@ async function removeOldImages(
   });
 }
 
-/** Changes the node's notes of the images that it has seen in each stack's history. */
-async function changeNotes(
+/** Updates the file that lists the images seen in each stack's history. */
+async function updateDeployedImages(
   path: string,
   change: (known: Map<string, string[]>) => Promise<void>,
 ): Promise<void> {
@@ -90,7 +93,7 @@ async function changeNotes(
   await writeDurably(path, after);
 }
 
-/** False if that is to be tried again. An image with a tag is the user's, or goes with that tag (stack-tags.ts). */
+/** Returns false if the removal should be retried. A tagged image belongs to the user, or is removed by stack-tags.ts. */
 async function remove({ images }: EngineClient, pinned: string, logger: Logger): Promise<boolean> {
   const ref = `${withoutTag(pinned)}@${digestOf(pinned)}`;
   try {

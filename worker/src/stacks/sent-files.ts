@@ -18,8 +18,8 @@ const MAX_NAMED = 3;
 
 /** Writes the files that were sent with a stack: into a task's volumes, or into copies of its own below `dir`. */
 export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
-  /** Tasks may share a volume. */
-  const turns = new Semaphore(1);
+  /** Serializes writes, since tasks may share a volume. */
+  const semaphore = new Semaphore(1);
 
   async function writeTo(
     path: string,
@@ -31,7 +31,7 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
     const root = await Folder.open(path);
     try {
       const volume = volumeOf(task, files);
-      // the files of a volume belong to those who write there
+      // a volume's files are owned by the user of the tasks that write to it
       const user = async () =>
         volume && files.readOnly ? undefined : await containerUser(client, spec.image, spec.user);
       if (files.parts.length > 0) {
@@ -43,7 +43,7 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
       const subpath = volume?.subpath ?? SENT_SUBPATH;
       if (subpath !== "" && !(await root.at(subpath, (parent, name) => parent.read(name, 0))))
         await makeMountPoint(root, subpath, false, await user());
-      // the runtime cannot create them in a mount that is read-only
+      // the runtime cannot create mount points inside a read-only mount
       for (const { target, isFile } of files.readOnly ? await mountsBelow(task, files) : [])
         await makeMountPoint(root, posix.join(subpath, posix.relative(files.target, target)), isFile);
     } finally {
@@ -70,13 +70,13 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
         const volume = volumeOf(task, files);
         if (!volume) continue;
         if (ANONYMOUS_LABEL in volume.volumeLabels) {
-          if (!dryRun) await turns.run(() => takeOverAnonymous(client, task.id, volume));
+          if (!dryRun) await semaphore.run(() => takeOverAnonymous(client, task.id, volume));
           continue;
         }
         const { mountpoint, driver } = await client.volumes.inspect({ name: volume.source });
         // a plugin's volume is only there while a container has it mounted
         if (driver !== "local") throw notLocalError(files, volume.source, driver);
-        await turns.run(() => writeTo(mountpoint, task, files, dryRun));
+        await semaphore.run(() => writeTo(mountpoint, task, files, dryRun));
       }
     },
     remove: (taskId) => removeTree(join(dir, taskId)),
@@ -89,7 +89,7 @@ function volumeOf({ spec }: TaskWithFiles, { target }: SentFiles): Mount | undef
   return spec.mounts.find((mount) => mount.type === "volume" && mount.target === target);
 }
 
-/** What is mounted within a sent folder. */
+/** The mounts that are nested inside a sent directory. */
 async function mountsBelow(
   task: TaskWithFiles,
   { target: parent }: SentFiles,

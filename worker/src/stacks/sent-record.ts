@@ -1,11 +1,12 @@
+// The manifest of the files that `creel up` has uploaded into a volume, used to distinguish them from changes made by tasks.
+
 import { createHash } from "node:crypto";
 import { MAX_SENT_BYTES } from "@creel/shared/stack";
 import type { Folder, Owner } from "./folder.ts";
 
-/** The file beside the sent ones that says what was written. */
+/** Stored next to the sent files. */
 const RECORD = "sent.json";
 const MAX_TREES = 100;
-/** The owner of what belongs to no task. */
 export const ROOT: Owner = { uid: 0, gid: 0 };
 
 /** A file or folder as it was sent. `since`: the number of the first tree that had it. */
@@ -15,17 +16,16 @@ export interface SentEntry {
   since?: number;
 }
 
-/** What was sent into a volume. */
 export interface SentRecord {
   owner: Owner;
   entries: Map<string, SentEntry>;
-  /** The number of each tree that was written, by its id. They count up. */
+  /** The sequence number of each tree (one upload) that was written, by tree id. */
   trees: Map<string, number>;
-  /** The volume was filled as data. */
+  /** Whether the files were written once as initial data, and are not updated. */
   once: boolean;
 }
 
-/** The id of a tree of release 0.3.0, which has none of its own. */
+/** Derives an id for a tree from release 0.3.0, which sent none. */
 export function idByContent(entries: Map<string, SentEntry>): string {
   const listed = [...entries].map(([path, { digest, mode }]) => [path, digest, mode]);
   return createHash("sha256").update(JSON.stringify(listed)).digest("hex");
@@ -55,7 +55,7 @@ export async function readRecord(root: Folder): Promise<SentRecord | undefined> 
   }
 }
 
-/** Replaces the record in one step. */
+/** Replaces the record atomically. */
 export function writeRecord(root: Folder, { owner, entries, trees, once }: SentRecord): Promise<void> {
   const text = JSON.stringify({ owner, entries: [...entries], trees: [...trees].slice(-MAX_TREES), once });
   return root.writeFile(RECORD, Buffer.from(text), 0o600, ROOT);

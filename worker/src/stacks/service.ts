@@ -9,25 +9,27 @@ import type { ImageFetcher } from "../images/fetcher.ts";
 import type { Places } from "../places/places.ts";
 import { fingerprintOf } from "./path-content.ts";
 
-/** The repository whose tags keep the images of deployments. No service has this name, so no tag of a user changes its meaning. */
+/**
+ * The repository whose tags protect the images of past deployments from pruning. A separate name leaves users' tags untouched.
+ */
 export const KEPT = "creel-history";
 const FETCH_TIMEOUT_MS = 30 * 60_000;
-/** A path on a file server that does not answer counts as existing. */
+/** A path on an unresponsive file server counts as existing after this time. */
 const STAT_TIMEOUT_MS = 3_000;
 
-/** The tag that keeps the image `name:tag@digest`. */
+/** The tag that retains the image `name:tag@digest`. */
 export function keptTag(ref: string): string {
   return `${KEPT}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
 }
 
-/** The gRPC service with which managers look for paths on this node, and make it keep images. */
+/** The gRPC service with which managers check host paths on this node, and make it retain images. */
 export function nodeStacksService(
   { images }: EngineClient,
   fetcher: Pick<ImageFetcher, "ensure">,
   places: Pick<Places, "absentDiskOf">,
   logger: Logger,
 ): NodeStacksServer {
-  const turns = new Semaphore(1);
+  const semaphore = new Semaphore(1);
 
   async function keep(ref: string): Promise<boolean> {
     try {
@@ -57,15 +59,15 @@ export function nodeStacksService(
   return {
     findPaths: unary(async ({ paths }) => {
       const reply = PathList.fromPartial({});
-      const look = async (path: string): Promise<void> => {
+      const checkPath = async (path: string): Promise<void> => {
         const found = await Promise.race([fingerprintOf(path), delay(STAT_TIMEOUT_MS, null, { ref: false })]);
         // Otherwise the stack would get an empty volume in place of data that is about to be mounted.
         if (found !== undefined || places.absentDiskOf(path)) reply.paths.push(path);
         if (typeof found === "string") reply.contents[path] = found;
       };
-      await Promise.all(paths.map(look));
+      await Promise.all(paths.map(checkPath));
       return { ...reply, paths: paths.filter((path) => reply.paths.includes(path)) };
     }),
-    keepImages: unary(async (request) => ({ missing: await turns.run(() => keepOnly(request.images)) })),
+    keepImages: unary(async (request) => ({ missing: await semaphore.run(() => keepOnly(request.images)) })),
   };
 }

@@ -7,7 +7,7 @@ import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resource
 import { digestOf, fullName, repositoryOf, withoutDigest } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 
-/** A tag that no deployment has used yet may be about to be. It goes once its repository has so many newer ones. */
+/** A tag that was never deployed may be about to be, so it is removed only once its repository has this many newer tags. */
 const MAX_UNDEPLOYED = 10;
 const MAX_RECORDS = 5_000;
 
@@ -24,7 +24,7 @@ export class StackTags {
   readonly #images: EngineClient["images"];
   readonly #path: string;
   readonly #logger: Logger;
-  readonly #turns = new Semaphore(1);
+  readonly #semaphore = new Semaphore(1);
 
   constructor({ images }: EngineClient, path: string, logger: Logger) {
     this.#images = images;
@@ -39,12 +39,12 @@ export class StackTags {
     await this.#change(async (records) => [...records.filter(({ tag }) => tag !== record.tag), record]);
   }
 
-  /** A user has set the tag, so it stays. */
+  /** Stops tracking a tag because a user has set it, so it is never removed. */
   forget(ref: string): Promise<void> {
     return this.#change(async (records) => records.filter(({ tag }) => tag !== fullName(ref)));
   }
 
-  /** Removes those that no history or service has. The newest of each repository stays, and so do those of a stack that is gone. */
+  /** Removes tags that no deployment history or service uses. Retains each repository's newest, and those of removed stacks. */
   removeOld({ histories, inUse }: ImageHistories): Promise<void> {
     const needed = [...inUse, ...histories.flatMap(({ images }) => images)];
     const neededTags = new Set(needed.map((ref) => fullName(withoutDigest(ref))));
@@ -61,7 +61,7 @@ export class StackTags {
     });
   }
 
-  /** False if that is to be tried again. */
+  /** Returns false if the removal should be retried later. */
   async #remove({ tag: ref, imageId }: StackTag, needed: string[]): Promise<boolean> {
     try {
       const image = await this.#images.inspect({ ref }).catch(unless("no_such_image"));
@@ -83,7 +83,7 @@ export class StackTags {
   }
 
   #change(change: (records: StackTag[]) => Promise<StackTag[]>): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#semaphore.run(async () => {
       const records = await readFile(this.#path, "utf8")
         .then((text) => JSON.parse(text) as StackTag[])
         // without the file, old tags stay until a prune

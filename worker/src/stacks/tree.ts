@@ -1,3 +1,5 @@
+// Syncs a file tree that a client has uploaded into a directory that tasks may also write to.
+
 import { posix } from "node:path";
 import { invalid, maxOf } from "@creel/shared";
 import { dataPathsIn, entryDigest, isWithin } from "@creel/shared/data-files";
@@ -14,7 +16,7 @@ import {
 } from "./sent-record.ts";
 import { writeEntries } from "./write-entries.ts";
 
-/** What follows the name of a database in that of the file with its latest changes. */
+/** Suffixes of a database's journal and lock files, as in `app.db-wal`. */
 const JOURNAL = /^[-.](wal|shm|journal|lock|log|idx)\b/;
 
 /** Reads a tree that a client has sent. Its paths begin with {@link SENT_SUBPATH}. */
@@ -35,9 +37,11 @@ export function decodeTree(data: Buffer): FileTree {
 }
 
 /**
- * Brings a folder that tasks may have written to up to date: writes what has changed since the last tree, and removes what this one
- * says, or what later ones have added to it. Data and what tasks have written stay. Returns the paths whose change could destroy
- * that; then, and with `dryRun`, nothing is written.
+ * Applies a tree by a three-way comparison of the new tree, the record of the last one, and the directory's content. Writes
+ * changed files, and removes those in `tree.remove` or, in a rollback, those added by later trees. Data paths and changes made
+ * by tasks are preserved.
+ *
+ * Returns the conflicting paths. If there are any, or with `dryRun`, no file is written.
  */
 export async function writeTree(
   root: Folder,
@@ -46,7 +50,7 @@ export async function writeTree(
   { dryRun = false } = {},
 ): Promise<string[]> {
   const last = await readRecord(root);
-  if (last && !dryRun && last.owner.uid === 0 && user.uid !== 0) await handOver(root, last, user);
+  if (last && !dryRun && last.owner.uid === 0 && user.uid !== 0) await transferOwnership(root, last, user);
   if (last && (tree.once || (last.once && tree.id === ""))) return [];
   const record: SentRecord = last ?? { owner: ROOT, entries: new Map(), trees: new Map(), once: tree.once };
   const wanted = new Map<string, SentEntry>(
@@ -54,24 +58,24 @@ export async function writeTree(
   );
   const id = tree.id || idByContent(wanted);
   const isNew = !record.trees.has(id);
-  const number = record.trees.get(id) ?? maxOf([...record.trees.values()], 0) + 1;
+  const treeNumber = record.trees.get(id) ?? maxOf([...record.trees.values()], 0) + 1;
   // root can use the files of any user
   const owner = user.uid === 0 ? record.owner : user;
   const isSameOwner = owner.uid === record.owner.uid && owner.gid === record.owner.gid;
   const kept = [...tree.kept, ...dataPathsIn(tree.entries)];
   const isData = (path: string) => tree.once || kept.some((each) => isWithin(each, path));
 
-  const due: TreeEntry[] = [];
+  const toWrite: TreeEntry[] = [];
   const conflicts: string[] = [];
   for (const entry of tree.entries) {
-    const [is, was] = [wanted.get(entry.path)!, record.entries.get(entry.path)];
-    const isUnchanged = is.digest === was?.digest;
-    if ((last && isData(entry.path)) || (isUnchanged && is.mode === was.mode && isSameOwner)) continue;
+    const [next, previous] = [wanted.get(entry.path)!, record.entries.get(entry.path)];
+    const isUnchanged = next.digest === previous?.digest;
+    if ((last && isData(entry.path)) || (isUnchanged && next.mode === previous.mode && isSameOwner)) continue;
     const found = await digestAt(root, entry.path);
-    if (found === is.digest || (found === undefined && !isUnchanged)) due.push(entry);
+    if (found === next.digest || (found === undefined && !isUnchanged)) toWrite.push(entry);
     else if (isUnchanged || isData(entry.path)) continue;
-    else if (isNew && tree.overwrite) due.push(entry);
-    else if (found === was?.digest && !(isNew && (await isInUse(root, entry, record)))) due.push(entry);
+    else if (isNew && tree.overwrite) toWrite.push(entry);
+    else if (found === previous?.digest && !(isNew && (await isInUse(root, entry, record)))) toWrite.push(entry);
     else conflicts.push(entry.path);
   }
   if (dryRun || conflicts.length > 0) return conflicts;
@@ -79,26 +83,26 @@ export async function writeTree(
   const obsolete: string[] = [];
   const removed = new Set(isNew ? tree.remove : []);
   for (const [path, { digest, since = 0 }] of [...record.entries].reverse()) {
-    const is = wanted.get(path);
-    const goes = is
-      ? (is.digest === "folder") !== (digest === "folder")
-      : removed.has(path) || since > number;
-    if (!goes || isData(path)) continue;
+    const next = wanted.get(path);
+    const isObsolete = next
+      ? (next.digest === "folder") !== (digest === "folder")
+      : removed.has(path) || since > treeNumber;
+    if (!isObsolete || isData(path)) continue;
     if ((await digestAt(root, path)) === digest) obsolete.push(path);
-    if (!is) record.entries.delete(path);
+    if (!next) record.entries.delete(path);
   }
-  await writeEntries(root, obsolete, due, owner);
-  for (const [path, is] of wanted) {
-    const was = record.entries.get(path);
-    record.entries.set(path, { ...is, since: was ? (was.since ?? 0) : number });
+  await writeEntries(root, obsolete, toWrite, owner);
+  for (const [path, next] of wanted) {
+    const previous = record.entries.get(path);
+    record.entries.set(path, { ...next, since: previous ? (previous.since ?? 0) : treeNumber });
   }
-  record.trees.set(id, number);
+  record.trees.set(id, treeNumber);
   await writeRecord(root, { ...record, owner, once: tree.once });
   return [];
 }
 
-/** Gives a user the files that were written for root, or for a task that only reads. */
-async function handOver(root: Folder, record: SentRecord, user: Owner): Promise<void> {
+/** Changes the owner of files that were written for root, or for a read-only task, to `user`. */
+async function transferOwnership(root: Folder, record: SentRecord, user: Owner): Promise<void> {
   for (const path of record.entries.keys())
     await root.at(path, async (parent, name) => {
       if ((await parent.read(name, 0))?.stats.uid === 0) await parent.setOwner(name, user);
@@ -107,7 +111,10 @@ async function handOver(root: Folder, record: SentRecord, user: Owner): Promise<
   await writeRecord(root, record);
 }
 
-/** Whether a file that tasks have not changed may still be a part of their data: they have written its journal, or beside a binary one. */
+/**
+ * Whether an unchanged file may still be part of a task's data: tasks have created its journal, or it is an untracked binary
+ * with task-written files next to it.
+ */
 async function isInUse(
   root: Folder,
   { path, data, tracked }: TreeEntry,
@@ -121,7 +128,7 @@ async function isInUse(
   return written.some(isJournal) || (written.length > 0 && !tracked && data.includes(0));
 }
 
-/** Creates an empty file or folder for a mount, unless there is something. Without `user`, it gets the owner of its folder. */
+/** Creates an empty file or directory as a mount point, unless the path exists. The owner defaults to the parent's. */
 export async function makeMountPoint(
   root: Folder,
   path: string,

@@ -1,25 +1,26 @@
+// The ways in which a task can end, and the status that each produces.
+
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 
-/** How a container's process has ended. */
 export interface Exit {
   exitCode: number;
   trouble: Trouble;
 }
 
-/** What is wrong with a task: a code for the managers, and a text for people. */
+/** An error code for the managers, and a message for users. */
 export interface Trouble {
   code: TaskError;
   text: string;
 }
 
-/** Someone has removed it. */
+/** The container was removed outside the worker. */
 export const CONTAINER_GONE: Trouble = {
   code: TaskError.TASK_ERROR_CONTAINER_GONE,
   text: "the task's container no longer exists",
 };
 
-/** How a task has ended; `exitCode` only if its process has run. */
+/** A task's final status. `exitCode` is set only if its process ran. */
 export interface End {
   state: TaskState;
   message: string;
@@ -27,7 +28,9 @@ export interface End {
   exitCode?: number;
 }
 
-/** The end of a task whose machine has shut down, lost power or lost its lease. One that must run at most once has failed, and is not replaced. */
+/**
+ * The outcome after a machine shutdown, power loss or lost lease. A task that must run at most once fails, and is not replaced.
+ */
 export function interrupted({ spec }: Task, cause = ""): End {
   const text = cause || "its node shut down or lost power";
   return spec.restart?.condition === "none"
@@ -39,19 +42,18 @@ export function interrupted({ spec }: Task, cause = ""): End {
       };
 }
 
-/** The end of a task that is stopped before this step. */
+/** The outcome of a task that was stopped before this step. */
 export const shutdownBefore = (step: string): End => ({
   state: TaskState.TASK_STATE_SHUTDOWN,
   message: `shutdown before it was ${step}`,
 });
-/** The end of a task that has failed. */
 export const failed = (message: string, trouble: Trouble): End => ({
   state: TaskState.TASK_STATE_FAILED,
   message,
   trouble,
 });
 
-/** The end of a task whose process has run. Its error reads as in Docker. */
+/** The outcome of a task whose process failed. The error text matches Docker's. */
 export function failedExit(exitCode: number, { code, text }: Trouble): End {
   const exit = `task: non-zero exit (${exitCode})`;
   return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };

@@ -7,8 +7,8 @@ const RETRY_MS = 200;
 const MAX_RETRY_MS = 10_000;
 
 /**
- * Repeats calls of the engine. Once `signal` has aborted, no call is made and none returns: the containers belong to the next
- * worker then, or the node has left its cluster.
+ * Retries engine calls. Once `signal` has aborted, further calls are not made and never settle: the containers then belong to
+ * the next worker, or the node has left its cluster.
  */
 export class EngineCalls {
   readonly #clock: Clock;
@@ -21,7 +21,7 @@ export class EngineCalls {
     this.#signal = signal;
   }
 
-  /** Repeats a call while the engine is unavailable, for example during its restart, for at most a minute. */
+  /** Retries a call for up to a minute while the engine is unavailable, for example during its restart. */
   async retry<T>(call: () => Promise<T>): Promise<T> {
     const clock = this.#clock;
     let since = elapsed(clock);
@@ -39,8 +39,8 @@ export class EngineCalls {
   }
 
   /**
-   * Repeats a call about a container until the engine has answered it: an error says nothing about the container's process.
-   * Undefined if the container does not exist, or is in the requested state already.
+   * Retries a container call indefinitely, because an engine error says nothing about the container's process. Returns
+   * undefined if the container does not exist, or is already in the requested state.
    */
   async insist<T>(what: string, container: string, call: () => Promise<T>): Promise<T | undefined> {
     for (let failures = 1; ; ) {

@@ -12,7 +12,7 @@ import type { Servers } from "./servers.ts";
 import type { ServiceThrottle } from "./throttle.ts";
 import type { Intent } from "./volumes.ts";
 
-/** What the runners of tasks work with. */
+/** Dependencies of the task runners. */
 export interface TaskEnvironment {
   engine: Engine;
   files?: FileWriter | undefined;
@@ -26,7 +26,7 @@ export interface TaskEnvironment {
   /** Rejects with the cause if one of these networks does not work on this node. */
   networksReady?(ids: string[]): Promise<void>;
   secretsAndConfigs: SecretsAndConfigs;
-  /** Has a manager ask a secret's plugin for the value of one task. */
+  /** Fetches a task's secret from its driver plugin, through a manager. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   /** Whether the container has its failover lease, or needs none. */
   admit?: ((containerId: string) => Promise<boolean>) | undefined;
@@ -37,7 +37,7 @@ export interface TaskEnvironment {
   signal: AbortSignal;
 }
 
-/** What the runners of a node share. */
+/** Adds the state that all task runners of a node share. */
 export interface RunnerEnvironment extends TaskEnvironment {
   calls: EngineCalls;
   servers: Servers;
@@ -47,9 +47,9 @@ export interface RunnerEnvironment extends TaskEnvironment {
   ownerOf(containerId: string, taskId: string): ContainerOwner | undefined;
 }
 
-/** A task whose container a later one restarts. */
+/** A task whose container is reused by a later task. */
 export interface ContainerOwner {
   readonly intent: Intent;
-  /** Leaves the container alone during `create`, and for good if that returns its id. */
+  /** Gives up control of the container during `create`, and permanently if `create` returns the same id. */
   handOver(create: () => Promise<string>): Promise<string>;
 }

@@ -16,7 +16,7 @@ export async function expandTask(context: TemplateContext, values: Values): Prom
   return await thread.run("a template of the task", "expand", context, own);
 }
 
-/** Such as `{{.Node.Hostname}}`. Labels can be of any size. */
+/** A cheap template such as `{{.Node.Hostname}}`. Labels are excluded because their size is unbounded. */
 const PLAIN_FIELD = /\{\{ ?\.(?!Service\.Labels)\w+(\.\w+)+ ?\}\}/g;
 const MAX_PLAIN_LENGTH = 2_000;
 

@@ -3,7 +3,7 @@ import type { HealthResult } from "@creel/shared/gen/engine/v1/container.ts";
 
 /** The managers receive at most this many characters of a health check's output. */
 const MAX_OUTPUT = 300;
-/** The status of a shell that has not found a program. */
+/** A shell's exit code for "command not found". */
 const NOT_FOUND = 127;
 
 /** Keeps both ends of a long output: the cause often comes last, after a progress meter or a traceback. */
@@ -22,7 +22,7 @@ export function notYetHealthyText({ exitCode, output }: HealthResult): string {
 /** The error of a task that has become unhealthy with this result. */
 export function unhealthyText(last: HealthResult | undefined): string {
   const output = oneLine(last?.output ?? "");
-  // the runtime's own failure has no status
+  // a failure of the runtime itself has no exit code, so match its message too
   const lacksProgram =
     last?.exitCode === NOT_FOUND ||
     /executable file not found|exec failed.*no such file|sh: .*: (command )?not found/.test(

@@ -4,7 +4,7 @@ import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 
-/** For all of a task's `post_start`. */
+/** Total time allowed for a task's `post_start` hooks. */
 export const POST_START_TIMEOUT_MS = 1_800_000;
 /** The managers receive at most this many characters of a hook's output. */
 const MAX_OUTPUT = 200;
@@ -24,8 +24,8 @@ export async function runHooks(
   try {
     for (const hook of hooks) {
       const { exitCode, output } = await calls.retry(() => engine.exec(containerId, hook, abort.signal));
-      const said = output.trim().split("\n").at(-1)!.slice(0, MAX_OUTPUT);
-      if (exitCode !== 0) return `exited with code ${exitCode}${said && `: ${said}`}`;
+      const lastLine = output.trim().split("\n").at(-1)!.slice(0, MAX_OUTPUT);
+      if (exitCode !== 0) return `exited with code ${exitCode}${lastLine && `: ${lastLine}`}`;
     }
     return "";
   } catch (error) {

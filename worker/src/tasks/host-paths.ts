@@ -3,7 +3,7 @@ import type { DiskRate, RunOptions } from "@creel/shared/gen/cluster/v1/task_opt
 import { type BlkioDevice, type ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { HostPaths } from "../dependencies.ts";
 
-/** The spec with the options that depend on the node: the socket of its API, and the limits of the disks that it has. */
+/** Adds the node-specific options to a spec: the API socket mount, and I/O limits for the block devices that exist here. */
 export function withHostPaths(
   spec: ContainerSpec,
   options: RunOptions | undefined,

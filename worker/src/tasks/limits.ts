@@ -1,4 +1,4 @@
-// What a node checks of a task, because only the node knows what the names in its spec come to mean.
+// Enforces a deployer's restrictions that only the node can check, because templates and volume names are resolved here.
 import { CreelError } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
@@ -6,21 +6,24 @@ import { hasDriver, isInOtherDomain } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Engine } from "../dependencies.ts";
 
-/** Refuses the container of a deployer's task if its host name or one of its volumes is not its stack's. A volume that it creates gets the stack's label. */
+/**
+ * Rejects a deployer's container if its host name or one of its volumes belongs to another stack. Also modifies `spec`: new
+ * volumes get the stack's label.
+ */
 export async function checkLimits(
   engine: Pick<Engine, "findVolume">,
   task: Task,
   spec: ContainerSpec,
 ): Promise<void> {
   if (!task.limits) return;
-  const refuse = (what: string) => CreelError.withText("not_allowed", `permission denied: ${what}`);
+  const denied = (what: string) => CreelError.withText("not_allowed", `permission denied: ${what}`);
   if (isInOtherDomain(spec.hostname, task.serviceLabels[STACK_LABEL]))
-    throw refuse(`the host name ${spec.hostname} is in the domain of another stack`);
+    throw denied(`the host name ${spec.hostname} is in the domain of another stack`);
   const sent = task.spec?.container?.sent?.files ?? [];
   for (const mount of spec.mounts) {
     if (!mount.readOnly || !task.limits.onlyRead.includes(mount.source)) continue;
     if (sent.some(({ target }) => target === mount.target))
-      throw refuse(`files are sent to the volume ${mount.source}, which is granted read-only`);
+      throw denied(`files are sent to the volume ${mount.source}, which is granted read-only`);
     // an empty volume would get the image's files, also through a mount that is read-only
     mount.noCopy = true;
   }
@@ -36,8 +39,8 @@ export async function checkLimits(
     }
     const owner = volume.labels[STACK_LABEL] ?? stack;
     const grant = `deploy it again after an admin has run creel user grant USER --volume ${volume.name}`;
-    if (owner !== stack) throw refuse(`the volume ${volume.name} belongs to the stack ${owner}: ${grant}`);
+    if (owner !== stack) throw denied(`the volume ${volume.name} belongs to the stack ${owner}: ${grant}`);
     if (hasDriver(volume.driver, volume.options))
-      throw refuse(`the volume ${volume.name} has a plugin or a device on this node: ${grant}`);
+      throw denied(`the volume ${volume.name} has a plugin or a device on this node: ${grant}`);
   }
 }

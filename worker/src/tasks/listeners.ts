@@ -4,15 +4,15 @@ import { type Task, type TaskListeners, TaskState } from "@creel/shared/gen/clus
 import type { Container, ContainerListeners } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
-/** A port that is open for less time while the task runs is not missed afterwards, such as one for an FTP transfer. */
+/** A port that was open for less than this, such as for an FTP transfer, is not reported as stopped when it closes. */
 const LASTING_MS = 10_000;
-/** The engine compares its own samples, so it misses a change that is undone before its next one. */
+/** Delay before re-reading: the engine compares only its own samples, so it misses a change that is undone between two. */
 const CONFIRM_MS = 1_500;
-/** The managers store the lists. A task with more open ports counts as not observed. */
+/** Limits on the lists, which the managers store. With more open ports, a task's listeners count as unknown. */
 const MAX_PORTS = { open: 1_024, other: 32 };
-/** A usual start takes no longer, and needs no report of its own. */
+/** Listeners are not reported during this time, which a normal start needs. */
 const QUIET_MS = 3_000;
-/** Each report counts as progress. A starting task whose ports change more often counts as not observed. */
+/** Limited because each report counts as progress. After that, a starting task's listeners count as unknown. */
 const MAX_START_REPORTS = 10;
 /** A port that opens later says nothing about the time that a start takes. */
 const LONGEST_START_MS = 10 * 60_000;
@@ -40,14 +40,14 @@ export class ListenerWatch {
   constructor(env: RunnerEnvironment, task: Task, onChange: () => void) {
     this.#env = env;
     this.#serviceId = task.serviceId;
-    // in the node's network, the listeners are those of all programs
+    // on the host network, the listeners would include those of all other programs
     this.#isObserved = task.jobIteration === 0 && !task.spec.hostNetwork;
     this.#current = task.status?.listeners;
     this.#isAdopted = (task.status?.state ?? 0) >= TaskState.TASK_STATE_STARTING;
     this.#onChange = onChange;
   }
 
-  /** Undefined if they are unknown, and in the first seconds of a start. */
+  /** The listeners to report. Undefined if unknown, and in the first seconds of a start. */
   get current(): TaskListeners | undefined {
     const isSlow = this.#startReports > 0 && this.#startReports < MAX_START_REPORTS;
     return this.#isObserved && (this.#phase !== "starting" || isSlow) ? this.#current : undefined;
@@ -64,7 +64,7 @@ export class ListenerWatch {
     return this.#current?.open ?? [];
   }
 
-  /** The task is ready, or was so before the worker's start. */
+  /** Starts reporting every change. Call when the task becomes ready, or is adopted as running. */
   follow(container: Container): void {
     if (this.#phase !== "starting" || !this.#isObserved) return;
     this.#phase = "running";
@@ -74,24 +74,24 @@ export class ListenerWatch {
     else void this.read(container);
   }
 
-  /** The listeners may have changed. */
+  /** Reads the listeners again, after a possible change. */
   refresh(): void {
     if (this.#isObserved && this.#container && this.#phase !== "ended") void this.#read();
   }
 
-  /** The task is being stopped. It keeps its last listeners, with which its replacement is compared. */
+  /** Stops tracking. The last listeners are retained, for comparison with the task's replacement. */
   end(): void {
     this.#phase = "ended";
     this.#slowStart?.cancel();
     this.#confirmation?.cancel();
   }
 
-  /** One call at a time, so that an earlier answer cannot overwrite a later one. */
+  /** Serialized, so that an earlier response cannot overwrite a later one. */
   #read(): Promise<void> {
     const { engine, calls } = this.#env;
     const { id = "", exposed = [] } = this.#container ?? {};
     this.#reading = this.#reading.then(async () => {
-      // the container has ended, or the engine is away and reports all containers when it is back
+      // the container has exited, or the engine is down and will report all containers when it is back
       const found = await calls.retry(() => engine.listeners(id)).catch(() => undefined);
       if (found && this.#phase !== "ended") this.#record(found, exposed);
     });

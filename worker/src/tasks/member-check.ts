@@ -1,15 +1,17 @@
+// Runs the check command that decides whether a member, such as a database's primary, receives its service's traffic.
+
 import { Backoff, messageOf, sleep } from "@creel/shared";
 import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
 import { ownPause } from "../engine/own-pauses.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
-const PAUSE_MS = 500;
+const INTERVAL_MS = 500;
 const TIMEOUT_MS = 5_000;
-/** A check that hangs cannot be ended. The next one waits for it, longer each time, so that they do not pile up. */
+/** A hung check cannot be killed. The next one is delayed with backoff, so that they do not pile up. */
 const HANG_MS = { first: 2 * TIMEOUT_MS, most: 3_600_000 };
 
-/** Runs a member's check again and again until `ended` aborts, and tells each exit status. Never rejects. */
+/** Runs the check in a loop until `ended` aborts, and reports each exit code. Never rejects. */
 export async function watchMember(
   {
     engine,
@@ -21,18 +23,18 @@ export async function watchMember(
   containerId: string,
   command: string[],
   ended: AbortSignal,
-  tell: (exit: number) => void,
+  onResult: (exit: number) => void,
 ): Promise<void> {
   const stopped = AbortSignal.any([signal, ended]);
   const hook = Hook.fromPartial({ command });
   const hangs = new Backoff(HANG_MS.first, HANG_MS.most);
-  const tellUnlessStopped = (exit: number) => stopped.aborted || tell(exit);
+  const reportUnlessStopped = (exit: number) => stopped.aborted || onResult(exit);
 
   async function run(): Promise<number> {
     const givenUp = new AbortController();
     const timers = [
       clock.after(TIMEOUT_MS, () => {
-        tellUnlessStopped(CHECK_FAILURES.timeout);
+        reportUnlessStopped(CHECK_FAILURES.timeout);
         timers.push(clock.after(hangs.next(), () => givenUp.abort()));
       }),
     ];
@@ -53,7 +55,7 @@ export async function watchMember(
     "paused";
 
   while (!stopped.aborted) {
-    // or the wait would count as a timeout
+    // wait out an internal pause first, or it would count as a timeout
     if (ownPause() && (await isPaused())) await ownPause();
     // the last result stands while the engine restarts, and while a backup pauses the container
     const exit = await calls.retry(run).catch(async (error: unknown) => {
@@ -61,7 +63,7 @@ export async function watchMember(
       logger.debug({ container: containerId, error: messageOf(error) }, "could not run a member's check");
       return CHECK_FAILURES.notStarted;
     });
-    if (exit !== undefined) tellUnlessStopped(exit);
-    await sleep(clock, PAUSE_MS, stopped);
+    if (exit !== undefined) reportUnlessStopped(exit);
+    await sleep(clock, INTERVAL_MS, stopped);
   }
 }

@@ -1,3 +1,5 @@
+// A task's neighbours are the local containers whose network, PID or IPC namespace it joins (`network_mode: service:NAME`).
+
 import type { ContainerSpec as TaskContainer } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
@@ -19,7 +21,7 @@ export function neighboursOf(
   return new Map([...newest].filter(([service]) => joinedServices(task).includes(service)));
 }
 
-/** The spec in the namespaces of these containers. */
+/** Returns the spec configured to join the neighbours' namespaces. */
 export function withNeighbours(
   spec: ContainerSpec,
   { runOptions }: TaskContainer,

@@ -18,10 +18,10 @@ const RETRY_MS = 300;
 const MAX_RETRY_MS = 10_000;
 /** How long tasks wait for a network that has failed. */
 const FAILURE_TIMEOUT_MS = 2_000;
-/** The same while a removed network with its name or VXLAN identifier is kept by tasks that are stopping. */
+/** The longer wait if stopping tasks still hold a removed network with the same name or VXLAN id. */
 const CONFLICT_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
-/** These say nothing about one network. They end the session, and the next one assigns everything again. */
+/** Errors of the engine rather than of one network. They end the session, and the next one sends full assignments. */
 const ENGINE_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable", "timeout"] as const;
 
 /** A network that this node could not create, or whose endpoints it could not apply. */
@@ -35,7 +35,7 @@ interface Failure {
 /** Which of the cluster's networks are special, by their ids. */
 export interface NetworkKinds {
   readonly ingress: ReadonlySet<string>;
-  /** Their containers have no connection to the outside. */
+  /** Networks without external connectivity. */
   readonly internal: ReadonlySet<string>;
 }
 
@@ -96,14 +96,14 @@ export class Networks implements NetworkKinds {
     }
   }
 
-  /** Changes the endpoints of a network. One that has failed works again once it has the whole table. */
+  /** Updates a network's endpoints. A failed network ignores deltas, and recovers with the next full table. */
   async applyEndpoints(request: ApplyRequest): Promise<void> {
     const { networkId, full } = request;
     const wanted = this.#wanted.get(networkId);
     const hadFailed = this.#failures.has(networkId);
     if (!wanted || (hadFailed && !full)) return;
     try {
-      // so that the error is the cause, and not that the network is missing
+      // retry the creation, so that the reported error is the root cause rather than "no such network"
       if (hadFailed) await this.#engine.createNetwork(wanted);
       await this.#engine.applyEndpoints(request);
       this.#failures.delete(networkId);
@@ -122,7 +122,7 @@ export class Networks implements NetworkKinds {
     }
   }
 
-  /** What is wrong with networks on this node. */
+  /** One message for each failed network. */
   warnings(): string[] {
     return [...this.#failures].map(([id, failure]) => this.#errorOf(id, failure).message);
   }
@@ -164,7 +164,7 @@ export class Networks implements NetworkKinds {
     });
   }
 
-  /** A network that can be created now has missed changes of its endpoints. Returns whether they were asked for. */
+  /** Retries creating the failed networks. If one succeeds, requests a resync for its missed endpoints and returns true. */
   async #repairAll(): Promise<boolean> {
     const attempts = [...this.#failures.keys()].map((id) =>
       this.#engine.createNetwork(this.#wanted.get(id)!),
@@ -201,7 +201,7 @@ export class Networks implements NetworkKinds {
         );
       }
     }
-    // if the engine is away, the next removal finds them again
+    // if the engine is unavailable, the next removal finds them again
     if (remaining > 0) this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
   }
 

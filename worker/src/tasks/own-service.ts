@@ -1,17 +1,18 @@
-// Lets a task's server listen on its own names. The engine's `Resolution` has the table of DNS answers.
+// Configures how a task resolves its own names, so that its server can bind to them. See the engine's `Resolution` for the DNS
+// table.
 import { replicaName } from "@creel/shared/compose-names";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OwnService } from "@creel/shared/gen/engine/v1/container.ts";
 import { taskName } from "@creel/shared/task-template";
 
-/** What the engine has to know about the task's service on one of its networks. */
+/** Describes the task's own service to the engine, for one network. */
 export function ownService(task: Task, networkId: string): OwnService {
   return { balancerId: task.serviceId, resolution: resolutionOf(task), private: isPrivate(task, networkId) };
 }
 
 /**
- * Gives the task its name `shop-web-1` from the start, while that still means the previous task for others. The link is on one
- * network, if possible one that is not private.
+ * Makes a replica name such as `shop-web-1` resolve to the task itself from the start, while it still resolves to the previous
+ * task for others. The link is set on one network only, preferably a non-private one.
  */
 export function replicaLinks(task: Task, networkId: string): string[] {
   const { networks } = task.spec;
@@ -21,12 +22,13 @@ export function replicaLinks(task: Task, networkId: string): string[] {
 }
 
 function resolutionOf({ spec, isCompose }: Task): OwnService["resolution"] {
-  // Members have their own names, and ask the service's name for the primary. But the first could never pass a health check of it.
+  // Members have their own names, and use the service name to reach the primary. Without the fallback, the first member could
+  // never pass a health check that uses the service name.
   if (spec.members) return spec.container.healthcheck ? "fallback" : "unchanged";
   return isCompose ? "replicas" : "balanced";
 }
 
-/** Binding an alias that only some networks have is how a compose file keeps a port from the others. */
+/** Whether the task has an alias here that another network lacks. Compose files bind to such an alias to restrict a port. */
 function isPrivate({ spec: { networks } }: Task, networkId: string): boolean {
   const { aliases = [] } = networks.find(({ target }) => target === networkId) ?? {};
   return aliases.some((alias) => networks.some((other) => !other.aliases.includes(alias)));

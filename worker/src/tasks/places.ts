@@ -9,7 +9,7 @@ import type { TaskEnvironment } from "./environment.ts";
 /** An invalid path gets its own error when the container is created. */
 const INVALID_PATH = ["ENAMETOOLONG", "ELOOP", "ERR_INVALID_ARG_VALUE"];
 
-/** Records the places of the mounts, and returns why one of them cannot be used. */
+/** Records and checks the disk behind each mount. Returns why one of them cannot be used, if any. */
 export async function placeProblem(
   { places, context }: TaskEnvironment,
   mounts: Mount[],

@@ -12,12 +12,12 @@ import { containerSpec } from "./spec.ts";
 import { checkVolumes, updateVolumeLabels } from "./volumes.ts";
 
 const POLL_MS = 100;
-/** For the values of secrets and configs to arrive on this node. */
+/** Time allowed for the values of secrets and configs to arrive on this node. */
 const SECRETS_TIMEOUT_MS = 60_000;
-/** For a task whose namespaces this one shares to run, and for a client to start its container. */
-const OTHERS_TIMEOUT_MS = 60_000;
+/** Limit on waiting for a task whose namespaces are shared, the previous task, or a client that starts the container. */
+const POLL_TIMEOUT_MS = 60_000;
 
-/** What a preparation knows of its task's runner. */
+/** The part of the task runner that {@link Preparation} uses. */
 export interface Run {
   task(): Task;
   isUnwanted(): boolean;
@@ -35,7 +35,7 @@ export class Preparation {
     this.#run = run;
   }
 
-  /** The id of the container; undefined if the task was stopped in the meantime. `own`: one that it has prepared before. */
+  /** Creates the container and returns its id; undefined if the task was stopped meanwhile. `own`: one it prepared earlier. */
   async container(own?: string): Promise<string | undefined> {
     const { engine, calls } = this.#env;
     const container = this.#run.task().spec?.container;
@@ -83,7 +83,7 @@ export class Preparation {
         return await engine.createContainer(taskName(this.#run.task()), spec, reuse);
       } catch (error) {
         if (!isCreelError(error, "name_in_use")) throw error;
-        // by an attempt whose answer was lost
+        // an earlier attempt may have created the container, and its response was lost
         const all = await engine.containersWithLabel(TASK_LABEL);
         const created = all.find((container) => container.spec?.labels[TASK_LABEL] === this.#run.task().id);
         if (!created) throw error;
@@ -120,13 +120,13 @@ export class Preparation {
   async poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
     const { clock } = this.#env;
     for (
-      const end = elapsed(clock) + OTHERS_TIMEOUT_MS;
+      const end = elapsed(clock) + POLL_TIMEOUT_MS;
       !this.#run.isUnwanted();
       await sleep(clock, POLL_MS)
     ) {
       const found = await find();
       if (found !== undefined) return found;
-      if (elapsed(clock) >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
+      if (elapsed(clock) >= end) throw new CreelError("timeout", { what, ms: POLL_TIMEOUT_MS });
     }
     return undefined;
   }

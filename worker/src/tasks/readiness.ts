@@ -6,35 +6,36 @@ import type { ProbeFailure } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { exposedPorts, type ListenerWatch } from "./listeners.ts";
 
-/** For a task whose service is known to listen. */
+/** How long to wait for a listening port if the service is known to be a server. */
 const SERVER_TIMEOUT_MS = 30_000;
-/** For a task to listen on its published or exposed ports, which it may never do. */
+/** How long to wait for published or exposed ports, on which a task may never listen. */
 const DECLARED_TIMEOUT_MS = 5_000;
-/** For any other task, which may be a client that never listens. */
+/** How long to wait for any other task, which may be a client that never listens. */
 const UNDECLARED_TIMEOUT_MS = 300;
 /** Each report counts as progress, so a task whose ports keep changing would never time out. */
 const MAX_PROBE_FAILURES = 10;
 
-/** What {@link Readiness} tells the task's runner. */
+/** Callbacks into the task's runner. */
 interface Runner {
   readonly listeners: ListenerWatch;
-  /** It should ask again. */
+  /** Signals that `isReady` should be called again. */
   onChange(): void;
   onProbeFailure(failure: ProbeFailure): void;
 }
 
 /**
- * Whether a started task counts as running. One with a route does when the proxy gets an answer from it, however long that takes.
- * Any other does when it is healthy, listens, or has had the time to. Whether it serves a port follows from its listeners alone.
+ * Decides when a started task counts as running. A task with a route must respond to an HTTP probe, however long that takes.
+ * Any other task must be healthy, listen, or reach a timeout. Whether it serves a given port is decided separately, by its
+ * listeners.
  */
 export class Readiness {
   readonly #env: RunnerEnvironment;
   readonly #runner: Runner;
   readonly #ended = new AbortController();
-  #route: "asked" | "answered" | "none" | undefined;
+  #probeState: "asked" | "answered" | "none" | undefined;
   #startedAt: number | undefined;
   #isServer: boolean | undefined;
-  readonly #obstacles: string[] = [];
+  readonly #reportedFailures: string[] = [];
 
   constructor(env: RunnerEnvironment, runner: Runner) {
     this.#env = env;
@@ -42,37 +43,37 @@ export class Readiness {
   }
 
   async isReady(task: Task, container: Container): Promise<boolean> {
-    this.#route ??= this.#askRoute(task);
-    // the listeners that are reported with the response must not be older than it
-    const isAsked = this.#route === "asked";
+    this.#probeState ??= this.#startProbe(task);
+    // read the probe state first, so that the listeners reported with a success are not older than it
+    const isProbing = this.#probeState === "asked";
     const open = await this.#runner.listeners.read(container);
-    if (isAsked) return false;
+    if (isProbing) return false;
     return (
-      this.#route === "answered" ||
+      this.#probeState === "answered" ||
       container.state?.health === "healthy" ||
       this.#hasStarted(task, container, open)
     );
   }
 
-  /** The task is stopped, or has ended. */
+  /** Cancels the probe when the task is stopped or has exited. */
   end(): void {
     this.#ended.abort();
   }
 
-  #askRoute(task: Task): "asked" | "none" {
+  #startProbe(task: Task): "asked" | "none" {
     const { proxy, signal } = this.#env;
     // a proxy that is being adopted does not know its routes yet
     if (!proxy || !(policyOfTask(task).wantsRoutes || proxy.hasRoutes(task.serviceId))) return "none";
     const ended = AbortSignal.any([signal, this.#ended.signal]);
-    const tell = (failure: ProbeFailure) => {
-      const told = this.#obstacles;
-      if (ended.aborted || told.at(-1) === failure.text || told.length >= MAX_PROBE_FAILURES) return;
-      told.push(failure.text);
+    const onFailure = (failure: ProbeFailure) => {
+      const reported = this.#reportedFailures;
+      if (ended.aborted || reported.at(-1) === failure.text || reported.length >= MAX_PROBE_FAILURES) return;
+      reported.push(failure.text);
       this.#runner.onProbeFailure(failure);
     };
-    void proxy.awaitAnswer(task, ended, tell).then((hasAnswered) => {
+    void proxy.awaitAnswer(task, ended, onFailure).then((hasResponded) => {
       if (ended.aborted) return;
-      this.#route = hasAnswered ? "answered" : "none";
+      this.#probeState = hasResponded ? "answered" : "none";
       this.#runner.onChange();
     });
     return "asked";

@@ -28,10 +28,10 @@ export function withSentFiles(
   return files.length > 0 ? { id: task.id, spec, files, dataOf } : undefined;
 }
 
-/** Where the values of a task's secrets and configs are. */
+/** Looks up the values of a task's secrets and configs. */
 export type Values = Pick<SecretsAndConfigs, "get">;
 
-/** Adds to the node's values those that plugins have for this very task. */
+/** Overlays the node's values with the task-specific secrets from driver plugins. */
 export async function withDriverSecrets(
   task: Task,
   values: Values,

@@ -1,6 +1,6 @@
 const MAX_REMEMBERED = 1_000;
 
-/** Knows which services are servers from their tasks on this node: the next task will probably listen too. */
+/** Remembers which services' tasks have listened on a port on this node, to predict whether the next task will. */
 export class Servers {
   /** By service, whether the task that was last observed was listening, oldest first. */
   readonly #listened = new Map<string, boolean>();

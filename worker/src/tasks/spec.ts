@@ -29,8 +29,8 @@ function resourceEnv({ genericResources }: Task): string[] {
 }
 
 /**
- * The CDI devices that the task has reserved, and those that its service names. A reserved one is asked for even if its spec has
- * gone meanwhile, so that the task fails and does not run without it.
+ * The CDI devices that the task has reserved, and those that its service names. A reserved device is requested even if its CDI
+ * spec has disappeared, so that the task fails instead of running without it.
  */
 function cdiDevices({ task, node }: TemplateContext): string[] {
   const isConfigured = (kind: string) =>
@@ -188,7 +188,7 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
     ...(stack !== undefined && STACK_NAME.test(stack) ? [`${stackDomain(stack)}:*`] : []),
     ...(task.spec?.container?.runOptions?.links ?? []),
   ];
-  // Without their aliases: those are names of the service, and resolve to its virtual address alone.
+  // Aliases are omitted: they name the service, and resolve only to its virtual IP.
   const list = sorted.map(({ networkId, address }) => {
     const driverOptions = driverOptionsOf(task.spec, networkId);
     return NetworkAttachment.fromPartial({

@@ -23,16 +23,16 @@ import { graceSeconds, isLoadBalanced } from "./spec.ts";
 
 /** The least time between the removal of a task's endpoint from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
-/** How long after its hook a container may end that the hook has stopped. */
-const ENDS_WITH_HOOK_MS = 500;
-/** The pauses before a starting task's failing health check is reported. They are few, since each report counts as progress. */
+/** Time allowed for the container to exit if its `pre_stop` hook has shut it down. */
+const HOOK_EXIT_MS = 500;
+/** Delays before a starting task's failing health check is reported. Only two, since each report counts as progress. */
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
 const NEIGHBOUR_ENDED: Trouble = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
   text: "the task whose namespaces it shares has ended",
 };
 
-/** What a supervision needs of its task's runner. */
+/** The part of the task runner that {@link Supervision} uses. */
 export interface Runner {
   task(): Task;
   state(): TaskState;
@@ -44,20 +44,20 @@ export interface Runner {
   nextChange(): Promise<void>;
   changed(): void;
   onPid(pid: number): void;
-  report(state: TaskState, message: string, trouble?: Trouble): void;
+  report(state: TaskState, message: string, taskFailure?: Trouble): void;
   log(level: "warn", fields: object, message: string): void;
   stopContainer(grace: number): Promise<void>;
 }
 
-/** A task from the start of its container to its exit: readiness, health, hooks and the stop. */
+/** Supervises a task from the start of its container to its exit: readiness, health, hooks and graceful stop. */
 export class Supervision {
   readonly #env: RunnerEnvironment;
   readonly #containerId: string;
   readonly #runner: Runner;
   #postStart: "running" | "done" | undefined;
   #stopping: Promise<void> | undefined;
-  /** Why the worker has stopped the task by itself. */
-  #stoppedFor: Trouble | undefined;
+  /** Set if the worker stopped the task on its own initiative. */
+  #stopCause: Trouble | undefined;
   #preStopFailure: Trouble | undefined;
   readonly #healthReportPauses = [...HEALTH_REPORT_PAUSES_MS];
   #healthReportTimer: Timer | undefined;
@@ -84,7 +84,7 @@ export class Supervision {
       });
     // it only fails when the task or the worker stops
     if (joinedServices(this.#runner.task().spec?.container).length > 0)
-      this.#endWithNeighbours().catch(() => {});
+      this.#stopWhenNeighbourExits().catch(() => {});
     while (exit === undefined) {
       const change = this.#runner.nextChange();
       if (this.#runner.isUnwanted()) this.#stopping ??= this.#stop();
@@ -94,11 +94,11 @@ export class Supervision {
     this.#healthReportTimer?.cancel();
     await this.#stopping;
     const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
-    return this.#endOf(exit, container?.state);
+    return this.#outcomeOf(exit, container?.state);
   }
 
-  /** Ends the task when a container ends whose namespaces it is in. Its successor joins that one's. */
-  async #endWithNeighbours(): Promise<void> {
+  /** Stops the task when a container whose namespaces it shares exits. The replacement task joins the new container. */
+  async #stopWhenNeighbourExits(): Promise<void> {
     const { engine, calls } = this.#env;
     const own = await calls.insist("inspect", this.#containerId, () =>
       engine.inspectContainer(this.#containerId),
@@ -131,12 +131,12 @@ export class Supervision {
     }
   }
 
-  /** Tells the managers why the task is slow to become healthy, so that they can show it while they wait and when they give up. */
+  /** Reports why the task is slow to become healthy, so that the managers can show it while they wait and when they give up. */
   #reportFailingCheck({ healthLog }: ContainerState): void {
     const last = healthLog.at(-1);
     if (this.#isHealthReportDue && last) {
-      const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: notYetHealthyText(last) };
-      this.#runner.report(TaskState.TASK_STATE_STARTING, "starting", trouble);
+      const taskFailure = { code: TaskError.TASK_ERROR_UNHEALTHY, text: notYetHealthyText(last) };
+      this.#runner.report(TaskState.TASK_STATE_STARTING, "starting", taskFailure);
     }
     this.#isHealthReportDue = false;
     const pause = this.#healthReportTimer ? undefined : this.#healthReportPauses.shift();
@@ -148,7 +148,7 @@ export class Supervision {
     });
   }
 
-  /** Whether the hooks after the start have succeeded. The first call starts them. */
+  /** Whether the `post_start` hooks have succeeded. The first call starts them. */
   #hooksHaveRun(): boolean {
     const hooks = this.#runner.task().spec?.container?.runOptions?.postStart ?? [];
     if (hooks.length === 0 || this.#postStart === "done") return true;
@@ -158,7 +158,7 @@ export class Supervision {
     const id = this.#containerId;
     void runHooks(this.#env, id, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
       if (failure === "") this.#postStart = "done";
-      // one that has ended with its container has not failed
+      // a hook that died with its container does not count as failed
       else if (
         (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
       )
@@ -173,22 +173,22 @@ export class Supervision {
 
   /** Reports the task as unhealthy first, which removes it from all load balancers. */
   #stopUnhealthy({ healthLog }: ContainerState): Promise<void> {
-    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
+    const taskFailure = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
     if (this.#runner.state() === TaskState.TASK_STATE_RUNNING)
-      this.#runner.report(this.#runner.state(), "unhealthy", trouble);
-    return this.#stop(trouble);
+      this.#runner.report(this.#runner.state(), "unhealthy", taskFailure);
+    return this.#stop(taskFailure);
   }
 
-  async #stop(trouble?: Trouble): Promise<void> {
+  async #stop(taskFailure?: Trouble): Promise<void> {
     const grace = () => graceSeconds(this.#runner.task());
-    this.#stoppedFor = trouble;
+    this.#stopCause = taskFailure;
     this.#runner.readiness.end();
     this.#runner.listeners.end();
-    const drained = this.#env.proxy?.drain(this.#runner.task().id, trouble ? 0 : grace() * 1000);
+    const drained = this.#env.proxy?.drain(this.#runner.task().id, taskFailure ? 0 : grace() * 1000);
     if (
       isLoadBalanced(this.#runner.task()) &&
       this.#runner.state() === TaskState.TASK_STATE_RUNNING &&
-      !trouble
+      !taskFailure
     ) {
       await sleep(this.#env.clock, DRAIN_MS);
       await awaitRequests(this.#env, this.#containerId, grace() * 1000);
@@ -205,7 +205,7 @@ export class Supervision {
     const { engine, calls, clock } = this.#env;
     const id = this.#containerId;
     this.#runner.log("warn", {}, text);
-    await sleep(clock, ENDS_WITH_HOOK_MS);
+    await sleep(clock, HOOK_EXIT_MS);
     const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
     if (container?.state?.status === "running")
       this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
@@ -219,10 +219,10 @@ export class Supervision {
     return { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: `out of memory${reason}` };
   }
 
-  #endOf({ exitCode, trouble }: Exit, state: ContainerState | undefined): End {
+  #outcomeOf({ exitCode, trouble: taskFailure }: Exit, state: ContainerState | undefined): End {
     if (state?.interrupted) return { ...interrupted(this.#runner.task(), state.error), exitCode };
-    if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
-    // also if restored managers want it to run again
+    if (this.#stopCause) return failedExit(exitCode, this.#stopCause);
+    // even if managers restored from a backup want it to run again
     if (this.#runner.isUnwanted() || this.#stopping)
       return {
         state: TaskState.TASK_STATE_SHUTDOWN,
@@ -230,10 +230,11 @@ export class Supervision {
         exitCode,
         trouble: this.#preStopFailure,
       };
-    if (trouble.text === "" && state && isOomExit(this.#runner.task(), exitCode, state))
+    if (taskFailure.text === "" && state && isOomExit(this.#runner.task(), exitCode, state))
       return failedExit(exitCode, this.#outOfMemory());
-    if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
-    // The engine knows nothing of a shutdown in which init signals the containers itself. A server then exits with 0, and has to come back.
+    if (exitCode !== 0 || taskFailure.text !== "") return failedExit(exitCode, taskFailure);
+    // If init signals the containers directly at shutdown, the engine does not mark them as interrupted. A server then exits
+    // with 0, but must not count as complete.
     const mayBeServer =
       this.#runner.task().jobIteration === 0 &&
       (this.#runner.task().spec?.restart?.condition || "any") === "any";

@@ -16,15 +16,15 @@ import { graceSeconds } from "./spec.ts";
 import { Supervision } from "./supervision.ts";
 import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
-/** How often a task looks whether the previous user of its volume has ended. */
+/** Initial poll interval while waiting for the previous user of a volume to exit. */
 const VOLUME_POLL_MS = 100;
 const DISK_POLL_MS = 1_000;
-/** How long the report of a failure may wait for a look at the task's data. */
+/** How long the scan of a failed task's data may delay the failure report. */
 const DATA_SCAN_MS = 3_000;
 
 const NO_LEASE = "its node has no failover lease from the leader";
 const LEASE_POLL_MS = 250;
-/** A first grant takes a moment, which is not worth a report. */
+/** Polls before the wait for a lease is reported, since a first grant always takes a moment. */
 const QUIET_LEASE_POLLS = 40;
 const UNWANTED = Symbol("the task is to stop");
 
@@ -42,8 +42,8 @@ export class TaskRunner {
   readonly listeners: ListenerWatch;
   /** Aborts when the task is to stop. */
   readonly #unwanted = new AbortController();
-  /** Aborts when it has ended. Exists once the check of a member has begun. */
-  #checks: AbortController | undefined;
+  /** Stops the member check when the task ends. Undefined until that check has started. */
+  #memberCheck: AbortController | undefined;
   #task: Task;
   #state: TaskState;
   #status: TaskStatus | undefined;
@@ -56,9 +56,9 @@ export class TaskRunner {
   #changed: () => void = () => {};
   #ending = false;
   #ended = false;
-  /** The stops since the task's end, which must not hit the container's next task. */
+  /** Stop calls made after the task ended. They must finish before the next task reuses the container. */
   #lateStops: Promise<unknown> = Promise.resolve();
-  /** Whether the task's container had ended before the worker's start. */
+  /** Whether the container had already exited when the worker started. */
   readonly hadEnded: boolean;
   /** Resolves when the task has ended and its final status is reported. */
   readonly done: Promise<void>;
@@ -103,7 +103,7 @@ export class TaskRunner {
     const isForgotten =
       (task.status?.state ?? 0) < this.#state || task.status?.checkExit !== this.#status?.checkExit;
     if (this.#status && isForgotten) this.#env.report(task.id, this.#status);
-    // a leader of an older release has dropped them
+    // a leader of an older release has dropped the listeners
     else if (!isDeepStrictEqual(task.status?.listeners, this.#status?.listeners)) this.#reportListeners();
     this.#changed();
   }
@@ -145,7 +145,7 @@ export class TaskRunner {
   }
 
   async #run(existing: Container | undefined): Promise<void> {
-    const end =
+    const outcome =
       this.#state > TaskState.TASK_STATE_RUNNING
         ? undefined
         : await this.#runToEnd(existing).catch((error: unknown) => {
@@ -155,19 +155,19 @@ export class TaskRunner {
     this.#ending = true;
     this.#readiness.end();
     this.listeners.end();
-    this.#checks?.abort();
-    const hasExited = end?.exitCode !== undefined;
-    // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
-    if (this.#containerId !== "" && (end || !this.hadEnded))
+    this.#memberCheck?.abort();
+    const hasExited = outcome?.exitCode !== undefined;
+    // After an exit, this waits for a concurrent `docker restart` and kills the restarted container.
+    if (this.#containerId !== "" && (outcome || !this.hadEnded))
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
     // the engine deletes secrets only when a container exits
-    if (end && !hasExited && neverStarted(existing) && this.#hasSecrets) await this.#discardUnused();
-    if (hasExited && end.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
+    if (outcome && !hasExited && neverStarted(existing) && this.#hasSecrets) await this.#discardUnused();
+    if (hasExited && outcome.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
     this.#ended = true;
-    if (end) this.#report(end.state, end.message, end.trouble, end.exitCode);
+    if (outcome) this.#report(outcome.state, outcome.message, outcome.trouble, outcome.exitCode);
   }
 
-  /** Finds out whether the task has left its data as it was. Then the managers can safely go back to an older image. */
+  /** Checks whether the failed task left its data unmodified, in which case the managers can safely roll back its image. */
   async #scanData(): Promise<void> {
     const { engine, clock } = this.#env;
     if (
@@ -202,8 +202,8 @@ export class TaskRunner {
     // an earlier release has not recorded the disks of a running task
     if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#placeProblem();
     const prepare = async (): Promise<End | undefined> => {
-      const end = await this.#prepare();
-      if (end || this.#awaitsManagers || this.#writesVolumes) return end;
+      const outcome = await this.#prepare();
+      if (outcome || this.#awaitsManagers || this.#writesVolumes) return outcome;
       needsStart = false;
       return await this.#start();
     };
@@ -211,13 +211,13 @@ export class TaskRunner {
     const isPrepared =
       existing && !(needsStart && !this.#task.spec.container.runOptions?.startedByClient && this.#hasSecrets);
     if (existing && !isPrepared) await this.#discardUnused();
-    let end = isPrepared ? undefined : await throttled(prepare);
-    if (!end && needsStart) {
+    let outcome = isPrepared ? undefined : await throttled(prepare);
+    if (!outcome && needsStart) {
       while (this.#awaitsManagers) await this.#nextChange();
       if (this.#writesVolumes) await this.#waitForVolumes();
-      end = await throttled(() => this.#start());
+      outcome = await throttled(() => this.#start());
     }
-    if (end) return end;
+    if (outcome) return outcome;
     const supervision = new Supervision(this.#env, this.#containerId, {
       task: () => this.#task,
       state: () => this.#state,
@@ -235,16 +235,16 @@ export class TaskRunner {
       log: this.#log.bind(this),
       stopContainer: this.#stopContainer.bind(this),
     });
-    this.#beginChecks();
+    this.#startMemberCheck();
     return await supervision.watch();
   }
 
-  /** From the moment at which a member is healthy, each change of its check's result is reported. */
-  #beginChecks(): void {
+  /** Starts the member check once the task is running, and reports each change of its result. */
+  #startMemberCheck(): void {
     const command = this.#task.spec?.members?.check ?? [];
-    if (this.#checks || command.length === 0 || this.#state !== TaskState.TASK_STATE_RUNNING) return;
-    this.#checks = new AbortController();
-    void watchMember(this.#env, this.#containerId, command, this.#checks.signal, (checkExit) => {
+    if (this.#memberCheck || command.length === 0 || this.#state !== TaskState.TASK_STATE_RUNNING) return;
+    this.#memberCheck = new AbortController();
+    void watchMember(this.#env, this.#containerId, command, this.#memberCheck.signal, (checkExit) => {
       if (!this.#status || this.#status.checkExit === checkExit) return;
       this.#status = { ...this.#status, checkExit };
       this.#env.report(this.#task.id, this.#status);
@@ -255,7 +255,7 @@ export class TaskRunner {
     const isStarted =
       this.#state === TaskState.TASK_STATE_STARTING || this.#state === TaskState.TASK_STATE_RUNNING;
     if (!this.#status || !isStarted || this.#isUnwanted) return;
-    // the managers tell a new status by its time
+    // the managers recognize a new status by its timestamp
     const timestamp = Math.max(this.#env.clock.now(), this.#status.timestamp + 1);
     this.#status = { ...this.#status, timestamp, listeners: this.listeners.current };
     this.#env.report(this.#task.id, this.#status);
@@ -285,8 +285,8 @@ export class TaskRunner {
       if (this.#task.spec.container.sent)
         await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
     } catch (error) {
-      const trouble = { code: TaskError.TASK_ERROR_REJECTED, text: messageOf(error) };
-      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", trouble };
+      const failure = { code: TaskError.TASK_ERROR_REJECTED, text: messageOf(error) };
+      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", trouble: failure };
     } finally {
       // The managers have to know of a new or missing volume before they learn the task's state.
       if (this.#hasPlaces || this.#task.spec?.container?.mounts.some(isNamedVolume))
@@ -319,7 +319,7 @@ export class TaskRunner {
         return isStarted ? undefined : shutdownBefore("started");
       }
       await calls.retry(async () => {
-        // An attempt whose answer was lost may have run the process to its end.
+        // An attempt whose response was lost may already have run the process to completion.
         if (attempts++ > 0 && hasEnded(await engine.inspectContainer(this.#containerId))) return;
         // An engine that has restarted has forgotten the lease.
         if (needsAdmission && attempts > 1 && !(await this.#env.admit?.(this.#containerId)))
@@ -390,9 +390,9 @@ export class TaskRunner {
     await calls.insist("stop", id, () => engine.stopContainer(id, grace));
   }
 
-  #report(state: TaskState, message: string, trouble?: Trouble, exitCode = 0): void {
+  #report(state: TaskState, message: string, failure?: Trouble, exitCode = 0): void {
     if (state < this.#state) return;
-    const err = trouble?.text ?? "";
+    const err = failure?.text ?? "";
     const listeners = this.listeners.current;
     this.#state = state;
     const level = state >= TaskState.TASK_STATE_FAILED ? "info" : "debug";
@@ -402,7 +402,7 @@ export class TaskRunner {
       timestamp: this.#env.clock.now(),
       message,
       err,
-      ...(trouble && { errCode: trouble.code }),
+      ...(failure && { errCode: failure.code }),
       ...(this.#dataUnchanged && { dataUnchanged: true }),
       ...(listeners && { listeners }),
       containerId: this.#containerId,
@@ -411,7 +411,7 @@ export class TaskRunner {
       hostPorts: this.#task.ports.filter((port) => port.publishMode === "host"),
     };
     this.#env.report(this.#task.id, this.#status);
-    this.#beginChecks();
+    this.#startMemberCheck();
   }
 
   get #hasSecrets(): boolean {

@@ -12,10 +12,10 @@ import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { TaskRunner } from "./task.ts";
 import { ServiceThrottle } from "./throttle.ts";
 
-/** For the final statuses of containers that ended before the worker's start. */
+/** Time allowed for reporting the containers that exited before the worker's start. */
 const ENDED_TIMEOUT_MS = 2_000;
-/** How long a list of the containers serves `states`. */
-const LIST_MS = 1_000;
+/** How long `states` caches the container list. */
+const LIST_CACHE_MS = 1_000;
 
 /** Runs this node's tasks. */
 export class Tasks {
@@ -53,7 +53,7 @@ export class Tasks {
       if (!this.#adopted.has(id)) await this.#env.files!.remove(id);
   }
 
-  /** Starts the task's container again if a shutdown has ended it. Only before the first assignment, which then adopts or removes it. */
+  /** Restarts a container that a shutdown interrupted. Call only before the first assignment, which then adopts or removes it. */
   async resume(taskId: string): Promise<void> {
     const container = this.#adopted.get(taskId);
     if (!container?.state?.interrupted || container.state.status !== "exited") return;
@@ -67,10 +67,10 @@ export class Tasks {
     }
   }
 
-  /** What has become of the tasks that are not being stopped. Attempts to connect follow each other quickly, so they share an answer. */
+  /** Lists the running and completed tasks, except those being stopped. Cached, because reconnect attempts are frequent. */
   async states(): Promise<OwnTasks> {
     const at = this.#env.clock.now();
-    if (!this.#listed || Math.abs(at - this.#listed.at) >= LIST_MS)
+    if (!this.#listed || Math.abs(at - this.#listed.at) >= LIST_CACHE_MS)
       this.#listed = { at, containers: await this.#engine.containersWithLabel(TASK_LABEL) };
     const tasks: OwnTasks = { running: [], completed: [] };
     for (const { spec, state } of this.#listed.containers) {
@@ -121,7 +121,7 @@ export class Tasks {
     const grace = spec?.stopTimeoutSeconds ?? DEFAULT_GRACE_SECONDS;
     await calls.insist("stop", id, () => this.#engine.stopContainer(id, grace));
     await calls.insist("remove", id, () => this.#engine.removeContainer(id));
-    // what is left is removed at the next start
+    // leftovers are removed at the next start
     await this.#env.files?.remove(spec.labels[TASK_LABEL]!).catch(() => {});
   }
 

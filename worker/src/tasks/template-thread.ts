@@ -10,7 +10,6 @@ const jobs = {
       get: ({ id, revision }) => values.find(({ key }) => key?.id === id && key.revision === revision),
     }),
 };
-/** What the thread can be asked. */
 export type TemplateJobs = typeof jobs;
 
 serveJobs(jobs);

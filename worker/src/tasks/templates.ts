@@ -15,7 +15,7 @@ export interface Expanded {
   files: File[];
 }
 
-/** Expands them on this thread. Without `values`, it leaves out secrets and configs. */
+/** Expands a task's templates on the current thread. Without `values`, secrets and configs are omitted. */
 export function expandTemplates(context: TemplateContext, values?: Values): Expanded {
   const { env, mounts } = context.task.spec.container;
   return {
