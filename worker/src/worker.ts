@@ -19,7 +19,6 @@ import { Networks } from "./tasks/networks.ts";
 import { SecretsAndConfigs } from "./tasks/secrets-and-configs.ts";
 import { Tasks } from "./tasks/tasks.ts";
 
-/** What {@link startWorker} works with. */
 export interface WorkerOptions {
   nodeId: string;
   /** Managers' addresses, host:port. */
@@ -35,7 +34,7 @@ export interface WorkerOptions {
   proxy?: HttpProxy;
   /** Without them, no service fails over from this node. */
   leases?: LeasePorts;
-  /** Has a manager ask a secret's plugin for the value of one task. */
+  /** Fetches a task's secret from its driver plugin, through a manager. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   /** The IPv4 address at which VXLAN traffic reaches this node. */
   dataPathAddr: string;
@@ -50,7 +49,7 @@ export interface WorkerOptions {
   onTrustedRoots?: (roots: string) => void;
   /** The plugins that every node has to have. */
   onPlugins?: (plugins: ClusterPlugin[]) => void;
-  /** What no prune on this node may remove. */
+  /** Receives the volumes and images that must be protected from pruning on this node. */
   onNeeds?: (needs: ServiceNeeds) => void;
 }
 
@@ -58,11 +57,11 @@ export interface WorkerOptions {
 export interface Worker {
   /** Whether this node has a session with the leader. */
   connected(): boolean;
-  /** Why it has none; empty while it has one. */
+  /** Why there is no session; empty while connected. */
   sessionError(): string;
   /** Whether tasks of this node stop unless it keeps renewing a failover lease. */
   holdsLease(): boolean;
-  /** Faults of this node that affect some of its tasks. */
+  /** Problems of this node that affect some of its tasks. */
   warnings(): string[];
   /** The container of a task on this node, or undefined. */
   containerOf(taskId: string): string | undefined;
@@ -75,7 +74,7 @@ export interface Worker {
   refreshDescription(): void;
   /** Tries managers at these addresses, too. */
   addManagers(addrs: string[]): void;
-  /** Announces a shutdown that has not begun yet, and withdraws that if it does not follow. */
+  /** Announces an upcoming shutdown, and withdraws the announcement if the shutdown does not begin in time. */
   expectShutdown(shutdown: Shutdown): Promise<void>;
   /** Ends the session; containers keep running. */
   stop(): Promise<void>;
@@ -87,7 +86,7 @@ export interface Worker {
 const DESCRIBE_MS = 5_000;
 /** How long an announced shutdown may take to begin. */
 const SHUTDOWN_EXPECTED_MS = 120_000;
-/** The result for a slower disk goes into the next description. */
+/** How long a description waits for the disk checks. A slower disk's result goes into the next one. */
 const DISK_CHECK_MS = 500;
 /** How long a node that has booted waits for a leader before it resumes its last assignments. */
 const LEADERLESS_MS = 15_000;
@@ -133,7 +132,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const recorder = storage && new AssignmentRecorder({ storage, balancers, clock, logger });
   let adopted: Promise<void> | undefined;
   let engineInstance = "";
-  let hasOrders = false;
+  let hasHeardFromLeader = false;
   let resuming: Promise<void> | undefined;
 
   const session: Session = new Session({
@@ -164,7 +163,7 @@ export function startWorker(options: WorkerOptions): Worker {
       },
       taskStates: () => tasks.states(),
       async assign(assignments) {
-        hasOrders = true;
+        hasHeardFromLeader = true;
         if (resuming) await resuming;
         balancers.complete(assignments);
         recorder?.record(assignments, engineInstance);
@@ -179,7 +178,7 @@ export function startWorker(options: WorkerOptions): Worker {
       onNeeds: (needs) => options.onNeeds?.(needs),
       onOpened: () => attachments.onSessionOpened(),
       onRemoved() {
-        hasOrders = true;
+        hasHeardFromLeader = true;
         recorder?.record(Assignments.fromPartial({ full: true }), engineInstance);
         proxy?.update(NO_ROUTES);
         tasks.retain(new Set());
@@ -216,7 +215,7 @@ export function startWorker(options: WorkerOptions): Worker {
   }
 
   async function resume(): Promise<void> {
-    const isNeeded = (): boolean => !hasOrders && !session.connected && !stop.signal.aborted;
+    const isNeeded = (): boolean => !hasHeardFromLeader && !session.connected && !stop.signal.aborted;
     const saved = isNeeded() && (await storage?.read());
     const last = saved && LastAssignments.decode(saved);
     if (!last || last.engineInstance === engineInstance || !isNeeded()) return;
@@ -227,7 +226,7 @@ export function startWorker(options: WorkerOptions): Worker {
     await networks.set(last.networks);
     for (const request of last.endpoints) await networks.applyEndpoints(request);
     for (const id of last.taskIds) if (isNeeded()) await tasks.resume(id);
-    // the proxy looks for each task once, when it is listed
+    // last, because the proxy looks up each task's container only once
     if (isNeeded()) proxy?.update(last.routing ?? NO_ROUTES);
   }
 

@@ -6,7 +6,7 @@ import { SERVICE_LABEL } from "@creel/shared/task-template";
 import { isUsersLabel, writtenVolumes } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 
-/** What a task's container is to do: run, end, or stay as it is because it has ended. */
+/** Whether a container's task should keep running, is being stopped, or has ended. */
 export type Intent = "wanted" | "stopping" | "ended";
 
 /** Throws unless this node has the volumes with the task's data: the engine would create empty ones. */
@@ -18,7 +18,7 @@ export async function checkVolumes(engine: Pick<Engine, "volumeCreatedAt">, task
   }
 }
 
-/** Gives a stack's own volumes the labels that these mounts have for them: the engine does so only when it creates one. */
+/** Applies the mounts' labels to the stack's existing volumes, since the engine sets labels only at creation. */
 export async function updateVolumeLabels(
   engine: Pick<Engine, "findVolume" | "labelVolume">,
   mounts: ContainerSpec["mounts"],
@@ -34,8 +34,8 @@ export async function updateVolumeLabels(
 }
 
 /**
- * Why the container `id` may not start yet: one of its volumes is written to by a container that is not wanted any more, but has
- * not ended. Empty if it may start. Wanted tasks share a volume because the user has asked for that.
+ * Explains why the container `id` must wait: an outgoing container that has not exited yet still writes to one of its volumes.
+ * Empty if it may start. Tasks that should keep running do not block it, since they share the volume by the user's choice.
  */
 export function previousUserText(
   id: string,
@@ -54,7 +54,7 @@ export function previousUserText(
     );
     if (volume === undefined) continue;
     const intent = intentOf(other);
-    // the start of a container may be under way until its task has ended
+    // a created container may still be started until its task has ended
     if (intent === "stopping" || (intent === "ended" && other.state?.status !== "created"))
       return `waiting for volume ${volume}, which ${other.name} uses until it has stopped`;
   }
@@ -62,8 +62,8 @@ export function previousUserText(
 }
 
 /**
- * Whether one of a service's containers has used the volume beside this running one of another service, as a web server does with its
- * queue worker. Then the volume is not being handed over.
+ * Whether a container of `service` has used the volume concurrently with `other`, from another service, as a web server does
+ * with its queue worker. The volume is then shared, rather than being handed over.
  */
 function hasShared(service: Container[], other: Container, volume: string): boolean {
   if (other.state?.status !== "running" || service.includes(other)) return false;

@@ -4,7 +4,7 @@ import { hasContent } from "../places/content.ts";
 import type { StepContext } from "./environment.ts";
 import { isActive } from "./volume.ts";
 
-/** The volumes without a name that this node's running tasks can write to. Their specs do not show those of their images. */
+/** Lists the writable anonymous volumes of this node's running tasks, including those that only their images declare. */
 export async function listAnonymous({ engine }: StepContext): Promise<AnonymousVolume[]> {
   const { containers } = await engine.containers.list({ all: false, labels: { [SERVICE_LABEL]: "" } });
   return containers.filter(isActive).flatMap(({ spec, mounts }) =>

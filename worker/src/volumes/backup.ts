@@ -1,4 +1,4 @@
-// Backs up volumes and folders as they are at one moment.
+// Backs up a set of volumes and host directories as one consistency group.
 
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -32,10 +32,16 @@ interface Source extends Place {
 
 type Result = Partial<StepResult>;
 
-/** With a longer pause, the result says what would shorten it. */
+/** After a longer pause, the result includes advice on avoiding it. */
 const LONG_PAUSE_MS = 1_000;
 
-/** A database with a stream by a base backup. The others by a snapshot of their file system; else each by its dump if it has one, and the others with one pause. */
+/**
+ * Backs up each source with the first method that applies:
+ * 1. A base backup, for a database with a WAL stream.
+ * 2. A btrfs snapshot, if possible for all remaining sources.
+ * 3. The service's dump command.
+ * 4. A file copy, with one shared pause of the writers.
+ */
 export async function backUpVolumes(
   context: StepContext,
   keeper: MirrorKeeper,
@@ -44,21 +50,21 @@ export async function backUpVolumes(
 ): Promise<Result> {
   const sources: Source[] = [];
   for (const request of volumes) sources.push({ ...(await placeOf(context, request)), request });
-  const moment = new Moment(context, repository);
+  const group = new Moment(context, repository);
   try {
     const notes: string[] = [];
     const others: Source[] = [];
-    for (const source of sources) if (!(await byBase(context, moment, source, notes))) others.push(source);
-    let result = others.length > 0 ? await bySnapshot(context, moment, others) : {};
+    for (const source of sources) if (!(await tryBaseBackup(context, group, source, notes))) others.push(source);
+    let result = others.length > 0 ? await trySnapshotBackup(context, group, others) : {};
     if (!result) {
       const rest: Source[] = [];
-      for (const source of others) if (!(await byDump(context, moment, source))) rest.push(source);
-      if (rest.length > 0) result = await byPause(context, keeper, moment, rest);
+      for (const source of others) if (!(await tryDumpBackup(context, group, source))) rest.push(source);
+      if (rest.length > 0) result = await backUpWithPause(context, keeper, group, rest);
     }
     const message = [result?.message, ...notes].filter(Boolean).join("; ");
-    return { ...result, message, snapshots: await moment.confirm() };
+    return { ...result, message, snapshots: await group.confirm() };
   } catch (error) {
-    if (!keepAll) await moment.withdraw();
+    if (!keepAll) await group.withdraw();
     throw error;
   }
 }
@@ -67,10 +73,10 @@ function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): Promise
   return placeNamed(context, as?.volume ?? "", createdAt);
 }
 
-/** A database that allows no base backup still gets a backup of its files, and a note. */
-async function byBase(
+/** Returns false if no base backup was made. A failure adds a note, and the caller falls back to another method. */
+async function tryBaseBackup(
   context: StepContext,
-  moment: Moment,
+  group: Moment,
   source: Source,
   notes: string[],
 ): Promise<boolean> {
@@ -80,14 +86,14 @@ async function byBase(
     context.signal.throwIfAborted();
     notes.push(`it is not a base backup: ${messageOf(error)}`);
   });
-  await copied?.storeIn(moment, as);
+  await copied?.storeIn(group, as);
   return Boolean(copied);
 }
 
-/** Undefined if that cannot be done. */
-async function bySnapshot(
+/** Returns undefined if btrfs snapshots are not possible. */
+async function trySnapshotBackup(
   context: StepContext,
-  moment: Moment,
+  group: Moment,
   sources: Source[],
 ): Promise<Result | undefined> {
   const plan = await planSnapshots(
@@ -103,17 +109,17 @@ async function bySnapshot(
       isTaken = await takeSnapshots(inner, plan);
     };
     let result: Result = {};
-    // the snapshots of several subvolumes are of one moment only in a pause
+    // snapshots of several subvolumes are consistent with each other only if the writers are paused
     if (plan.subvolumes.length > 1) {
       await flush(context, context.dir);
       result = await whilePaused(context, sources, maxPauseOf(sources), take);
     } else await take(context);
     if (!isTaken) return undefined;
-    // a snapshot holds the room of what tasks overwrite meanwhile
+    // a snapshot pins the disk space of all data that tasks overwrite meanwhile
     await whileSpare(context, async (inner) => {
       for (const [i, source] of sources.entries()) {
         const place = { path: plan.paths[i]!, isMountPoint: isMountPoint(source.mountpoint) };
-        await moment.store(inner, { as: labelled(source, "snapshot"), ...place, time });
+        await group.store(inner, { as: labelled(source, "snapshot"), ...place, time });
       }
     });
     return result;
@@ -122,7 +128,7 @@ async function bySnapshot(
   }
 }
 
-async function byDump(context: StepContext, moment: Moment, source: Source): Promise<boolean> {
+async function tryDumpBackup(context: StepContext, group: Moment, source: Source): Promise<boolean> {
   const { dump } = source.request;
   if (!dump) return false;
   const container = (await usersOf(context, source)).find(
@@ -131,18 +137,18 @@ async function byDump(context: StepContext, moment: Moment, source: Source): Pro
   if (!container) return false;
   const path = mkdtempSync(join(context.tempDir, "dump-"));
   context.progress("dumping");
-  // not through a pipe: restic takes any end of its input for the end of the dump
+  // not through a pipe: restic would mistake truncated input for a complete dump
   await withinRoom(context, (inner) => writeDump(inner, container.id, dump, join(path, DUMP_FILE)));
   writeFileSync(join(path, RECIPE_FILE), recipeOf(dump));
-  await moment.store(context, { as: labelled(source, "dump"), path, content: true });
+  await group.store(context, { as: labelled(source, "dump"), path, content: true });
   await removeTree(path);
   return true;
 }
 
-async function byPause(
+async function backUpWithPause(
   context: StepContext,
   keeper: MirrorKeeper,
-  moment: Moment,
+  group: Moment,
   sources: Source[],
 ): Promise<Result> {
   let isFilled = false;
@@ -156,22 +162,22 @@ async function byPause(
             for (const mirror of mirrors) await mirror.fill(inner);
           });
           isFilled = true;
-          return await fromMirrors(spare, moment, sources, mirrors);
+          return await backUpFromMirrors(spare, group, sources, mirrors);
         }),
     );
   } catch (error) {
     context.signal.throwIfAborted();
     if (isFilled && error !== DISK_FILLS) throw error;
     const message = `the pause had to wait for the repository (${messageOf(error)})`;
-    const result = await withoutMirrors(context, moment, sources);
+    const result = await backUpWithoutMirrors(context, group, sources);
     return { ...result, message: result.paused ? message : "" };
   }
 }
 
 /** The tasks are paused only while their last changes are copied to the mirrors, which are stored afterwards. */
-async function fromMirrors(
+async function backUpFromMirrors(
   context: StepContext,
-  moment: Moment,
+  group: Moment,
   sources: Source[],
   mirrors: Mirror[],
 ): Promise<Result> {
@@ -184,7 +190,7 @@ async function fromMirrors(
   for (const { request } of sources) await placeOf(context, request);
   try {
     for (const [i, { path }] of mirrors.entries())
-      await moment.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
+      await group.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
   } finally {
     if (context.signal.reason !== DISK_FILLS) for (const mirror of mirrors) await mirror.keep();
   }
@@ -192,21 +198,21 @@ async function fromMirrors(
   return { ...pause, message: pause.pausedFor > LONG_PAUSE_MS ? advice : "" };
 }
 
-/** For a node without room or rsync: the files are stored while the tasks run, and what has changed once more while they are paused. */
-async function withoutMirrors(context: StepContext, moment: Moment, sources: Source[]): Promise<Result> {
+/** Fallback without disk space or rsync: uploads a draft while the tasks run, then the changes while they are paused. */
+async function backUpWithoutMirrors(context: StepContext, group: Moment, sources: Source[]): Promise<Result> {
   const began = context.clock.now() - FILE_TIME_LAG_MS;
   for (const source of sources) {
     await flush(context, source.mountpoint);
-    await moment.storeDraft(labelled(source, ""), source.mountpoint);
+    await group.storeDraft(labelled(source, ""), source.mountpoint);
   }
   const pause = await whilePaused(context, sources, maxPauseOf(sources), async (inner, paused) => {
     for (const source of sources) {
-      // Two changes within one tick of the clock leave the same times, and restic may have read between them. A chmod that changes
-      // no bit has it read these files again.
+      // Two changes within one clock tick leave the same timestamps, and restic may have read the file between them. A no-op
+      // chmod updates the ctime, so that restic reads these files again.
       const path = source.mountpoint;
       const chmod = ["-exec", "chmod", "u+", "{}", "+"];
       await outputOf(inner, ["find", path, "-type", "f", ...changedAfter(began), ...chmod]);
-      await moment.store(inner, {
+      await group.store(inner, {
         as: labelled(source, methodOf({ paused })),
         path,
         urgent: true,

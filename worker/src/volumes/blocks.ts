@@ -24,7 +24,7 @@ const CHUNK_BYTES = BLOCKS_PER_CHUNK * BLOCK_BYTES;
 const NONCE = Buffer.alloc(12);
 const IDLE_MS = 60_000;
 
-/** Answers one request for a file below `root`, or for `root` itself. */
+/** Serves one request for a file below `root`, or for `root` itself. */
 export async function serveBlocks(socket: Socket, root: string): Promise<void> {
   const channel = new Channel(socket);
   const key = await channel.read(KEY_BYTES);
@@ -83,7 +83,7 @@ function digestOf(block: Buffer, key: Uint8Array): Buffer {
   return mac.getAuthTag();
 }
 
-/** The blocks of each chunk, which the next chunk overwrites. */
+/** Yields each chunk's blocks. The buffers are reused for the next chunk. */
 async function* chunksOf(file: FileHandle, size: number): AsyncGenerator<Buffer[]> {
   const chunk = Buffer.alloc(CHUNK_BYTES);
   const blocks = Array.from({ length: BLOCKS_PER_CHUNK }, (_, i) =>

@@ -1,4 +1,4 @@
-// Snapshots of btrfs, which take the same short time however many files there are.
+// btrfs snapshots, which take constant time regardless of the number of files.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -14,18 +14,17 @@ const ROOT_INODE = 256;
 
 type Environment = Pick<VolumeEnvironment, "dir" | "clock">;
 
-/** What has to be snapshot for some folders, and where each of them is then. */
+/** The subvolumes to snapshot, and the path of each source inside the snapshots. */
 export interface SnapshotPlan {
   subvolumes: string[];
   paths: string[];
 }
 
-/** Whether the path is on btrfs. */
 export function isBtrfs(path: string): boolean {
   return statfsSync(path).type >>> 0 === BTRFS;
 }
 
-/** Undefined unless snapshots would have all that is in these folders or files. */
+/** Returns undefined unless snapshots would capture these directories or files completely. */
 export async function planSnapshots(
   context: StepContext,
   folders: string[],
@@ -52,7 +51,7 @@ export async function planSnapshots(
   return output?.length === 0 ? { subvolumes: [...subvolumes], paths } : undefined;
 }
 
-/** Returns whether all were taken, which they are not on another disk than the data root's. {@link removeSnapshots} removes them. */
+/** Returns false if a snapshot fails, as it does outside the data root's file system. Clean up with {@link removeSnapshots}. */
 export async function takeSnapshots(context: StepContext, { subvolumes }: SnapshotPlan): Promise<boolean> {
   for (const root of subvolumes) {
     const snapshot = snapshotOf(context, root);
@@ -72,21 +71,21 @@ export async function takeSnapshots(context: StepContext, { subvolumes }: Snapsh
 /** Removes the snapshots, if there are any. */
 export async function removeSnapshots({ dir, clock }: Environment): Promise<void> {
   const all = join(dir, "snapshots");
-  const ofRelease3 = join(dir, "snapshot");
+  const legacyPath = join(dir, "snapshot");
   const paths = (existsSync(all) ? readdirSync(all) : []).map((name) => join(all, name, DATA));
   const context = { clock, signal: new AbortController().signal };
-  for (const path of [...paths, ofRelease3].filter(existsSync))
+  for (const path of [...paths, legacyPath].filter(existsSync))
     await runProgram(context, ["btrfs", "subvolume", "delete", path]);
   await removeTree(all);
 }
 
-/** Undefined if the path is mounted from elsewhere within its subvolume. */
+/** Finds the root of the path's subvolume. Undefined if the path is under a bind mount of only a part of it. */
 function subvolumeOf(path: string): string | undefined {
   if (statSync(path).ino === ROOT_INODE) return path;
   return path === "/" || isMountPoint(path) ? undefined : subvolumeOf(dirname(path));
 }
 
-/** Always the same, since restic finds the previous backup by its path. */
+/** The snapshot's path is deterministic, since restic finds the previous backup by path. */
 function snapshotOf({ dir }: Environment, subvolume: string): string {
   return join(dir, "snapshots", createHash("sha256").update(subvolume).digest("hex").slice(0, 24), DATA);
 }

@@ -1,9 +1,9 @@
-// What a pass of a copy has to know of its source.
+// Scans the source of a volume copy before each pass.
 import { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { StepContext } from "./environment.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram } from "./programs.ts";
 
-/** The size for a first pass, and the changed files for a later one. */
+/** Returns the total size for the first pass, and the list of changed files for later ones. */
 export async function changesOf(
   context: StepContext,
   path: string,

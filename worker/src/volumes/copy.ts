@@ -1,4 +1,4 @@
-// The side of a move that gets the data.
+// The receiving side of a volume move.
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
 import { dataVolume, findVolume, requireUnused } from "./volume.ts";
 
-/** One pass from another node's volume into the operation's scratch volume, which is on disk afterwards. */
+/** Runs one copy pass from another node's volume into the operation's scratch volume, and syncs it to disk. */
 export function copy(outer: StepContext, request: Copy): Promise<void> {
   return withinRoom(outer, async (context) => {
     const { bytes, labels } = request.offered;
@@ -36,7 +36,7 @@ export function copy(outer: StepContext, request: Copy): Promise<void> {
   });
 }
 
-/** The same from a volume or folder of this node. Returns when the pass began. */
+/** Like {@link copy}, from a local volume or directory. Returns the start time of the pass. */
 export async function copyLocally(outer: StepContext, request: LocalCopy): Promise<number> {
   const { from, to, labels, last } = request;
   const first = request.changedSince === 0;
@@ -71,11 +71,11 @@ export async function applyChanges(
   run: (options: string[]) => Promise<void>,
 ): Promise<void> {
   const pass = async (options: string[]): Promise<void> => {
-    // A change in place would also reach the other names of a file, which the source may have separated.
+    // An in-place update would also change a file's other hard links, which may be separate files in the source by now.
     const linked = await outputOf(context, ["find", to, "-type", "f", "-links", "+1", "-print", "-quit"]);
     await run([...options, ...(linked ? [] : ["--inplace"])]);
   };
-  // Size and time do not show every change: two may fall into one tick of the clock, and programs set times back.
+  // Size and mtime miss some changes: two may fall into one clock tick, and programs reset timestamps.
   if (changed.length > 0) {
     const list = join(context.tempDir, "changed");
     writeFileSync(list, changed);

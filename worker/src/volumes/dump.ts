@@ -1,4 +1,4 @@
-// A service's own commands that write its data as one file, and read that file.
+// Runs a service's own dump and restore commands, which write its data to a single file and read it back.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -15,16 +15,16 @@ import { lastLines } from "./programs.ts";
 
 /** The name of the file in a snapshot. */
 export const DUMP_FILE = "dump";
-/** The name of the file beside it that says how it is restored. */
+/** The metadata file next to the dump, with the restore command. */
 export const RECIPE_FILE = "restore.json";
 const SILENCE_MS = 600_000;
 const MAX_RESTORE_MS = 24 * 3_600_000;
-/** On trial, a restore command has this long, and a millisecond more for each of so many bytes. */
-const TRIAL = { ms: 30 * 60_000, bytesPerMs: 1_000 };
+/** Timeout of the restore command in a restore test: a base time, plus a share for the dump's size. */
+const RESTORE_TEST_TIMEOUT = { ms: 30 * 60_000, bytesPerMs: 1_000 };
 /** Runs the command in `$0`. Where the shell can, a pipeline fails if one of its commands does. */
 const RUN = '(set -o pipefail) 2>/dev/null && set -o pipefail; (eval "$0")';
 /** A dump shares its container with the database, which gets the CPU first and is killed last. An image may lack renice. */
-const YIELD = `{ echo ${BACKGROUND_RESOURCES.oomScoreAdj} >/proc/self/oom_score_adj; renice -n 10 -p $$; } >/dev/null 2>&1`;
+const LOWER_PRIORITY = `{ echo ${BACKGROUND_RESOURCES.oomScoreAdj} >/proc/self/oom_score_adj; renice -n 10 -p $$; } >/dev/null 2>&1`;
 const SIGKILLED = 137;
 const STDOUT = 1;
 
@@ -36,23 +36,23 @@ export async function writeDump(
   path: string,
 ): Promise<void> {
   const { engine, clock, random } = context;
-  // An output that ends with this is whole, whatever has happened to the engine meanwhile.
+  // A random end marker proves that the output is complete, even if the engine restarted meanwhile.
   const mark = Buffer.from(random.bytes(16)).toString("hex");
   const oomKillsBefore = oomKillCount();
-  const cmd = ["/bin/sh", "-c", `${YIELD}; ${RUN} && printf %s "$1"`, dump.dumpCommand, mark];
+  const cmd = ["/bin/sh", "-c", `${LOWER_PRIORITY}; ${RUN} && printf %s "$1"`, dump.dumpCommand, mark];
   const { id } = await engine.containers.execCreate(
     ExecCreateRequest.fromPartial({ containerId, cmd, stdout: true, stderr: true }),
   );
   await using file = await open(path, "w", 0o600);
-  let [size, end, errors, heardAt] = [0, "", "", clock.now()];
+  let [size, end, errors, lastOutputAt] = [0, "", "", clock.now()];
   const check = () => {
-    if (clock.now() - heardAt > SILENCE_MS)
+    if (clock.now() - lastOutputAt > SILENCE_MS)
       throw failure("the dump command has printed nothing for 10 minutes");
   };
   const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
   await watched(context, SILENCE_MS / 10, check, async ({ signal }) => {
     for await (const [stream, data] of framesOf(socket, signal)) {
-      heardAt = clock.now();
+      lastOutputAt = clock.now();
       if (stream !== STDOUT) errors = (errors + data).slice(-4096);
       else {
         await file.writeFile(data);
@@ -71,13 +71,13 @@ export async function writeDump(
   await file.truncate(size - mark.length);
 }
 
-/** What is stored with a dump. It leaves out the environment, which has passwords, since every node can read it. */
+/** The metadata stored with a dump. Omits the environment, which has passwords, since every node can read the repository. */
 export function recipeOf({ restoreCommand, target, container }: Dump): string {
   const subpath = container?.mounts.find((mount) => mount.target === target)?.subpath;
   return JSON.stringify({ restoreCommand, target, subpath, image: container?.image, user: container?.user });
 }
 
-/** How to restore the dump in a folder: by the command that was stored with it, in the service's container if there still is one. */
+/** Combines the restore command stored with a dump with the service's current container spec, if the service still exists. */
 export function restorerOf(folder: string, current: Dump | undefined): Dump | undefined {
   const path = join(folder, RECIPE_FILE);
   if (!existsSync(path)) return current?.restoreCommand ? current : undefined;
@@ -97,7 +97,7 @@ export function restorerOf(folder: string, current: Dump | undefined): Dump | un
   });
 }
 
-/** Fills an empty volume by the restore command, in a container of the service's image that has nothing else. */
+/** Fills an empty volume by running the restore command in an isolated container of the service's image. */
 export async function readDump(
   context: StepContext,
   dump: Dump,
@@ -106,12 +106,12 @@ export async function readDump(
   trial: boolean,
 ): Promise<void> {
   const { engine, signal } = context;
-  const timeoutMs = trial ? Math.round(TRIAL.ms + statSync(path).size / TRIAL.bytesPerMs) : MAX_RESTORE_MS;
+  const timeoutMs = trial ? Math.round(RESTORE_TEST_TIMEOUT.ms + statSync(path).size / RESTORE_TEST_TIMEOUT.bytesPerMs) : MAX_RESTORE_MS;
   const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container;
   const mount = mounts.find(({ target }) => target === dump.target)!;
   await context.ensureImage(image, registryAuth, signal);
   if (mount.subpath !== "") mkdirSync(join(volume.mountpoint, mount.subpath), { recursive: true });
-  // for the container's user; the folder above it is root's alone
+  // readable for the container's user; only root can enter the parent directory
   chmodSync(path, 0o444);
   const spec = ContainerSpec.fromPartial({
     ...{ image, env, user, groups, shmSize },
@@ -130,25 +130,25 @@ export async function readDump(
   const { id } = await engine.containers.create({ name: restoreContainerName(context), spec });
   try {
     await engine.containers.start({ id });
-    const late = AbortSignal.timeout(timeoutMs);
+    const deadline = AbortSignal.timeout(timeoutMs);
     const wait = engine.containers.wait(
       { id, condition: "not-running" },
-      { signal: AbortSignal.any([signal, late]), timeoutMs: 2 * timeoutMs },
+      { signal: AbortSignal.any([signal, deadline]), timeoutMs: 2 * timeoutMs },
     );
     let exitCode = -1;
     try {
       for await (const { kind } of wait) if (kind?.$case === "result") exitCode = kind.value.exitCode;
     } catch (error) {
-      if (!late.aborted) throw error;
+      if (!deadline.aborted) throw error;
     }
     signal.throwIfAborted();
     if (exitCode === 0) return;
     await throwIfOomKilled(context, id, "the restore command");
-    const said = await lastOutput(context, id);
-    const how = late.aborted
+    const output = await lastOutput(context, id);
+    const how = deadline.aborted
       ? `timed out after ${Math.round(timeoutMs / 60_000)} minutes`
       : `exited with code ${exitCode}`;
-    throw failure(`the restore command ${how}${said && `: ${said}`}`);
+    throw failure(`the restore command ${how}${output && `: ${output}`}`);
   } finally {
     await removeRestoreContainer(context);
   }
@@ -159,9 +159,9 @@ export async function lastOutput({ engine, signal }: StepContext, id: string): P
   const { socket } = await engine.containers.logs(
     LogsRequest.fromPartial({ id, stdout: true, stderr: true, tail: 5 }),
   );
-  let said = "";
-  for await (const [, data] of framesOf(socket, signal)) said += data;
-  return lastLines(said, 4);
+  let output = "";
+  for await (const [, data] of framesOf(socket, signal)) output += data;
+  return lastLines(output, 4);
 }
 
 /** Removes the container of the operation's restore command, if there is one. */
@@ -171,7 +171,7 @@ export async function removeRestoreContainer(context: StepContext): Promise<void
     .catch(unless("no_such_container"));
 }
 
-/** The name of the container in which the operation runs a restore command, or tries a service. */
+/** The name of the container in which the operation runs a restore command or a restore test. */
 export function restoreContainerName({ operationId }: StepContext): string {
   return `creel-restore-${operationId}`;
 }

@@ -5,19 +5,19 @@ import type { IdentitySource } from "@creel/shared/tls";
 import type { EngineClient } from "../engine/client.ts";
 import type { Places } from "../places/places.ts";
 
-/** What a node needs for backups, restores and moves of volumes. */
+/** Dependencies of a node's volume backups, restores and moves. */
 export interface VolumeEnvironment {
   engine: EngineClient;
   places: Places;
   /** The path of creel-engine, which is also the relay of moves. */
   engineBinary: string;
-  /** Where a dockerd of this node would listen, and where creeld does. The first may be a link to the second. */
+  /** The sockets of this node's dockerd, if any, and of creeld. The first may be a symlink to the second. */
   sockets?: { docker: string; own: string | undefined };
   doDockerStep?(context: StepContext, step: DockerStep): Promise<Partial<DockerResult> | undefined>;
   identity: IdentitySource;
-  /** For dumps and restic's cache; on the file system of the volumes. */
+  /** Working directory for dumps and restic's cache, on the volumes' file system. */
   dir: string;
-  /** For keys; in memory. */
+  /** In-memory directory for keys. */
   runDir: string;
   ensureImage(ref: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void>;
   /** Sends the node's description, with its volumes, to the managers. */
@@ -33,19 +33,19 @@ export interface VolumeEnvironment {
   logger: Logger;
 }
 
-/** What one step works with. */
+/** The context of one step of a volume operation. */
 export interface StepContext extends VolumeEnvironment {
   operationId: string;
   /** An empty folder on disk, which is removed after the step. */
   tempDir: string;
-  /** Aborts, with the error to throw, when the step has to end. */
+  /** Aborts when the step is cancelled; the reason is the error to throw. */
   signal: AbortSignal;
   progress(text: string): void;
   /** As `Step.waitsForLocks`. */
   waitsForLocks?: boolean | undefined;
 }
 
-/** A failure that another attempt would not mend. */
+/** Builds an error that is not worth retrying. */
 export function failure(message: string): CreelError {
   return new CreelError("operation_failed", { message });
 }
@@ -59,15 +59,15 @@ export async function watched<T>(
 ): Promise<T> {
   const abort = new AbortController();
   let ended = false;
-  const look = async () => {
+  const poll = async () => {
     try {
       await check();
-      if (!ended) timer = context.clock.after(ms, look);
+      if (!ended) timer = context.clock.after(ms, poll);
     } catch (error) {
       abort.abort(error);
     }
   };
-  let timer = context.clock.after(ms, look);
+  let timer = context.clock.after(ms, poll);
   try {
     return await work({ ...context, signal: AbortSignal.any([context.signal, abort.signal]) });
   } finally {

@@ -1,4 +1,4 @@
-// Folders and files of the node that tasks mount. A restore fills a folder beside one, and then exchanges them.
+// Host directories and files that tasks bind-mount. A restore fills a staging directory next to one, and then swaps them.
 
 import * as fs from "node:fs";
 import { hostname } from "node:os";
@@ -11,13 +11,13 @@ import { DATA } from "./mirror.ts";
 import { isMountPoint, isOwnEntry } from "./mount-points.ts";
 import { dataVolume, move, type Place, requireUnused } from "./volume.ts";
 
-/** The folder, or the volume that was created at this time (0: at any). */
+/** Resolves a host path or a volume name. A volume must have been created at `createdAt` (0: any time). */
 export async function placeNamed(context: StepContext, name: string, createdAt: number): Promise<Place> {
   await context.places.require(name, "read");
   return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
 }
 
-/** The folder or file at this path, which has to be there. */
+/** Returns the directory or regular file at this path; throws if there is none. */
 export function dataFolder(path: string): Place {
   const stats = fs.statSync(path, { throwIfNoEntry: false });
   if (!stats) throw failure(`${path} is missing on ${hostname()}`);
@@ -28,17 +28,17 @@ export function dataFolder(path: string): Place {
   return { name: path, mountpoint: resolved(path) };
 }
 
-/** Where the operation puts a folder's new content: on its file system, so that it can be renamed. */
+/** The operation's staging directory for a host path. It is on the same file system, so that it can be renamed. */
 export function stageOf({ operationId }: StepContext, name: string): string {
-  return beside(resolved(name), `creel-scratch-${operationId}`);
+  return siblingPath(resolved(name), `creel-scratch-${operationId}`);
 }
 
-/** Whether the operation has written its plan for this folder, which it then follows to the end. */
+/** Whether the swap's plan file exists. From then on the swap is always completed, even after a crash. */
 export function hasBegunExchange(context: StepContext, name: string): boolean {
   return fs.existsSync(join(stageOf(context, name), "plan"));
 }
 
-/** Gives a folder the staged content, or that of `taken`. Returns where its former content is, if it had any. */
+/** Swaps in the staged content, or the path `taken`. Returns where the previous content is retained; empty if there was none. */
 export async function installFolder(
   context: StepContext,
   name: string,
@@ -46,7 +46,7 @@ export async function installFolder(
   taken: string | undefined,
 ): Promise<string> {
   const [path, stage] = [resolved(name), stageOf(context, name)];
-  const [from, kept] = [taken ?? join(stage, DATA), beside(path, suffix)];
+  const [from, kept] = [taken ?? join(stage, DATA), siblingPath(path, suffix)];
   if (!hasBegunExchange(context, name)) {
     if (!fs.existsSync(from)) throw failure(`${from} was removed from ${hostname()}`);
     await requireUnused(context, { name, mountpoint: path });
@@ -58,14 +58,14 @@ export async function installFolder(
   return fs.existsSync(kept) ? kept : "";
 }
 
-/** Completes an exchange that has begun, and removes the stage. */
+/** Completes an interrupted swap, and removes the staging directory. */
 export async function tidyFolder(context: StepContext, name: string): Promise<void> {
   const stage = stageOf(context, name);
   if (hasBegunExchange(context, name)) exchange(resolved(name), stage);
   await removeTree(stage);
 }
 
-/** Does what is left of the stage's plan. */
+/** Performs the remaining renames of the plan file. Idempotent. */
 function exchange(path: string, stage: string): void {
   const [from = "", kept = ""] = fs.readFileSync(join(stage, "plan"), "utf8").split("\0");
   if (!fs.existsSync(from)) return;
@@ -94,13 +94,13 @@ function moveEntries(from: string, to: string): void {
     if (!isOwnEntry(name.toString())) fs.renameSync(inside(from, name), inside(to, name));
 }
 
-function beside(path: string, suffix: string): string {
+function siblingPath(path: string, suffix: string): string {
   return isMountPoint(path) && fs.statSync(path).isDirectory()
     ? join(path, `.creel-${suffix}`)
     : `${path}.${suffix}`;
 }
 
-/** The path without links, if it exists. */
+/** Resolves symlinks, if the path exists. */
 export function resolved(path: string): string {
   return fs.existsSync(path) ? fs.realpathSync(path) : path;
 }

@@ -8,25 +8,25 @@ import { isOwnEntry } from "./mount-points.ts";
 import { LARGE_BYTES, patchFile } from "./patch.ts";
 import { runProgram } from "./programs.ts";
 
-/** btrfs and XFS. */
-const CLONING = [0x9123683e, 0x58465342];
+/** File system magic numbers of btrfs and XFS. */
+const REFLINK_FILE_SYSTEMS = [0x9123683e, 0x58465342];
 /** Each file costs a process or a connection. rsync copies the smaller ones beyond this count. */
 const MAX_FILES = 256;
 
 type Context = Pick<StepContext, "tempDir" | "clock" | "signal">;
 
-/** A regular file with one name. Its path is relative, and has a character for each byte. */
+/** A regular file without hard links. The path is relative, and holds raw bytes as Latin-1. */
 export interface SizedFile {
   path: string;
   bytes: number;
 }
 
-/** The path as Node and the arguments of programs take it. */
+/** Converts a Latin-1 byte string to the UTF-8 path that Node and program arguments need. */
 export function decoded(path: string): string {
   return Buffer.from(path, "latin1").toString();
 }
 
-/** The files that get this treatment. Their paths are UTF-8, and match only themselves as patterns of rsync. */
+/** Selects the files to clone or patch, largest first. Skips paths with invalid UTF-8 or rsync pattern characters. */
 export function largest(files: SizedFile[]): string[] {
   return files
     .filter(({ path, bytes }) => bytes >= LARGE_BYTES && !/[*?[\\\n\r\ufffd]/.test(decoded(path)))
@@ -68,14 +68,14 @@ export async function copyLarge(
   return (await runProgram(context, ["cp", "-aT", source, target], { lowPriority })).code === 0;
 }
 
-/** A link that a task has made must not lead out of the copy. */
+/** Guards against a task's symlink that leads out of the copy. */
 async function isRealFolder(path: string): Promise<boolean> {
   // rsync creates a missing one
   return (await realpath(path).catch(() => "")) === path && statSync(path).isDirectory();
 }
 
 function mayClone(path: string): boolean {
-  return CLONING.includes(statfsSync(path).type >>> 0);
+  return REFLINK_FILE_SYSTEMS.includes(statfsSync(path).type >>> 0);
 }
 
 /** Fails between two file systems, and on an XFS without reflinks. */

@@ -1,4 +1,4 @@
-// What joins the rsyncs of two nodes: `creel-engine relay` on each, or creeld itself if one of them has an older release.
+// The transport between the rsyncs of two nodes: `creel-engine relay` on each, or creeld itself if one runs an older release.
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Duplex } from "node:stream";
@@ -7,7 +7,7 @@ import { connectForHandOver, connectForTransfer, type HandedOver } from "@creel/
 import type { VolumeEnvironment } from "./environment.ts";
 import { type ProgramOptions, startProgram } from "./programs.ts";
 
-/** How the rsync that gets the data reaches the other one. */
+/** How the receiving rsync connects to the sending one. */
 export interface Link {
   /** rsync's "remote shell". */
   shell: string;
@@ -29,8 +29,8 @@ export async function openLink(
         env: { ENGINE: engineBinary },
         descriptor: connection.descriptor,
         onStart(rsync) {
-          const lines = createInterface({ input: control(rsync, connection) });
-          // rsync reports the end of the relay
+          const lines = createInterface({ input: handOverTo(rsync, connection) });
+          // rsync reports a relay that has exited
           lines.on("line", (line) => onReceived(Number(line))).on("error", () => {});
         },
       },
@@ -54,7 +54,7 @@ export async function openLink(
   };
 }
 
-/** Joins a program or a socket to the other node. The relay ends with the returned stream, and that with the relay. */
+/** Relays a program or socket to the other node. Closing the returned stream stops the relay, and vice versa. */
 export function startRelay(
   engineBinary: string,
   local: NonNullable<ProgramOptions["joinedTo"]>,
@@ -65,14 +65,14 @@ export function startRelay(
     descriptor: connection.descriptor,
     joinedTo: local,
   });
-  const stream = control(relay, connection);
+  const stream = handOverTo(relay, connection);
   relay.on("error", () => stream.destroy());
   relay.stderr.resume();
   return stream.resume();
 }
 
-/** Leaves the connection to a process that was started with it, and gives that the secret. */
-function control(child: ChildProcessWithoutNullStreams, connection: HandedOver): Duplex {
+/** Hands the connection over to the child that inherited it, sends it the secret, and returns its control stream. */
+function handOverTo(child: ChildProcessWithoutNullStreams, connection: HandedOver): Duplex {
   connection.release();
   const stream = child.stdio[3] as Duplex;
   stream.on("error", () => {}).write(connection.secret);

@@ -1,4 +1,4 @@
-// The pieces of logs in the repository, and which of them the retention keeps.
+// Stores, lists and expires WAL in the repository. Each restic snapshot holds one contiguous range of segments, a `LogPiece`.
 import { hostname } from "node:os";
 import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Repository, RepositorySnapshot, type Retention } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -7,27 +7,27 @@ import type { StepContext } from "./environment.ts";
 import { type Listed, store, tagOf, unescaped } from "./repository.ts";
 import { restic } from "./restic.ts";
 
-const LOG = "creel-log";
+const WAL_TAG = "creel-log";
 const DAY_MS = 24 * 3_600_000;
 
-/** A piece with its snapshot. */
+/** A WAL range with the id of its snapshot. */
 export interface StoredPiece extends LogPiece {
   id: string;
 }
 
-/** The tag of the pieces that a cluster has stored, and may remove. */
+/** The tag of the WAL ranges that a cluster has uploaded, and may therefore remove. */
 export function ownerTag(clusterId: string, writer: string): string {
   return `log-of=${clusterId}~${writer}`;
 }
 
-/** The files of a piece on its receiver, and whose they are. */
+/** A receiver's directory of segments to upload, and its owner. */
 export interface Staged extends Pick<RepositorySnapshot, "series" | "clusterId" | "writer"> {
   folderId: string;
   path: string;
   lockMarker: string;
 }
 
-/** Stores the staged files of a receiver. */
+/** Uploads a receiver's staged segments as a snapshot. */
 export async function storePiece(
   context: StepContext,
   repository: Repository,
@@ -37,11 +37,11 @@ export async function storePiece(
   const tags = Object.entries({ chain: chainId, from, to, sure, until }).map(
     ([key, value]) => `${key}=${value}`,
   );
-  // of the snapshots with one host name, the last has all that the others have
+  // among snapshots with the same host name, the latest is a superset of the others
   const host = ["@log", series, chainId, from, hostname(), folderId].join(":");
   await store(context, repository, {
     as: RepositorySnapshot.fromPartial({ series: host, clusterId, writer }),
-    tags: [LOG, ownerTag(clusterId, writer), ...tags],
+    tags: [WAL_TAG, ownerTag(clusterId, writer), ...tags],
     path,
     content: true,
     urgent: true,
@@ -49,11 +49,11 @@ export async function storePiece(
   });
 }
 
-/** The pieces that have this tag too, without those that later ones repeat. */
+/** Lists the WAL ranges with this tag, omitting snapshots that a later upload supersedes. */
 export async function listPieces(
   context: StepContext,
   repository: Repository,
-  tag = LOG,
+  tag = WAL_TAG,
 ): Promise<StoredPiece[]> {
   // without --group-by, restic 0.19.0 returns one snapshot in all
   const args = [
@@ -61,7 +61,7 @@ export async function listPieces(
     "--json",
     "--no-lock",
     "--tag",
-    `${LOG},${tag}`,
+    `${WAL_TAG},${tag}`,
     "--group-by",
     "host",
     "--latest",
@@ -71,10 +71,10 @@ export async function listPieces(
   return groups
     .flatMap(({ snapshots }) => snapshots)
     .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
-    .map(pieceOf);
+    .map(walRangeOf);
 }
 
-function pieceOf(listed: Listed): StoredPiece {
+function walRangeOf(listed: Listed): StoredPiece {
   const number = (key: string) => Number(tagOf(listed, key));
   const [from, to, sure, until] = [number("from"), number("to"), number("sure"), number("until")];
   const series = unescaped(listed.hostname).split(":").slice(1, -4).join(":");
@@ -83,8 +83,8 @@ function pieceOf(listed: Listed): StoredPiece {
 }
 
 /**
- * What keeps each span whole over the days of `keep.daily`, and back to the oldest of the last `keep.last` backups: the base backups that
- * must stay whatever the retention says of them, and the pieces that none of that needs.
+ * Keeps each recovery window intact for `keep.daily` days, and back to the oldest of the last `keep.last` backups. Returns the
+ * base backups that must be retained regardless of the retention policy, and the WAL ranges that are no longer needed.
  */
 export function retainSpans<Piece extends LogPiece>(
   snapshots: RepositorySnapshot[],
@@ -94,26 +94,26 @@ export function retainSpans<Piece extends LogPiece>(
   const bySeries = Map.groupBy(snapshots, ({ series }) => series);
   const bases = new Set<string>();
   const neededFrom = new Map<string, number>();
-  const spans = spansOf(snapshots, pieces);
-  for (const span of spans) {
-    const series = span.bases[0]?.series ?? "";
+  const windows = spansOf(snapshots, pieces);
+  for (const recoveryWindow of windows) {
+    const series = recoveryWindow.bases[0]?.series ?? "";
     const oldestOfLast = bySeries.get(series)?.slice(-keep.last)[0]?.time ?? 0;
     const since = spared.includes(series) ? 0 : Math.min(now - keep.daily * DAY_MS, oldestOfLast);
-    const isWanted = span.until >= since || span.bases.some(({ time }) => time >= since);
-    const first = isWanted ? baseFor(span, since) : undefined;
+    const isWanted = recoveryWindow.until >= since || recoveryWindow.bases.some(({ time }) => time >= since);
+    const first = isWanted ? baseFor(recoveryWindow, since) : undefined;
     if (!first) continue;
     bases.add(first.id);
     const { chainId, start } = first.base;
     neededFrom.set(chainId, Math.min(start, neededFrom.get(chainId) ?? start));
   }
-  const hasSpan = new Set(spans.map(({ log }) => log.chainId));
+  const chainsWithWindow = new Set(windows.map(({ log }) => log.chainId));
   const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
   const expired = [...byChain].flatMap(([chainId, all]) => {
     const from = neededFrom.get(chainId);
     if (from !== undefined) return all.filter(({ to }) => to < from);
-    // its first base backup may be to come
+    // the chain's first base backup may still be pending
     const isRecent = all.some(({ until }) => until === 0 || until >= now - Math.max(1, keep.daily) * DAY_MS);
-    return isRecent && !hasSpan.has(chainId) ? [] : all;
+    return isRecent && !chainsWithWindow.has(chainId) ? [] : all;
   });
   return { bases, expired };
 }

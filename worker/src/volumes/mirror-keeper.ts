@@ -1,4 +1,4 @@
-// Mirrors have room only while nothing else needs it.
+// Mirrors (mirror.ts) are a cache: they are evicted when their disk space is needed.
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,15 +8,15 @@ import type { VolumeEnvironment } from "./environment.ts";
 import { FREE_FOR_STANDBY, Mirror, mirrorsIn, STANDBY } from "./mirror.ts";
 import { freeShare } from "./room.ts";
 
-/** So much of the disk has to be free for mirrors to stay until the next backup. */
+/** The share of the disk that must be free for mirrors to be retained until the next backup. */
 const FREE_TO_KEEP = 0.2;
 const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
-/** How often it looks at the room, and at whether mirrors are still of use. */
-const LOOK_MS = { room: 1_000, use: 60_000 };
+/** Poll intervals for free disk space (`room`) and for obsolete mirrors (`use`). */
+const POLL_MS = { room: 1_000, use: 60_000 };
 
 type Environment = Pick<VolumeEnvironment, "dir" | "clock" | "logger">;
 
-/** Removes a node's mirrors when the disk fills or they are of no use, also while a backup works with others. */
+/** Evicts mirrors that are obsolete or when the disk fills, even while a backup is using other mirrors. */
 export class MirrorKeeper {
   readonly #environment: Environment;
   readonly #inUse = new Set<string>();
@@ -27,10 +27,10 @@ export class MirrorKeeper {
 
   constructor(environment: Environment) {
     this.#environment = environment;
-    this.#lookLater();
+    this.#schedulePoll();
   }
 
-  /** Runs work with the mirrors of these paths, which stay meanwhile. */
+  /** Runs `work` with the mirrors of these paths, which are protected from eviction meanwhile. */
   async using<T>(sources: string[], work: (mirrors: Mirror[]) => Promise<T>, purpose = ""): Promise<T> {
     const mirrors = sources.map((source) => new Mirror(this.#environment, source, purpose));
     for (const { dir } of mirrors) this.#inUse.add(dir);
@@ -40,14 +40,14 @@ export class MirrorKeeper {
     } finally {
       for (const { dir } of mirrors) this.#inUse.delete(dir);
       await this.trim();
-      this.#lookLater();
+      this.#schedulePoll();
     }
   }
 
-  /** Removes those that are of no use, and as many as it takes to leave room beside so many more bytes. */
+  /** Evicts obsolete mirrors, and as many others as needed to keep enough space free after `bytes` more are written. */
   trim(bytes = 0): Promise<void> {
     this.#trimmed = this.#trimmed
-      .then(() => this.#remove(bytes))
+      .then(() => this.#evict(bytes))
       .catch((error: unknown) =>
         this.#environment.logger.warn({ error: messageOf(error) }, "could not remove a volume's mirror"),
       );
@@ -59,7 +59,7 @@ export class MirrorKeeper {
     this.#timer?.cancel();
   }
 
-  async #remove(bytes: number): Promise<void> {
+  async #evict(bytes: number): Promise<void> {
     const { clock } = this.#environment;
     this.#trimmedAt = clock.now();
     for (const dir of this.#all()) {
@@ -70,7 +70,7 @@ export class MirrorKeeper {
         clock.now() - progress.mtimeMs < MAX_UNUSED_MS &&
         existsSync(readFileSync(join(dir, "source"), "utf8"));
       if (isUseful && freeShare(dir, bytes) >= this.#freeToKeep(dir)) continue;
-      // first, so that a part of it never counts as a mirror
+      // first, so that a partly deleted mirror never counts as valid
       await rm(join(dir, "progress"), { force: true });
       await removeTree(dir);
     }
@@ -86,15 +86,15 @@ export class MirrorKeeper {
     return existsSync(all) ? readdirSync(all).map((name) => join(all, name)) : [];
   }
 
-  /** A node without mirrors does not wake up for them. */
-  #lookLater(): void {
+  /** No timer runs on a node without mirrors. */
+  #schedulePoll(): void {
     const { clock, dir } = this.#environment;
     this.#timer?.cancel();
     if (this.#isStopped || this.#all().length === 0) return;
-    this.#timer = clock.after(LOOK_MS.room, async () => {
-      const isDue = Math.abs(clock.now() - this.#trimmedAt) >= LOOK_MS.use;
+    this.#timer = clock.after(POLL_MS.room, async () => {
+      const isDue = Math.abs(clock.now() - this.#trimmedAt) >= POLL_MS.use;
       if (isDue || (existsSync(dir) && freeShare(dir) < FREE_TO_KEEP)) await this.trim();
-      this.#lookLater();
+      this.#schedulePoll();
     });
   }
 }

@@ -19,53 +19,53 @@ import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 /** The name of the stored folder in every snapshot of files. */
 export const DATA = "_data";
 
-/** The purpose of the mirrors of standby copies. A backup may work on its own for hours. */
+/** The `purpose` of mirrors for standby copies. They are separate because a backup may occupy its mirror for hours. */
 export const STANDBY = "standby";
-/** A backup can do without a mirror, but a standby copy cannot. So its mirror is made, and stays, while this share of the disk is free. */
+/** Free disk share needed to create and retain a standby's mirror. Lower than for a backup, which can work without one. */
 export const FREE_FOR_STANDBY = 0.1;
 
 const RSYNC = ["rsync", ...EXACT_COPY, "--whole-file", ...OWN_ENTRIES.map((name) => `--exclude=/${name}`)];
-/** What tells find's entries apart, and changes with each change of them. */
+/** A `find -printf` format that identifies an entry, and changes whenever the entry does. */
 const IDENTITY = "%D %i %s %C@ %T@\\n";
-/** Passes are repeated until one or its copying is this short, or it is not much shorter than the one before. */
+/** Passes repeat until one pass, or its copy phase, is this short, or until they stop getting much shorter. */
 const SHORT_MS = { pass: 1_500, copying: 500 };
 const MAX_PASSES = 5;
 /** The share of the disk that has to stay free to make a backup's mirror. */
 const FREE_TO_MAKE = 0.12;
-/** A mirror that takes no more than this share of the free room is made on a fuller disk too. */
+/** A mirror that needs at most this share of the free space is created even on a fuller disk. */
 const SMALL_SHARE = 0.25;
 
 type Context = Pick<StepContext, "dir" | "tempDir" | "clock" | "signal">;
 
-/** What a mirror has. Paths are relative, and have a character for each byte. */
+/** How far a mirror is up to date. Paths are relative, and hold raw bytes as Latin-1. */
 interface Progress {
-  /** It has all changes before this time. */
+  /** The mirror contains all changes before this time. */
   since: number;
-  /** The inode of each folder: one that is renamed changes no time of the files in it. */
+  /** Each directory's inode, to detect renames, which do not change the timestamps of the files inside. */
   folders: Map<string, string>;
 }
 
-/** What a look at the source has found. */
+/** The result of a scan of the source. */
 interface Changes {
   folders: Map<string, string>;
   /** The folders whose entries have changed. */
   touched: string[];
-  /** The size is 0 unless it is a regular file with one name. */
+  /** The changed non-directories. The size is 0 except for regular files without hard links. */
   files: SizedFile[];
 }
 
 /** The mirror of one folder or file. */
 export class Mirror {
-  /** The copy. */
+  /** The path of the copied data. */
   readonly path: string;
-  /** It has the copy, and what is known of it. */
+  /** The directory that contains the copy and its metadata. */
   readonly dir: string;
   readonly #source: string;
   readonly #purpose: string;
-  /** A backup can wait for an idle CPU. Any other copy is due at a time, also on a busy node. */
+  /** A backup can wait for an idle CPU. Other copies have a deadline, even on a busy node. */
   readonly #lowPriority: boolean;
   #progress: Progress | undefined;
-  /** What this pass reads: the source, or a snapshot of it. */
+  /** The path that the current pass reads: the source, or a snapshot of it. */
   #from: string;
   /** The folders with large files that get their owners and modes in the last pass. */
   #unfinished = new Set<string>();
@@ -86,11 +86,11 @@ export class Mirror {
     this.path = join(this.dir, DATA);
   }
 
-  /** Copies while the source changes, until little is left. Throws if the disk has no room for that. */
+  /** Copies the live source in passes, until few changes remain. Throws if there is not enough disk space. */
   async fill(context: Context): Promise<void> {
     refuseMounts(this.path);
     this.#from = this.#source;
-    this.#progress = await this.#stored();
+    this.#progress = await this.#loadProgress();
     await rm(join(this.dir, "progress"), { force: true });
     if (!this.#isFolder()) {
       if (!lstatSync(this.path, { throwIfNoEntry: false })?.isFile()) await this.#begin(context);
@@ -98,30 +98,30 @@ export class Mirror {
     }
     let [before, isFilled] = [Number.POSITIVE_INFINITY, false];
     for (let passes = 0; passes < MAX_PASSES; passes++) {
-      const began = context.clock.now();
+      const startedAt = context.clock.now();
       await flush(context, this.#source);
       const [all, unchanged] = [join(context.tempDir, "all"), join(context.tempDir, "unchanged")];
-      const changes = await this.#look(context, { all, unchanged });
+      const changes = await this.#scan(context, { all, unchanged });
       const isKnown = this.#progress !== undefined && (await this.#hasSeen(context, unchanged));
-      const looked = context.clock.now();
+      const scannedAt = context.clock.now();
       const cloned = passes === 0 && !this.#progress ? await this.#begin(context) : [];
-      let isWhole = !this.#progress || (await this.#copy(context, changes, true));
+      let isComplete = !this.#progress || (await this.#copy(context, changes, true));
       const everything = ["-r", "--delete", ...cloned.map((name) => `--exclude=/${name}`)];
-      // all by size and time, for a mirror that is new, and for changes that the times do not show
-      if (!isKnown) isWhole = (await this.#rsync(context, everything, true)) && isWhole;
-      if (!isWhole) continue;
+      // compare everything by size and mtime, for a new mirror or changes that the ctime scan missed
+      if (!isKnown) isComplete = (await this.#rsync(context, everything, true)) && isComplete;
+      if (!isComplete) continue;
       isFilled = true;
-      const copying = context.clock.now() - looked;
+      const copying = context.clock.now() - scannedAt;
       await rename(all, join(this.dir, "seen"));
-      this.#progress = { since: began - FILE_TIME_LAG_MS, folders: await this.#present(context, changes) };
-      const took = context.clock.now() - began;
+      this.#progress = { since: startedAt - FILE_TIME_LAG_MS, folders: await this.#copiedFolders(context, changes) };
+      const took = context.clock.now() - startedAt;
       if (took < SHORT_MS.pass || copying < SHORT_MS.copying || took > 0.7 * before) return;
       before = took;
     }
     if (!isFilled) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
   }
 
-  /** Copies the rest, while nothing writes to the source, or from a snapshot of it. */
+  /** Runs the final pass. Either the source's writers must be paused, or a `snapshot` of it must be given. */
   async finish(context: Context, snapshot?: string): Promise<void> {
     refuseMounts(this.path);
     this.#from = snapshot ?? this.#source;
@@ -131,12 +131,12 @@ export class Mirror {
       await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#from, this.path]);
       return;
     }
-    const changes = await this.#look(context);
+    const changes = await this.#scan(context);
     await this.#copy(context, changes, false);
     this.#progress.folders = changes.folders;
   }
 
-  /** Throws unless the disk has room for it, with so many more bytes. */
+  /** Throws unless enough of the disk stays free after `bytes` more are written. */
   requireSpace(bytes = 0): void {
     const free = freeShare(this.dir, bytes);
     if (this.#purpose === STANDBY && free < FREE_FOR_STANDBY)
@@ -147,7 +147,7 @@ export class Mirror {
       throw failure(`${hostname()} has no disk space for a copy`);
   }
 
-  /** Notes what it has, for the next backup. That of a single file stays only with `always`. */
+  /** Saves the mirror's progress for the next backup. The mirror of a single file is deleted instead, unless `always` is set. */
   async keep(always = false): Promise<void> {
     if (!this.#progress && !always) return await this.remove();
     const { since = 0, folders = [] } = this.#progress ?? {};
@@ -171,8 +171,8 @@ export class Mirror {
     return statSync(this.#source).isDirectory();
   }
 
-  /** A mirror is not written through to the disk, so it does not count after the machine has restarted. */
-  async #stored(): Promise<Progress | undefined> {
+  /** Loads the saved progress. A mirror is not synced to disk, so it is invalid after a reboot. */
+  async #loadProgress(): Promise<Progress | undefined> {
     try {
       const [boot, since, folders, unfinished] = JSON.parse(
         await readFile(join(this.dir, "progress"), "utf8"),
@@ -180,7 +180,7 @@ export class Mirror {
       this.#unfinished = new Set(unfinished);
       return boot === bootId() && this.#isFolder() ? { since, folders: new Map(folders) } : undefined;
     } catch {
-      // there is none, or it was cut off
+      // the file is missing or truncated
       return undefined;
     }
   }
@@ -199,7 +199,7 @@ export class Mirror {
     return cloned;
   }
 
-  /** Whether the last pass has seen all these entries as they are. It has not if the clock was wrong, or another disk was mounted. */
+  /** Whether the last pass saw all these entries in their current state. False after a wrong clock or a change of disks. */
   async #hasSeen(context: Context, entries: string): Promise<boolean> {
     const seen = join(this.dir, "seen");
     if (!existsSync(seen)) return false;
@@ -209,8 +209,10 @@ export class Mirror {
     return code === 0 && output?.length === 0;
   }
 
-  /** `lists`: files that get the {@link IDENTITY} of each entry, and of each that seems unchanged. */
-  async #look(context: Context, lists: { all?: string; unchanged?: string } = {}): Promise<Changes> {
+  /**
+   * Scans the source for changes. `lists` names files that receive the {@link IDENTITY} of all entries, and of unchanged ones.
+   */
+  async #scan(context: Context, lists: { all?: string; unchanged?: string } = {}): Promise<Changes> {
     const changed = this.#progress ? changedAfter(this.#progress.since) : ["-false"];
     const listing = (file: string | undefined) => (file ? ["-fprintf", file, IDENTITY] : ["-true"]);
     const expression = [
@@ -233,13 +235,13 @@ export class Mirror {
     return changes;
   }
 
-  /** Without the folders that were away while they were to be copied. */
-  async #present(context: Context, { folders }: Changes): Promise<Map<string, string>> {
+  /** The scanned directories that exist in the mirror, excluding those that vanished during the copy. */
+  async #copiedFolders(context: Context, { folders }: Changes): Promise<Map<string, string>> {
     const copied = new Set(await find(context, this.path, ["-type", "d", "-printf", "%P\\0"]));
     return new Map([...folders].filter(([path]) => copied.has(path)));
   }
 
-  /** Returns whether all was copied. Size and time do not show every change, so files are copied whatever these are. */
+  /** Copies the changed files regardless of size and mtime, which miss some changes. Returns whether everything was copied. */
   async #copy(context: Context, { folders, touched, files }: Changes, isLive: boolean): Promise<boolean> {
     const moved = [...folders].flatMap(([path, inode]) =>
       this.#progress?.folders.get(path) === inode ? [] : path,
@@ -265,7 +267,7 @@ export class Mirror {
     const hasFolders = await run(
       [...new Set([...touched, ...moved, ...unfinished])].map(inside),
       "--delete",
-      // rsync would rewrite a large file that has changed again, which the next pass has anyway
+      // rsync would rewrite a large file that has changed again, which the next pass handles anyway
       ...(isLive ? [`--max-size=${LARGE_BYTES - 1}`] : []),
     );
     if (!isLive) this.#unfinished.clear();
@@ -297,7 +299,7 @@ export class Mirror {
   }
 }
 
-/** What find prints, with a character for each byte. Files may vanish meanwhile. */
+/** Runs find, and returns its NUL-separated output as Latin-1. Tolerates files that vanish meanwhile. */
 async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
   const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
   if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))

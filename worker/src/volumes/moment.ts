@@ -8,8 +8,8 @@ import { confirmationTags, list, type StoreOptions, store } from "./repository.t
 import { forget } from "./retention.ts";
 
 /**
- * Snapshots that are made together. They become backups with one further snapshot, which confirms them: without it they are never
- * listed or restored, whether or not they could be removed.
+ * restic snapshots that form one backup. They are committed by a final confirmation snapshot. Without it they are never listed
+ * or restored, even if they could not be removed.
  */
 export class Moment {
   readonly #context: StepContext;
@@ -31,16 +31,16 @@ export class Moment {
     };
     if (options.urgent) onWork();
     const snapshot = await store(context, this.#repository, { ...options, as, onWork });
-    // only the last one of a volume is confirmed
+    // only a volume's last snapshot is confirmed
     this.#stored = [...this.#stored.filter(({ volume }) => volume !== as.volume), snapshot];
   }
 
-  /** Stores files that are changing, which only makes the next pass short. */
+  /** Uploads files that are still changing. The draft is not a backup; it only shortens the next pass. */
   async storeDraft(as: RepositorySnapshot, path: string): Promise<void> {
     await store(this.#context, this.#repository, { as, path, draft: true, isMountPoint: isMountPoint(path) });
   }
 
-  /** Makes the snapshots backups. */
+  /** Commits the group by writing its confirmation snapshot. */
   async confirm(): Promise<RepositorySnapshot[]> {
     const path = mkdtempSync(join(this.#context.tempDir, "confirmation-"));
     writeFileSync(join(path, "snapshots"), this.#stored.map(({ id }) => `${id}\n`).join(""));
@@ -52,14 +52,14 @@ export class Moment {
     return this.#stored;
   }
 
-  /** Tries to remove the snapshots, also if the step was ended, since plain restic would take them for the latest. */
+  /** Tries to remove the snapshots, even if the step was cancelled, since plain restic would treat them as the latest backup. */
   async withdraw(): Promise<void> {
     if (!this.#mayHaveSnapshots) return;
-    const own = { ...this.#context, signal: new AbortController().signal };
+    const uncancellable = { ...this.#context, signal: new AbortController().signal };
     try {
-      await forget(own, this.#repository, await list(own, this.#repository, [`moment=${this.#id}`]));
+      await forget(uncancellable, this.#repository, await list(uncancellable, this.#repository, [`moment=${this.#id}`]));
     } catch (error) {
-      own.logger.warn(
+      uncancellable.logger.warn(
         { error: messageOf(error) },
         "the snapshots of a failed backup stay until the next prune",
       );

@@ -1,4 +1,4 @@
-// The side of a move that has the data: it lets one other node read a volume with rsync.
+// The sending side of a volume move. An offer lets one other node read a volume with rsync, authorized by a random ticket.
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -17,9 +17,9 @@ import { OWN_ENTRIES } from "./mount-points.ts";
 import { requireProgram, startProgram } from "./programs.ts";
 import { dataVolume, requireUnused } from "./volume.ts";
 
-/** An offer ends when nobody has used it for so long. */
+/** An offer expires after being unused for this long. */
 const IDLE_MS = 600_000;
-/** The characters with which a connection of another node begins. */
+/** Length of the ticket that another node sends at the start of a connection. */
 export const TICKET_LENGTH = 32;
 const TICKET_TIMEOUT_MS = 30_000;
 
@@ -37,11 +37,11 @@ type Tickets = Pick<Offered, "ticket" | "relayTicket" | "blockTicket">;
 
 interface OpenOffer extends Tickets {
   nodeId: string;
-  /** What `blockTicket` reads. */
+  /** The path that is served for `blockTicket`. */
   data: string | undefined;
-  /** The command that starts rsync, if any. */
+  /** An optional command prefix for rsync. */
   wrapper: string[];
-  /** rsync's configuration. */
+  /** Path of the rsync daemon's configuration file. */
   file: string;
   expiry?: Timer;
 }
@@ -56,7 +56,7 @@ export class Offers {
     this.#environment = environment;
   }
 
-  /** Returns the ticket with which the node reads the volume, and what it has to know for this pass. */
+  /** Offers a volume. Returns the tickets, and the size or changed files for this pass. */
   async add(context: StepContext, offer: Offer): Promise<Offered> {
     await context.places.require(offer.volume, "read");
     const volume = await dataVolume(context, offer.volume, offer.createdAt);
@@ -72,7 +72,7 @@ export class Offers {
     return this.#add(path, nodeId);
   }
 
-  /** The same for a mirror, whose large files the node can also read by blocks. */
+  /** Offers a mirror, whose large files the node can also read block by block. */
   addMirror({ dir, path }: Mirror, nodeId: string): Tickets {
     return this.#add(dir, nodeId, path);
   }
@@ -105,8 +105,8 @@ export class Offers {
     return tickets;
   }
 
-  /** Serves a connection of another node, which begins with a ticket. `takes` gets those of other kinds. */
-  serve(socket: TLSSocket, nodeId: string, takes: (ticket: string) => boolean): void {
+  /** Serves another node's connection, which begins with a ticket. Unknown tickets are passed to `fallback`. */
+  serve(socket: TLSSocket, nodeId: string, fallback: (ticket: string) => boolean): void {
     const timer = this.#environment.clock.after(TICKET_TIMEOUT_MS, () => socket.destroy());
     this.#track(socket);
     const onReadable = () => {
@@ -130,7 +130,7 @@ export class Offers {
           socket.pipe(rsync.stdin);
           return rsync.stdout.pipe(socket);
         });
-      else if (!attempt(() => takes(ticket))) socket.destroy();
+      else if (!attempt(() => fallback(ticket))) socket.destroy();
     };
     socket.on("readable", onReadable);
   }

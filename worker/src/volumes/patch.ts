@@ -10,7 +10,7 @@ export const LARGE_BYTES: number = 1 << 20;
 const BYTES = { read: 2 << 20, skip: 64 << 10, page: 4 << 10 };
 const READERS = 3;
 
-/** Gives the copy of a large file the source's content and time. Returns false for a file that is left to rsync. */
+/** Updates a large file's copy in place, writing only differing pages, and sets its mtime. False if rsync must copy it. */
 export async function patchFile(
   context: Pick<StepContext, "signal" | "clock">,
   from: string,
@@ -68,17 +68,17 @@ export async function writeAt(file: FileHandle, data: Buffer, position: number):
     done += (await file.write(data, done, data.length - done, position + done)).bytesWritten;
 }
 
-/** Undefined unless it is a large file with one name, which no link of a task has led out of the folder. */
+/** Opens a large regular file without hard links. Undefined for anything else, or if a symlink redirects the path. */
 export async function openLarge(
   folder: string,
   name: string,
   flags: number,
 ): Promise<FileHandle | undefined> {
-  // rsync deals with what has vanished
+  // rsync handles a file that has vanished
   const stats = await lstat(join(folder, name)).catch(() => undefined);
   if (!stats?.isFile() || stats.nlink > 1 || stats.size < LARGE_BYTES || stats.mtimeMs < 0) return undefined;
   const path = join(await realpath(folder), name);
-  // likewise
+  // rsync handles a file that cannot be opened
   const file = await open(path, flags | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => undefined);
   if (file && (await readlink(`/proc/self/fd/${file.fd}`)) === path && (await file.stat()).isFile())
     return file;

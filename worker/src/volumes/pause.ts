@@ -8,7 +8,7 @@ import { failure, type StepContext, type VolumeEnvironment, watched } from "./en
 import { type Place, usersOf } from "./volume.ts";
 
 const MAX_QUEUED = 100;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 /** The engine ends a pause this long after its limit, in case creeld hangs. */
 const ENGINE_MARGIN_MS = 2_000;
 const RESUME_RETRY_MS = 1_000;
@@ -16,12 +16,12 @@ const RESUME_ATTEMPTS = 600;
 
 type Environment = Pick<VolumeEnvironment, "engine" | "dir" | "clock">;
 
-/** Backups and standby copies share the journal of paused containers. */
-const turns = new Semaphore(1, MAX_QUEUED);
+/** Serializes pauses, because backups and standby copies share the journal of paused containers. */
+const pauseLock = new Semaphore(1, MAX_QUEUED);
 
-/** Runs `work` while all that write to these places are paused, for at most `limitMs`. Throws if something may have written meanwhile. */
+/** Runs `work` with all writers of these places paused, for at most `limitMs`. Throws if anything may have written meanwhile. */
 export const whilePaused: typeof pauseFor = (context, places, limitMs, work, remedy) =>
-  turns.run(() => asOwnPause(() => pauseFor(context, places, limitMs, work, remedy)), context.signal);
+  pauseLock.run(() => asOwnPause(() => pauseFor(context, places, limitMs, work, remedy)), context.signal);
 
 async function pauseFor(
   context: StepContext,
@@ -44,7 +44,7 @@ async function pauseFor(
       `${running.includes(id) ? "paused" : state?.status} ${state?.startedNanos}`,
     ]),
   );
-  const confirm = async () => {
+  const requireSameWriters = async () => {
     const now = await findWriters();
     const changed = now.find(
       ({ id, state }) =>
@@ -55,9 +55,9 @@ async function pauseFor(
         message: `a container of volume ${names} started or stopped during its backup`,
       });
   };
-  const [began, paused] = [clock.now(), running.length > 0];
+  const [startedAt, paused] = [clock.now(), running.length > 0];
   const check = () => {
-    if (!paused || clock.now() < began + limitMs) return confirm();
+    if (!paused || clock.now() < startedAt + limitMs) return requireSameWriters();
     throw failure(
       `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: ${remedy}`,
     );
@@ -66,15 +66,15 @@ async function pauseFor(
   if (paused) writeFileSync(journalOf(context), running.join("\n"));
   try {
     for (const id of running) await engine.containers.pauseFor({ id, limitMs: limitMs + ENGINE_MARGIN_MS });
-    await watched(context, LOOK_MS, check, (inner) => work(inner, paused));
+    await watched(context, POLL_MS, check, (inner) => work(inner, paused));
     await check();
   } finally {
     await resumePaused(context);
   }
-  return { paused, pausedFor: paused ? clock.now() - began : 0 };
+  return { paused, pausedFor: paused ? clock.now() - startedAt : 0 };
 }
 
-/** Resumes the containers that a backup has paused, also one of an earlier creeld. */
+/** Resumes the containers in the journal, including those paused by a previous creeld. */
 export async function resumePaused(environment: Environment): Promise<void> {
   const { engine, clock } = environment;
   const journal = journalOf(environment);

@@ -1,3 +1,5 @@
+// Runs external programs, such as rsync, restic and find, for volume operations.
+
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { hostname } from "node:os";
 import { basename, isAbsolute } from "node:path";
@@ -9,22 +11,21 @@ import { oomKillCount, outOfMemory } from "./out-of-memory.ts";
 
 const MAX_OUTPUT = 32 << 20;
 const MAX_ERRORS = 16 << 10;
-/** For a program to clean up after it was interrupted. */
+/** Time between SIGINT and SIGKILL. */
 const GRACE_MS = 3_000;
 /** Otherwise a program would inherit creeld's protection from the OOM killer. A relay keeps it: it is small, and commits may wait for it. */
 const KILLED_FIRST = ["choom", "-n", String(BACKGROUND_RESOURCES.oomScoreAdj), "--"];
 const LOW_PRIORITY = ["nice", "-n", "10", "ionice", "-c", "2", "-n", "7"];
 const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** How to run a program. */
 export interface ProgramOptions {
   cwd?: string;
   /** The program gets none of creeld's variables but PATH. */
   env?: Record<string, string>;
   lowPriority?: boolean;
-  /** Becomes its descriptor 4. */
+  /** Passed to the program as file descriptor 4. */
   descriptor?: number;
-  /** Each of the two programs reads what the other writes, and creeld has no part in that any more. */
+  /** Connects the program's stdin and stdout directly to these streams, bypassing creeld. */
   joinedTo?: Pick<ChildProcessWithoutNullStreams, "stdin" | "stdout">;
   /** Gets the standard output, which is not collected then. */
   onOutput?(text: string): void;
@@ -33,28 +34,26 @@ export interface ProgramOptions {
   onStart?(child: ChildProcessWithoutNullStreams): void;
 }
 
-/** How a program has ended. */
 export interface Ended {
   code: number;
   /** Undefined if it was too long. */
   output: Buffer | undefined;
-  /** The end of its standard error. */
+  /** The tail of the standard error. */
   errors: string;
 }
 
-/** Whether this node has the program. */
 export function isInstalled(program: string): boolean {
   return findProgram(program, PATH) !== undefined;
 }
 
 /** The path of the program; throws unless this node has it. */
-export function requireProgram(program: string, itsPackage = program): string {
+export function requireProgram(program: string, packageName = program): string {
   const path = findProgram(program, PATH);
-  if (!path) throw failure(`${program} is not installed on ${hostname()}: install the package ${itsPackage}`);
+  if (!path) throw failure(`${program} is not installed on ${hostname()}: install the package ${packageName}`);
   return path;
 }
 
-/** Starts a program that ends with creeld, so that it cannot go on writing while the next creeld does. */
+/** Starts a program that is killed when creeld exits, so that it cannot write concurrently with the next creeld. */
 export function startProgram(
   command: string[],
   options: ProgramOptions = {},
@@ -76,11 +75,11 @@ export function startProgram(
       cwd: options.cwd ?? "/",
       env: { PATH, LC_ALL: "C", ...options.env },
       stdio: [joinedTo?.stdout ?? "pipe", joinedTo?.stdin ?? "pipe", "pipe", "pipe", descriptor ?? "ignore"],
-      // without a terminal, ssh asks nobody
+      // without a controlling terminal, ssh cannot prompt
       detached: true,
     },
   );
-  // Node has made no pipes then, and reports the error later, when nobody would listen.
+  // Out of file descriptors, Node creates no pipes and emits the error later, when there would be no listener.
   if (!child.stdio) {
     child.on("error", () => {});
     throw new CreelError("internal", {
@@ -91,7 +90,7 @@ export function startProgram(
   return child as ChildProcessWithoutNullStreams;
 }
 
-/** Runs a program to its end. If the context's signal aborts, it ends the program, and then throws the signal's reason. */
+/** Runs a program until it exits. If the context's signal aborts, kills the program and throws the signal's reason. */
 export async function runProgram(
   { signal, clock }: Pick<StepContext, "signal" | "clock">,
   command: string[],
@@ -117,7 +116,7 @@ export async function runProgram(
     try {
       process.kill(-child.pid!, name);
     } catch {
-      // it has ended
+      // it has already exited
     }
   };
   let killer: { cancel(): void } | undefined;
@@ -165,7 +164,7 @@ export function lastLines(text: string, count = 3): string {
   return [...new Set(lines.filter((line) => line !== ""))].slice(-count).join("; ").slice(-600);
 }
 
-/** find's test for what has changed after this time. */
+/** The `find` arguments that match entries whose ctime is after this time. */
 export function changedAfter(time: number): string[] {
   return ["-newerct", `@${(time / 1000).toFixed(3)}`];
 }
@@ -174,8 +173,8 @@ export function changedAfter(time: number): string[] {
 export const FILE_TIME_LAG_MS = 1_000;
 
 /**
- * Writes the changes of a file system to its disk. A file that is mapped into memory gets a new time only at the first change after
- * that.
+ * Syncs the path's file system. This also makes the next write to a memory-mapped file update its timestamps, which further
+ * writes to an already dirty page do not.
  */
 export async function flush(context: Pick<StepContext, "signal" | "clock">, path: string): Promise<void> {
   await outputOf(context, ["sync", "-f", path]);

@@ -1,4 +1,4 @@
-// What Creel keeps in a repository of restic, and how it finds it again.
+// Stores and lists Creel's backups in a restic repository. Their metadata is encoded in snapshot tags and host names.
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
@@ -9,16 +9,16 @@ import { OWN_ENTRIES } from "./mount-points.ts";
 import { lastLines } from "./programs.ts";
 import { restic } from "./restic.ts";
 
-/** The tag of a backup. One that also has the tag `moment` counts only with its confirmation. */
+/** Tags a backup. If it belongs to a consistency group (the tag `moment`), it is valid only with the group's confirmation. */
 export const BACKUP = "creel";
-/** The tag of the snapshot that confirms those of its moment, and has their sizes. */
+/** Tags the snapshot that commits a consistency group, and records its members' sizes. */
 export const CONFIRMATION = "creel-confirmation";
-/** The tag of a first pass over files that were changing: it only makes the next pass short. */
+/** Tags a first pass over changing files, which only serves to shorten the next pass. */
 export const DRAFT = "creel-unfinished";
 
-/** What restic says if the previous snapshot refers to data that a repair has taken out. */
+/** restic's errors when the parent snapshot refers to data that a repair has removed. */
 const LOST_PARTS = /not found in the repository index|could not be loaded/;
-/** restic 0.14 prints that, and many other errors, without their text. */
+/** restic 0.14 prints those errors, and many others, without their text. */
 const UNNAMED_ERROR = '"error":{},"during":"archival"';
 
 /** A snapshot as restic lists it. */
@@ -29,30 +29,28 @@ export interface Listed {
   tags?: string[];
 }
 
-/** How to store a folder. */
 export interface StoreOptions {
-  /** Without `id`, `time` and `bytes`. */
+  /** The snapshot's metadata, without `id`, `time` and `bytes`. */
   as: RepositorySnapshot;
-  /** The snapshot has this folder under its own name, or with `content` only what is in it. */
+  /** The directory to store under its own name or, with `content`, as the snapshot's root. */
   path: string;
   content?: boolean;
-  /** It may have what restores keep in a mount point, which is left out. */
+  /** Excludes the directories that restores create inside a mount point. */
   isMountPoint?: boolean;
-  /** When the files were as they are; default: now. */
+  /** The time at which the files were captured; default: now. */
   time?: number;
-  /** Files may change or vanish meanwhile. The result is no backup. */
+  /** Tolerates files that change or vanish. The result does not count as a backup. */
   draft?: boolean;
-  /** Tasks wait for it. */
+  /** Runs at normal priority, because tasks are waiting. */
   urgent?: boolean;
-  /** Instead of those of a backup. */
+  /** Replaces the default backup tags. */
   tags?: string[];
   /** Called once restic has opened the repository: from then on it may leave a snapshot. */
   onWork?(): void;
-  /** For work beside the node's backups: its own file for {@link locking}. */
+  /** A separate marker file for {@link withLockRecovery}, for work that runs concurrently with the node's backups. */
   lockMarker?: string;
 }
 
-/** The repository's keys. */
 export async function keysOf(
   context: StepContext,
   repository: Repository,
@@ -60,7 +58,7 @@ export async function keysOf(
   return JSON.parse(await restic(context, repository, ["key", "list", "--json", "--no-lock"]));
 }
 
-/** The id of the key that opens the repository. With the user's password, the repository and that key are made if need be. */
+/** Returns the id of the nodes' key. Given the user's password, first creates the repository and that key if needed. */
 export async function openRepository(
   context: StepContext,
   repository: Repository,
@@ -110,7 +108,7 @@ export async function listSnapshots(
   return backupsAmong(await list(context, repository, [BACKUP, CONFIRMATION]));
 }
 
-/** Those of the snapshots that are backups. */
+/** Selects and parses the snapshots that are valid backups. */
 export function backupsAmong(all: Listed[]): RepositorySnapshot[] {
   const confirmations = new Map(
     all.filter(({ tags }) => tags?.includes(CONFIRMATION)).map((each) => [tagOf(each, "moment"), each]),
@@ -148,7 +146,7 @@ export function confirmationTags(snapshots: RepositorySnapshot[]): string[] {
 const sizeKey = (id: string): string => `bytes-${id.slice(0, 8)}`;
 /** restic separates tags by commas, and trims them. */
 const escaped = (text: string): string => text.replace(/[%,\s]/g, encodeURIComponent);
-/** The text of a tag or host name. */
+/** Decodes a percent-encoded tag or host name. */
 export const unescaped = (text: string): string =>
   text.replace(/(%[\dA-F]{2})+/g, (code) => Buffer.from(code.replaceAll("%", ""), "hex").toString());
 
@@ -179,7 +177,7 @@ export async function store(
     const done = /"percent_done":([\d.]+)/.exec(text)?.[1];
     if (done && !urgent) context.progress(`uploading: ${Math.floor(100 * Number(done))} %`);
   };
-  // each cluster with this id has series of its own, so that no retention counts another's snapshots
+  // clusters that share an id write separate series, so that one's retention never counts another's snapshots
   const host = `${escaped(as.series)}${as.writer && `~${as.writer}`}`;
   const args = ["backup", "--json", "--host", host, "--tag", tags.join()];
   if (options.time) args.push("--time", new Date(time).toISOString().slice(0, 19).replace("T", " "));
@@ -216,7 +214,10 @@ export async function list(context: StepContext, repository: Repository, tags: s
   return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
 }
 
-/** Runs work that locks the repository. Only this node can tell at once that the lock of an earlier attempt is stale. */
+/**
+ * Runs work that locks the repository. The marker file shows that an earlier attempt did not finish, so its stale lock is
+ * removed first. Only this node can recognize that lock as stale immediately.
+ */
 export async function locking(
   context: StepContext,
   repository: Repository,

@@ -23,14 +23,14 @@ import {
   runProgram,
 } from "./programs.ts";
 
-/** restic tries a repository that is away for many minutes. It is ended when it has done next to nothing for so long. */
+/** restic retries an unreachable repository for many minutes, so it is killed after this long with almost no I/O or CPU use. */
 const STALL_MS = 45_000;
 const MIN_BYTES = 64 << 10;
 const MIN_BUSY_MS = 5_000;
-const LOOK_MS = 3_000;
-/** For the upload of a database's log to end. */
+const POLL_MS = 3_000;
+/** How long to wait for a lock held by a WAL upload. */
 const LOCK_WAIT_MS = 120_000;
-/** What restic says of data that is missing in the repository, or is not what was stored. */
+/** restic's errors for missing or corrupt data in the repository. */
 const DAMAGE =
   /ciphertext verification|invalid data returned|does not match|not found in (the )?(repository|index)|unknown blob|<data\/\w+>.*(no such file|does not exist|EOF|too short)/i;
 
@@ -52,18 +52,18 @@ export async function restic(
   return output.toString();
 }
 
-/** Like {@link restic}, for a command whose failure is an answer. */
+/** Like {@link restic}, but returns a non-zero exit code instead of throwing. */
 export async function runRestic(
   context: StepContext,
   repository: Repository,
   args: string[],
   options: ProgramOptions,
 ): Promise<Ended> {
-  const ended = await attempt(context, repository, args, options);
-  if (ended.code === 0 || !/already locked/.test(ended.errors)) return ended;
+  const result = await attempt(context, repository, args, options);
+  if (result.code === 0 || !/already locked/.test(result.errors)) return result;
   await attempt(context, repository, ["unlock"], {});
   const { clock, signal, waitsForLocks } = context;
-  for (const end = clock.now() + (waitsForLocks ? LOCK_WAIT_MS : 0); ; await sleep(clock, LOOK_MS, signal)) {
+  for (const end = clock.now() + (waitsForLocks ? LOCK_WAIT_MS : 0); ; await sleep(clock, POLL_MS, signal)) {
     const again = await attempt(context, repository, args, options);
     if (again.code === 0 || !/already locked/.test(again.errors) || clock.now() >= end) return again;
   }
@@ -123,20 +123,20 @@ async function attempt(
     return join(keys, name);
   };
   let pid = 0;
-  let said = "";
+  let stderr = "";
   let last = { at: context.clock.now(), bytes: 0, time: 0 };
   const check = () => {
     // newer versions retry this for minutes, although their init creates the bucket
-    if (args[0] !== "init" && /bucket does not exist/.test(said))
+    if (args[0] !== "init" && /bucket does not exist/.test(stderr))
       throw new CreelError("repository_missing", { message: missingText(repository) });
     const now = { at: context.clock.now(), ...activityOf(pid) };
     if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_BUSY_MS) last = now;
     if (now.at - last.at < STALL_MS) return;
     const where = `the repository ${shownRepository(repository.location)}`;
-    const cause = said && `: ${withoutSecrets(repository, lastLines(said, 1))}`;
+    const cause = stderr && `: ${withoutSecrets(repository, lastLines(stderr, 1))}`;
     const message = `${where} has been unavailable for ${STALL_MS / 1000} s on ${hostname()}${cause}`;
-    // restic also tries again and again to read a damaged file
-    throw args[0] === "restore" && DAMAGE.test(said)
+    // restic also keeps retrying to read a damaged file
+    throw args[0] === "restore" && DAMAGE.test(stderr)
       ? new CreelError("backup_damaged", { message })
       : failure(message);
   };
@@ -144,7 +144,7 @@ async function attempt(
     // restic reads this variable only from 0.16 on
     const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
     const command = [path, ...sshOptions(repository, file), ...roots, ...args];
-    return await watched(context, LOOK_MS, check, (inner) =>
+    return await watched(context, POLL_MS, check, (inner) =>
       runProgram(inner, command, {
         ...options,
         env,
@@ -152,7 +152,7 @@ async function attempt(
           pid = child.pid!;
         },
         onErrors(text) {
-          said = text;
+          stderr = text;
           options.onErrors?.(text);
         },
       }),
@@ -162,7 +162,7 @@ async function attempt(
   }
 }
 
-/** The bytes that a process has read and written, and the milliseconds for which it has had a processor or waited for one. */
+/** A process's total I/O in bytes, and the milliseconds that it has spent running or waiting for a CPU. */
 function activityOf(pid: number): { bytes: number; time: number } {
   const sum = (file: string, pattern: RegExp) => {
     const [, a = 0, b = 0] =
@@ -178,7 +178,7 @@ function orElse<T>(read: () => T, otherwise: T): T {
   try {
     return read();
   } catch {
-    // the process has ended, or its line was cut off
+    // the process has exited, or the line was truncated
     return otherwise;
   }
 }
@@ -187,23 +187,23 @@ type Cause = "operation_failed" | "repository_missing" | "repository_password_wr
 
 function causeOf(repository: Repository, errors: string): [Cause, string] {
   const where = shownRepository(repository.location);
-  const said = withoutSecrets(repository, asText(errors));
+  const stderr = withoutSecrets(repository, asText(errors));
   const failed = (text: string): [Cause, string] => ["operation_failed", text];
-  if (/wrong password/.test(said))
+  if (/wrong password/.test(stderr))
     return ["repository_password_wrong", `the password of the repository ${where} is wrong`];
-  if (/no space left|disk quota exceeded/i.test(said))
+  if (/no space left|disk quota exceeded/i.test(stderr))
     return failed(
-      `not enough disk space for restic on ${hostname()} or in the repository ${where}: ${lineWith(said, /no space left|disk quota/i)}`,
+      `not enough disk space for restic on ${hostname()} or in the repository ${where}: ${lineWith(stderr, /no space left|disk quota/i)}`,
     );
-  if (/already locked/.test(said))
+  if (/already locked/.test(stderr))
     return failed(
-      `the repository ${where} is locked: ${lineWith(said, /already locked/).replace(/^.*already locked /, "")}; a stale lock expires after 30 minutes`,
+      `the repository ${where} is locked: ${lineWith(stderr, /already locked/).replace(/^.*already locked /, "")}; a stale lock expires after 30 minutes`,
     );
-  const config = lineWith(said, /unable to open config file/);
+  const config = lineWith(stderr, /unable to open config file/);
   if (/no such file|does not exist|not found/i.test(config))
     return ["repository_missing", missingText(repository)];
   return failed(
-    `restic failed on ${hostname()}: ${config || lastLines(said.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`,
+    `restic failed on ${hostname()}: ${config || lastLines(stderr.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`,
   );
 }
 

@@ -1,4 +1,4 @@
-// What is removed from a repository: old backups, former keys, damaged files.
+// Removes expired backups, old keys and damaged packs from a repository.
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -21,7 +21,7 @@ import { isAtLeast, restic, runRestic } from "./restic.ts";
 const REFUSED_REMOVAL = /(Remove\(<(?!lock)|not removed|unable to remove).*(403|Forbidden|Access ?Denied)/i;
 const APPEND_ONLY = failure("the repository does not allow deletes");
 
-/** Removes the snapshots of this cluster that its retention does not keep, and frees their room. Returns all backups before that. */
+/** Applies the retention policy to this cluster's snapshots, and frees their space. Returns the backups as listed beforehand. */
 export async function prune(
   context: StepContext,
   repository: Repository,
@@ -42,27 +42,27 @@ export async function prune(
     ...own.filter(has(BACKUP)).filter(({ id }) => !isBackup.has(id)),
   ];
   const policy = Object.entries(keep).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
-  const ask = ["forget", "--dry-run", "--no-lock", "--json", "--group-by", "host", ...policy];
-  const appendOnly = await isRefused(() =>
+  const dryRunArgs = ["forget", "--dry-run", "--no-lock", "--json", "--group-by", "host", ...policy];
+  const appendOnly = await failsAsAppendOnly(() =>
     locking(context, repository, async () => {
-      // first, as they would count among the last ones
+      // remove drafts and unconfirmed snapshots first, or they would count towards --keep-last
       await forget(context, repository, rejected);
-      const answer = await restic(context, repository, [...ask, "--tag", `${BACKUP},cluster=${clusterId}`]);
-      const groups: { remove: Listed[] | null }[] = JSON.parse(answer || "null") ?? [];
+      const json = await restic(context, repository, [...dryRunArgs, "--tag", `${BACKUP},cluster=${clusterId}`]);
+      const groups: { remove: Listed[] | null }[] = JSON.parse(json || "null") ?? [];
       const old = new Set(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
-      const pieces = await listPieces(context, repository, ownerTag(clusterId, writer));
-      const spans = retainSpans(snapshots, pieces, { keep, spared, now: context.clock.now() });
+      const walRanges = await listPieces(context, repository, ownerTag(clusterId, writer));
+      const windows = retainSpans(snapshots, walRanges, { keep, spared, now: context.clock.now() });
       const kept = snapshots.filter(
-        ({ id, series }) => !old.has(id) || spared.includes(series) || spans.bases.has(id),
+        ({ id, series }) => !old.has(id) || spared.includes(series) || windows.bases.has(id),
       );
-      // the volumes of one moment stay or go together, with their confirmation
+      // a consistency group is retained or removed as a whole, with its confirmation
       const needed = new Set(kept.map(({ id, moment }) => moment || id));
       const expired = own.filter(
         (each) =>
           (isBackup.has(each.id) || has(CONFIRMATION)(each)) && !needed.has(tagOf(each, "moment") || each.id),
       );
-      // of each piece of a log, the last snapshot has all
-      const repeated = [
+      // the latest snapshot of each WAL range supersedes the earlier ones
+      const forgetSupersededArgs = [
         "forget",
         "--quiet",
         "--tag",
@@ -72,9 +72,9 @@ export async function prune(
         "--keep-last",
         "1",
       ];
-      if (pieces.length > 0) await removing(context, repository, repeated);
-      await forget(context, repository, [...expired, ...spans.expired]);
-      await removing(context, repository, ["prune", "--cleanup-cache"]);
+      if (walRanges.length > 0) await runDeletion(context, repository, forgetSupersededArgs);
+      await forget(context, repository, [...expired, ...windows.expired]);
+      await runDeletion(context, repository, ["prune", "--cleanup-cache"]);
     }),
   );
   return { snapshots, appendOnly };
@@ -86,10 +86,10 @@ export async function forget(
   repository: Repository,
   snapshots: Pick<Listed, "id">[],
 ): Promise<void> {
-  if (snapshots.length > 0) await removing(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
+  if (snapshots.length > 0) await runDeletion(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
 }
 
-/** Removes those of these keys that the repository has. */
+/** Removes these keys if they exist, except the one in use. */
 export async function removeKeys(
   context: StepContext,
   repository: Repository,
@@ -98,15 +98,15 @@ export async function removeKeys(
   const keys = (await keysOf(context, repository)).filter(
     ({ id, current }) => !current && ids.some((each) => isSameKey(each, id)),
   );
-  const appendOnly = await isRefused(async () => {
-    for (const { id } of keys) await removing(context, repository, ["key", "remove", id]);
+  const appendOnly = await failsAsAppendOnly(async () => {
+    for (const { id } of keys) await runDeletion(context, repository, ["key", "remove", id]);
   });
   return { appendOnly };
 }
 
 /**
- * Takes damaged packs out of the repository's index. restic stores nothing again that its index lists, so until then each new backup
- * would refer to them. Returns what is left for the user to do.
+ * Removes damaged packs from the repository's index. restic deduplicates against the index, so new backups would otherwise keep
+ * referring to them. Returns instructions for the user if it cannot repair them.
  */
 export async function repair(context: StepContext, repository: Repository): Promise<string> {
   context.progress("looking for damaged files in the repository");
@@ -119,7 +119,7 @@ export async function repair(context: StepContext, repository: Repository): Prom
   const packs = all.filter((pack) => named.some((id) => pack.startsWith(id)));
   const folder = /^(?:local:)?(\/.*)/.exec(repository.location)?.[1];
   if (packs.length > 0 && (await isAtLeast(context, 17))) {
-    await removing(context, repository, ["repair", "packs", ...packs], context.tempDir);
+    await runDeletion(context, repository, ["repair", "packs", ...packs], context.tempDir);
   } else if (packs.length > 0 && folder !== undefined) {
     mkdirSync(join(folder, "damaged"), { recursive: true, mode: 0o700 });
     for (const pack of packs) {
@@ -129,12 +129,15 @@ export async function repair(context: StepContext, repository: Repository): Prom
   } else if (packs.length > 0) {
     return `install restic 0.17 or newer, which repairs that, or move these files out of the repository's folder data: ${packs.join(" ")}`;
   }
-  await removing(context, repository, ["rebuild-index"]);
+  await runDeletion(context, repository, ["rebuild-index"]);
   return "";
 }
 
-/** Runs restic to remove something. It would try for minutes what an append-only repository refuses. */
-async function removing(
+/**
+ * Runs a restic command that deletes. Aborts as soon as an append-only repository rejects it, as restic would retry for
+ * minutes.
+ */
+async function runDeletion(
   context: StepContext,
   repository: Repository,
   args: string[],
@@ -149,7 +152,7 @@ async function removing(
   });
 }
 
-async function isRefused(work: () => Promise<void>): Promise<boolean> {
+async function failsAsAppendOnly(work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
     return false;

@@ -6,7 +6,7 @@ import { failure, type StepContext } from "./environment.ts";
 import { openLink } from "./link.ts";
 import { type Ended, lastLines, runProgram } from "./programs.ts";
 
-/** For every copy: owners, modes, times to the nanosecond, links, ACLs, extended attributes and holes. Not recursive. */
+/** rsync options that preserve owners, modes, nanosecond times, links, ACLs, extended attributes and holes. Not recursive. */
 export const EXACT_COPY: readonly string[] = [
   "-lptgoDHAXS",
   "--numeric-ids",
@@ -20,7 +20,7 @@ const OPTIONS = [...EXACT_COPY, "-a", "--blocking-io", "--timeout=60"];
 const INCOMPLETE = 23;
 export const VANISHED = 24;
 /** rsync's exit codes for a lost connection. */
-const CUT_OFF = [5, 10, 12, 30, 35];
+const CONNECTION_LOST = [5, 10, 12, 30, 35];
 
 /** Copies what another node has offered into a folder. */
 export async function rsync(
@@ -30,7 +30,7 @@ export async function rsync(
   to: string,
 ): Promise<void> {
   refuseMounts(to);
-  check(await withAclRetry(() => pull(context, request, options, to)), request, request.fromAddr);
+  throwIfFailed(await withAclRetry(() => pull(context, request, options, to)), request, request.fromAddr);
 }
 
 async function pull(context: StepContext, request: Copy, options: string[], to: string): Promise<Ended> {
@@ -57,30 +57,30 @@ export async function rsyncLocally(
 ): Promise<void> {
   refuseMounts(to);
   const command = ["rsync", ...OPTIONS, "--timeout=0", ...options, `${from}/`, `${to}/`];
-  check(await withAclRetry(() => runProgram(context, command)), request, hostname());
+  throwIfFailed(await withAclRetry(() => runProgram(context, command)), request, hostname());
 }
 
 /** rsync fails to read the default ACL of a folder that it has just replaced with a hard link. A second run finds the link. */
 export async function withAclRetry(run: () => Promise<Ended>): Promise<Ended> {
-  const ended = await run();
-  return ended.code !== 0 && ended.errors.includes("[generator] get_acl:") ? await run() : ended;
+  const result = await run();
+  return result.code !== 0 && result.errors.includes("[generator] get_acl:") ? await run() : result;
 }
 
 /** Whether rsync has skipped files, as it does when the source changes during the copy. */
 export function isPartial({ code, errors }: Pick<Ended, "code" | "errors">): boolean {
-  // rsync ends with this protocol error if all names of a hard-linked file have vanished.
+  // rsync exits with this protocol error if all links to a hard-linked file have vanished.
   return code === INCOMPLETE || code === VANISHED || errors.includes("Invalid packet at end of run");
 }
 
 type Pass = Pick<Copy, "volume" | "last">;
 
-function check({ code, errors }: Ended, { volume, last }: Pass, addr: string): void {
+function throwIfFailed({ code, errors }: Ended, { volume, last }: Pass, addr: string): void {
   if (code === 0) return;
   // first, since a file that cannot be created gives the same status as one that has changed
   if (/No space left|quota exceeded/.test(errors))
     throw failure(`not enough disk space on ${hostname()} for volume ${volume}`);
   if (!last && isPartial({ code, errors })) return;
   const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
-  if (CUT_OFF.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
+  if (CONNECTION_LOST.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
   throw failure(`the copy of volume ${volume} failed: ${message}`);
 }

@@ -1,4 +1,5 @@
-// A restore or a move fills a scratch volume. Its folder becomes that of the real volume only when it is whole.
+// A restore or move first fills a scratch volume. Only when that is complete is it installed: renamed to become the real
+// volume.
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { hostname } from "node:os";
@@ -24,9 +25,9 @@ import {
 } from "./volume.ts";
 
 /** The label with the name of the volume that a scratch volume is for. */
-const FOR = "creel.scratch-for";
+const SCRATCH_FOR_LABEL = "creel.scratch-for";
 
-/** The operation's scratch volume for a volume; it is created if need be. With `empty`, what it has is removed. */
+/** Gets or creates the operation's scratch volume for `name`. With `empty`, an existing one is recreated. */
 export async function scratchFor(
   context: StepContext,
   name: string,
@@ -36,19 +37,19 @@ export async function scratchFor(
   if (found && !existsSync(found.mountpoint)) throw failure(`volume ${name} is installed already`);
   if (found && !options.empty) return found;
   if (found) await removeVolume(context, found.name);
-  return await create(context, scratchName(context, name), { ...options.labels, [FOR]: name });
+  return await create(context, scratchName(context, name), { ...options.labels, [SCRATCH_FOR_LABEL]: name });
 }
 
 /**
- * Throws unless the content of the volume, folder or file can be exchanged. A mount point in it would go along with the former content,
- * and cover the new one when it is mounted again.
+ * Throws unless the content of the volume, directory or file can be swapped. A mount point inside it would move with the old
+ * content, and hide the new content when it is mounted again.
  */
 export async function requireExchangeable(context: StepContext, name: string): Promise<void> {
   await context.places.require(name, "restore");
   const place = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
   if (place === undefined || !existsSync(place)) return;
   const path = resolved(place);
-  // a folder may itself be one: then its entries are exchanged
+  // a host directory may itself be a mount point, in which case its entries are swapped
   const inner =
     isFolder(name) && statSync(path).isDirectory() ? mountPointsIn(path)[0] : mountPointWithin(path);
   if (inner !== undefined)
@@ -57,25 +58,25 @@ export async function requireExchangeable(context: StepContext, name: string): P
     );
 }
 
-/** Gives volumes the folders of their scratch volumes. Returns when each was created, and where its former content is. */
+/** Swaps the scratch data into the volumes. Returns each volume's creation time, and where its previous content is retained. */
 export async function install(context: StepContext, request: Install): Promise<Partial<StepResult>> {
   const numbers: Record<string, number> = {};
   const kept: Record<string, string> = {};
-  const takenBy = (name: string) => (Object.hasOwn(request.take, name) ? request.take[name] : undefined);
-  // before any is changed, so that they stay of one moment
+  const undoSourceOf = (name: string) => (Object.hasOwn(request.take, name) ? request.take[name] : undefined);
+  // check all volumes before changing any, so that they stay consistent with each other
   for (const name of request.volumes) {
-    await requireTaken(context, name, request.suffix, takenBy(name));
+    await requireUndoSource(context, name, request.suffix, undoSourceOf(name));
     await requireExchangeable(context, name);
     const place = isFolder(name) ? { name, mountpoint: name } : await findVolume(context, name);
     if (place && request.volumes.length > 1) await requireUnused(context, place);
   }
   for (const name of request.volumes) {
-    const taken = takenBy(name);
-    // by it, tidy finds the folder
+    const undoSource = undoSourceOf(name);
+    // an empty scratch volume lets the cleanup find the staging directory
     if (isFolder(name)) await scratchFor(context, name, {});
     const where = isFolder(name)
-      ? await installFolder(context, name, request.suffix, taken)
-      : await installVolume(context, name, request, taken);
+      ? await installFolder(context, name, request.suffix, undoSource)
+      : await installVolume(context, name, request, undoSource);
     await context.places.acceptDisk(name);
     if (where !== "") kept[name] = where;
     if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
@@ -86,37 +87,37 @@ export async function install(context: StepContext, request: Install): Promise<P
 
 const keptNameOf = (name: string, suffix: string): string => `${name.slice(0, 200)}.${suffix}`;
 
-/** Throws if what an undo brings back is gone, unless an earlier attempt has taken it. */
-async function requireTaken(
+/** Throws if the content that an undo should restore is gone, unless an earlier attempt has already installed it. */
+async function requireUndoSource(
   context: StepContext,
   name: string,
   suffix: string,
-  taken: string | undefined,
+  undoSource: string | undefined,
 ): Promise<void> {
-  if (taken === undefined) return;
+  if (undoSource === undefined) return;
   const isThere = isFolder(name)
-    ? existsSync(taken) || hasBegunExchange(context, name)
-    : (await findVolume(context, taken)) || (await findVolume(context, keptNameOf(name, suffix)));
-  if (!isThere) throw failure(`${isFolder(name) ? "" : "volume "}${taken} was removed from ${hostname()}`);
+    ? existsSync(undoSource) || hasBegunExchange(context, name)
+    : (await findVolume(context, undoSource)) || (await findVolume(context, keptNameOf(name, suffix)));
+  if (!isThere) throw failure(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
 }
 
-/** Returns the volume with its former content, if it had any. */
+/** Returns the name of the volume that retains the previous content; empty if there was none. */
 async function installVolume(
   context: StepContext,
   name: string,
   request: Install,
-  taken: string | undefined,
+  undoSource: string | undefined,
 ): Promise<string> {
   const keptName = keptNameOf(name, request.suffix);
-  const scratch = await findVolume(context, taken ?? scratchName(context, name));
-  const isDone = taken !== undefined && !scratch && (await findVolume(context, keptName));
+  const scratch = await findVolume(context, undoSource ?? scratchName(context, name));
+  const isDone = undoSource !== undefined && !scratch && (await findVolume(context, keptName));
   if (isDone) return keptName;
   if (!scratch)
     throw failure(
-      `${taken ? `volume ${taken}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
+      `${undoSource ? `volume ${undoSource}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
     );
   if (existsSync(scratch.mountpoint)) {
-    const { [FOR]: _, [REPLACED_LABEL]: __, ...labels } = scratch.labels;
+    const { [SCRATCH_FOR_LABEL]: _, [REPLACED_LABEL]: __, ...labels } = scratch.labels;
     await create(context, name, { ...request.labels, ...labels });
     const volume = await dataVolume(context, name, 0);
     const keep = hasContent(volume.mountpoint)
@@ -125,30 +126,30 @@ async function installVolume(
     await requireUnused(context, volume);
     await requireUnused(context, scratch);
     context.signal.throwIfAborted();
-    // Each replaces an empty folder or none. Between them the volume has none, so that no task can start with it.
+    // Each rename replaces an empty or missing directory. In between, the volume has no directory, so no task can start on it.
     if (keep) move(volume.mountpoint, keep.mountpoint);
     move(scratch.mountpoint, volume.mountpoint);
   }
-  if (taken && (await usersOf(context, scratch)).length === 0) await removeVolume(context, taken);
+  if (undoSource && (await usersOf(context, scratch)).length === 0) await removeVolume(context, undoSource);
   return (await findVolume(context, keptName)) ? keptName : "";
 }
 
-/** Completes the installation that an earlier creeld was in the middle of. */
+/** Completes installs that were interrupted when a previous creeld exited. */
 export async function completeInstalls(environment: Pick<VolumeEnvironment, "engine">): Promise<void> {
   for (const scratch of await scratchVolumes(environment, SCRATCH_PREFIX)) {
-    if (isFolder(scratch.labels[FOR]!)) continue;
-    const volume = await findVolume(environment, scratch.labels[FOR]!);
+    if (isFolder(scratch.labels[SCRATCH_FOR_LABEL]!)) continue;
+    const volume = await findVolume(environment, scratch.labels[SCRATCH_FOR_LABEL]!);
     if (volume?.driver === "local" && !existsSync(volume.mountpoint) && existsSync(scratch.mountpoint))
       move(scratch.mountpoint, volume.mountpoint);
   }
 }
 
-/** Removes what the operation has left on this node. */
+/** Deletes the operation's temporary data on this node, and the unused volumes that it installed and `uninstall` lists. */
 export async function tidy(context: StepContext, { uninstall }: Tidy): Promise<void> {
   await removeRestoreContainer(context);
   await completeInstalls(context);
   for (const scratch of await scratchVolumes(context, `${SCRATCH_PREFIX}${context.operationId}-`)) {
-    const name = scratch.labels[FOR]!;
+    const name = scratch.labels[SCRATCH_FOR_LABEL]!;
     if (isFolder(name)) await tidyFolder(context, name);
     const volume =
       uninstall.includes(name) && !existsSync(scratch.mountpoint) && (await findVolume(context, name));
@@ -191,7 +192,7 @@ async function scratchVolumes(
   prefix: string,
 ): Promise<Volume[]> {
   const { volumes } = await engine.volumes.list({ sizes: false });
-  return volumes.filter(({ name, labels }) => name.startsWith(prefix) && labels[FOR] !== undefined);
+  return volumes.filter(({ name, labels }) => name.startsWith(prefix) && labels[SCRATCH_FOR_LABEL] !== undefined);
 }
 
 /** Creates a volume, or returns the one that has the name. */

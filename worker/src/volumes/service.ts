@@ -40,7 +40,7 @@ const MEASURE_TIMEOUT_MS = 30_000;
 const MAX_REMEMBERED = 1_000;
 const MAX_QUEUED = 100;
 
-/** Undoes what a creeld that died in a step has left: paused tasks, a volume without its folder, temporary files. */
+/** Cleans up after a creeld that died during a step: paused tasks, half-installed volumes, snapshots and temporary files. */
 export async function recoverVolumes(
   environment: Pick<VolumeEnvironment, "engine" | "dir" | "runDir" | "clock" | "logger">,
 ): Promise<void> {
@@ -49,7 +49,7 @@ export async function recoverVolumes(
     () => resumePaused(environment),
     () => completeInstalls(environment),
     () => removeSnapshots(environment),
-    // those of standby copies
+    // the snapshots of standby copies
     ...globSync("temp/*", { cwd: environment.dir }).map(
       (temp) => () => removeSnapshots({ ...environment, dir: join(environment.dir, temp) }),
     ),
@@ -66,13 +66,13 @@ export async function recoverVolumes(
     );
 }
 
-/** Does the managers' steps on this node's volumes, once `recovered` has resolved. Returns a function that ends them. */
+/** Serves the volume steps that managers request, once `recovered` has resolved. Returns a function that aborts them. */
 export function serveVolumes(
   server: ClusterServer,
   environment: VolumeEnvironment,
   recovered: Promise<void>,
 ): () => Promise<void> {
-  const steps = new Steps(environment, recovered);
+  const steps = new StepRunner(environment, recovered);
   const service: NodeVolumesServer = {
     do(call) {
       const abort = new AbortController();
@@ -101,8 +101,10 @@ export function serveVolumes(
 
 type Result = Partial<StepResult> | undefined;
 
-/** Keeps the steps of each operation in order, also those of a leader that has been replaced. */
-class Steps {
+/**
+ * Runs each operation's steps one at a time. A new step aborts the previous one; a deposed leader's older version is rejected.
+ */
+class StepRunner {
   readonly offers: Offers;
   readonly sources: Sources;
   readonly #receivers: Receivers;
@@ -110,7 +112,7 @@ class Steps {
   readonly #recovered: Promise<void>;
   readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
   readonly #running = new Map<AbortController, Promise<unknown>>();
-  /** Backups share their mirrors and the place for a snapshot. */
+  /** Serializes backups, which share the mirrors and the snapshot directory. */
   readonly #backups = new Semaphore(1, MAX_QUEUED);
   readonly #mirrors: MirrorKeeper;
 
@@ -153,7 +155,7 @@ class Steps {
     mkdirSync(temp, { recursive: true, mode: 0o700 });
     const tempDir = mkdtempSync(`${temp}/`);
     try {
-      return await this.#carryOut(step, {
+      return await this.#dispatch(step, {
         ...this.#environment,
         operationId: step.operationId,
         waitsForLocks: step.waitsForLocks,
@@ -166,13 +168,13 @@ class Steps {
     }
   }
 
-  async #carryOut(step: Step, context: StepContext): Promise<Result> {
+  async #dispatch(step: Step, context: StepContext): Promise<Result> {
     const { kind } = step;
     const repository = () => {
       if (!step.repository) throw invalid("the step names no repository");
       return step.repository;
     };
-    const inTurn = <T>(work: () => Promise<T>) => this.#backups.run(work, context.signal);
+    const serialized = <T>(work: () => Promise<T>) => this.#backups.run(work, context.signal);
     switch (kind?.$case) {
       case "listVolumes": {
         const { volumes } = await context.engine.volumes.list(
@@ -209,19 +211,19 @@ class Steps {
       case "backUpVolume":
         throw tooOldError(["a manager"]);
       case "backUpVolumes":
-        return await inTurn(() => backUpVolumes(context, this.#mirrors, repository(), kind.value));
+        return await serialized(() => backUpVolumes(context, this.#mirrors, repository(), kind.value));
       case "listAnonymous":
         return { anonymous: await listAnonymous(context) };
       case "tryService":
         return await tryService(context, kind.value);
       case "repair":
-        return { message: await inTurn(() => repair(context, repository())) };
+        return { message: await serialized(() => repair(context, repository())) };
       case "removeKeys":
-        return await inTurn(() => removeKeys(context, repository(), kind.value.ids));
+        return await serialized(() => removeKeys(context, repository(), kind.value.ids));
       case "backUpState":
-        return await inTurn(() => backUpState(context, repository(), kind.value));
+        return await serialized(() => backUpState(context, repository(), kind.value));
       case "prune":
-        return await inTurn(() => prune(context, repository(), kind.value));
+        return await serialized(() => prune(context, repository(), kind.value));
       case "unpack":
         return void (await unpack(context, repository(), kind.value));
       case "offer":

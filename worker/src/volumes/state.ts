@@ -12,7 +12,7 @@ import { withinRoom } from "./room.ts";
 /** The name of the state's file in a snapshot. */
 export const STATE_FILE = "cluster.backup";
 
-/** Backs up the state, and those of the images that may be in no registry. */
+/** Backs up the cluster state, and the images that may not exist in any registry. */
 export async function backUpState(
   context: StepContext,
   repository: Repository,
@@ -21,16 +21,16 @@ export async function backUpState(
   const path = join(context.tempDir, "files");
   mkdirSync(path);
   writeFileSync(join(path, STATE_FILE), await context.clusterState(), { mode: 0o600 });
-  const own: string[] = [];
-  for (const ref of images) if (await context.mayBeOnlyInCluster(ref)) own.push(ref);
-  if (own.length > 0) await withinRoom(context, (inner) => saveImages(inner, own, join(path, "images.tar")));
+  const clusterOnlyImages: string[] = [];
+  for (const ref of images) if (await context.mayBeOnlyInCluster(ref)) clusterOnlyImages.push(ref);
+  if (clusterOnlyImages.length > 0) await withinRoom(context, (inner) => saveImages(inner, clusterOnlyImages, join(path, "images.tar")));
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0);
   const snapshot = await store(context, repository, {
     as: { ...as, method: "state", bytes },
     path,
     content: true,
   });
-  return { snapshots: [snapshot], images: own };
+  return { snapshots: [snapshot], images: clusterOnlyImages };
 }
 
 async function saveImages(context: StepContext, refs: string[], path: string): Promise<void> {

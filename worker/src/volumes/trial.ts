@@ -1,4 +1,4 @@
-// Starts a service on the restored copies of its volumes.
+// The restore test: starts a service on the restored copies of its volumes.
 
 import { hostname } from "node:os";
 import { join } from "node:path";
@@ -21,10 +21,10 @@ import { throwIfOomKilled } from "./out-of-memory.ts";
 import { withinRoom } from "./room.ts";
 import { scratchFor } from "./scratch.ts";
 
-const LOOK_MS = 250;
-/** For a database to recover its files, and for a program to start on empty volumes. */
+const POLL_MS = 250;
+/** Time allowed for a database to recover its restored files, and for a program to start on empty volumes. */
 const TIMEOUT_MS = { restored: 5 * 60_000, empty: 2 * 60_000 };
-/** Without a health check, a program has to keep running for so long: a database opens its port before it reads its log. */
+/** Without a health check, a program must keep running this long: a database opens its port before it replays its WAL. */
 const STEADY_MS = { listening: 4_000, silent: 8_000 };
 const SECOND_NANOS = 1e9;
 
@@ -42,7 +42,7 @@ export function tryService(outer: StepContext, request: TryService): Promise<Out
     try {
       context.progress(`starting ${request.task.serviceName}`);
       await engine.containers.start({ id });
-      return await readiness(context, id, TIMEOUT_MS[request.empty ? "empty" : "restored"]);
+      return await waitUntilReady(context, id, TIMEOUT_MS[request.empty ? "empty" : "restored"]);
     } finally {
       await removeRestoreContainer(context);
     }
@@ -59,23 +59,23 @@ async function specOf(context: StepContext, request: TryService): Promise<Contai
   const sent = withSentFiles(task, spec, values);
   const copies = sent ? await sentFileWriter(context.engine, join(context.tempDir, "sent")).copy(sent) : [];
   const mounts: Mount[] = [];
-  for (const mount of spec.mounts) mounts.push(await onCopy(context, request, mount));
-  const often = { intervalNanos: SECOND_NANOS, startIntervalNanos: SECOND_NANOS };
+  for (const mount of spec.mounts) mounts.push(await isolatedMount(context, request, mount));
+  const fastIntervals = { intervalNanos: SECOND_NANOS, startIntervalNanos: SECOND_NANOS };
   return {
     ...spec,
     mounts: [...mounts, ...copies],
-    // not those of a task, which the agent would remove
+    // without task labels, or the worker would remove the container as an orphan
     labels: {},
     networks: [],
     networkMode: "none",
     log: { driver: "json-file", options: {} },
-    healthcheck: Healthcheck.fromPartial({ ...spec.healthcheck, ...often }),
+    healthcheck: Healthcheck.fromPartial({ ...spec.healthcheck, ...fastIntervals }),
     resources: spec.resources && { ...spec.resources, ...BACKGROUND_RESOURCES },
   };
 }
 
-/** The mount with the restored copy, or with an empty volume: by a real one it could write to the data, or reach a socket in it. */
-async function onCopy(context: StepContext, { volumes, empty }: TryService, mount: Mount): Promise<Mount> {
+/** Redirects a mount to the restored copy or an empty volume. A real one would expose live data, or a socket inside it. */
+async function isolatedMount(context: StepContext, { volumes, empty }: TryService, mount: Mount): Promise<Mount> {
   const { target, readOnly, subpath, noCopy } = mount;
   const path = hostPathOf(mount);
   const name = volumes.find((each) => (path ? isWithin(each, path) : each === mount.source));
@@ -91,28 +91,28 @@ async function onCopy(context: StepContext, { volumes, empty }: TryService, moun
   );
 }
 
-async function readiness(context: StepContext, id: string, timeoutMs: number): Promise<Outcome> {
+async function waitUntilReady(context: StepContext, id: string, timeoutMs: number): Promise<Outcome> {
   const { engine, clock, signal } = context;
-  const began = clock.now();
+  const startedAt = clock.now();
   const notReady = async (what: string): Promise<Outcome> => {
     await throwIfOomKilled(context, id, "the service in the restore test");
-    const said = await lastOutput(context, id);
-    return { ready: false, message: `${what}${said && `: ${said}`}` };
+    const output = await lastOutput(context, id);
+    return { ready: false, message: `${what}${output && `: ${output}`}` };
   };
-  for (let listensSince: number | undefined; ; await sleep(clock, LOOK_MS, signal)) {
+  for (let listensSince: number | undefined; ; await sleep(clock, POLL_MS, signal)) {
     const { state, mergedHealthcheck } = await engine.containers.inspect({ id });
     const now = clock.now();
     if (state?.status !== "running") return await notReady(`exits with code ${state?.exitCode}`);
     if (state.health === "healthy") return { ready: true, message: "is healthy" };
-    if (now - began > timeoutMs + (mergedHealthcheck?.startPeriodNanos ?? 0) / 1e6)
-      return await notReady(`is not healthy within the timeout of ${Math.round((now - began) / 1000)} s`);
+    if (now - startedAt > timeoutMs + (mergedHealthcheck?.startPeriodNanos ?? 0) / 1e6)
+      return await notReady(`is not healthy within the timeout of ${Math.round((now - startedAt) / 1000)} s`);
     if (state.health !== "") continue;
-    // fails if it has ended meanwhile, which the next look sees
+    // fails if the container has just exited, which the next poll detects
     const { ports } = await engine.containers.listening({ id }).catch(() => ({ ports: [] }));
     listensSince = ports.length > 0 ? (listensSince ?? now) : undefined;
     if (listensSince !== undefined && now - listensSince >= STEADY_MS.listening)
       return { ready: true, message: `listens on port ${ports[0]}` };
-    if (listensSince === undefined && now - began >= STEADY_MS.silent)
+    if (listensSince === undefined && now - startedAt >= STEADY_MS.silent)
       return { ready: true, message: `runs for ${STEADY_MS.silent / 1000} s` };
   }
 }

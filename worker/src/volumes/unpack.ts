@@ -31,12 +31,12 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     const { snapshot, trial } = request;
     const { id, method, base } = snapshot;
     const { replay } = request;
-    // the data is worth having also while a registry is away
+    // restore the data even if a registry is unavailable
     await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
     const scratch = await scratchFor(context, request.volume, { empty: true });
     const isFiles = method !== "dump" && method !== "state";
-    // beside the volume's folder, so that it goes with the volume whatever happens
+    // a volume is unpacked next to its scratch directory, so that removing the scratch volume always cleans it up
     const isStaged = isFolder(request.volume) && !trial;
     const target = isStaged
       ? stageOf(context, request.volume)
@@ -47,18 +47,18 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     // on a new machine, the folders above may be missing
     mkdirSync(dirname(target), { recursive: true });
     mkdirSync(target, { recursive: true, mode: 0o700 });
-    const hasHoles = await isAtLeast(context, 15);
-    const options = [...(hasHoles ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
+    const supportsSparse = await isAtLeast(context, 15);
+    const options = [...(supportsSparse ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
     context.progress("downloading");
     const args = ["restore", id, "--no-lock", "--verify", "--target", target, ...options];
     // a folder may be on another disk than the volumes
-    const [files, log] = await Promise.allSettled([
+    const [files, wal] = await Promise.allSettled([
       withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target),
       base && replay ? downloadLog(context, repository, base, replay, request.tails) : [],
     ]);
     if (files.status === "rejected") throw files.reason;
-    if (log.status === "rejected") throw log.reason;
-    // a folder that was stored without a mirror has its own name, or that to which a link has led
+    if (wal.status === "rejected") throw wal.reason;
+    // a directory stored without a mirror has its own name, or that of its symlink's target
     const [only = DATA, ...others] = readdirSync(target);
     const stored = others.length === 0 && isFolder(snapshot.volume) ? only : DATA;
     const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
@@ -74,7 +74,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     if (base && replay)
       await withinRoom(
         context,
-        (inner) => replayLog(inner, { ...request, base, replay }, { unpacked: target, data }, log.value),
+        (inner) => replayLog(inner, { ...request, base, replay }, { unpacked: target, data }, wal.value),
         target,
       );
     if (method === "state") context.checkState(readFileSync(path));
@@ -94,7 +94,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
   });
 }
 
-/** Fetches the images that tasks will need, so that they do not stand still meanwhile. */
+/** Pulls the images that tasks will need, so that the pulls do not add to their downtime. */
 export async function prefetch(context: StepContext, containers: ContainerSpec[]): Promise<void> {
   for (const { image, registryAuth } of containers)
     await context.ensureImage(image, registryAuth, context.signal);

@@ -1,4 +1,4 @@
-// A node's volumes, the containers that use them, and the room for them.
+// Helpers for a node's volumes and the containers that use them.
 import { closeSync, fsyncSync, openSync, renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
@@ -12,7 +12,7 @@ import { failure, type VolumeEnvironment } from "./environment.ts";
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
 
-/** A volume, or a folder of the node, whose name is its path. */
+/** A volume, or a host directory whose `name` is its path. */
 export type Place = Pick<Volume, "name" | "mountpoint">;
 
 type WithEngine = Pick<VolumeEnvironment, "engine">;
@@ -22,7 +22,7 @@ export function findVolume({ engine }: WithEngine, name: string): Promise<Volume
   return engine.volumes.inspect({ name }).catch(unless("no_such_volume"));
 }
 
-/** The volume that was created at this time (0: at any), which has to be a folder of this node. */
+/** Returns the volume; throws unless it is a plain local one that was created at `createdAt` (0: any time). */
 export async function dataVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
   const volume = await findVolume(context, name);
   if (!volume || (createdAt !== 0 && createdAt !== creationTime(volume)))
@@ -41,7 +41,7 @@ export function creationTime({ createdNanos }: Volume): number {
   return Number(BigInt(createdNanos) / 1_000_000_000n);
 }
 
-/** Removes a volume, if it exists. The engine refuses while a container has it. */
+/** Removes a volume, if it exists. Fails while a container references it. */
 export async function removeVolume({ engine }: WithEngine, name: string): Promise<void> {
   await engine.volumes.remove({ name, force: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
 }
@@ -70,7 +70,7 @@ export async function requireUnused(context: WithEngine, volume: Place): Promise
     throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
 }
 
-/** Renames, and writes that to the disk. */
+/** Renames durably, by syncing both parent directories. */
 export function move(from: string, to: string): void {
   renameSync(from, to);
   for (const path of [to, from]) {

@@ -1,4 +1,4 @@
-// A base backup: the volume's files, with those of the database as its own program copies them while it runs.
+// Makes a base backup: the database's own tool copies its files while it runs, and rsync copies the rest of the volume.
 import {
   chmodSync,
   chownSync,
@@ -24,30 +24,30 @@ import { PATHS } from "./database.ts";
 import { runBeside } from "./programs.ts";
 import { databaseOf, serverIn } from "./servers.ts";
 
-const RECIPE_FILE = "base.json";
+const METADATA_FILE = "base.json";
 const TIMEOUT_MS = 24 * 3_600_000;
 
-/** What a replay has to know of a base backup. It is stored beside the files. */
+/** The metadata that WAL replay needs about a base backup. Stored next to its files. */
 export interface Recipe {
   chain: LogChain;
-  /** As `Found.within`. */
+  /** The data directory, relative to the volume. */
   within: string;
   owner: { uid: number; gid: number };
   image: string;
   version: string;
 }
 
-/** The recipe in the folder of a restored base backup. */
+/** Reads the metadata from the directory of a restored base backup. */
 export function recipeIn(folder: string): Recipe {
-  return JSON.parse(readFileSync(join(folder, RECIPE_FILE), "utf8"));
+  return JSON.parse(readFileSync(join(folder, METADATA_FILE), "utf8"));
 }
 
 /** A base backup on this node's disk. */
 export interface Copied {
-  storeIn(moment: Moment, as: RepositorySnapshot): Promise<void>;
+  storeIn(group: Moment, as: RepositorySnapshot): Promise<void>;
 }
 
-/** Undefined if the database does not run. */
+/** Writes a base backup to a temporary directory. Undefined if the database is not running. */
 export async function copyBase(
   outer: StepContext,
   place: Place,
@@ -80,17 +80,17 @@ export async function copyBase(
     const version = (await runBeside(context, sandbox, database.version)).trim();
     const program = database.backUp(server, posix.join(PATHS.volume, within), chain.id);
     const base = database.baseOf(await runBeside(context, sandbox, program), chain.id);
-    // restic keeps whole seconds, and no earlier time can be reached from it
+    // rounded up: restic stores whole seconds, and a base backup cannot be recovered to an earlier time
     const time = Math.ceil(context.clock.now() / 1000) * 1000;
-    const recipe: Recipe = { chain, within, owner: sandbox.owner, image: container.spec.image, version };
-    writeFileSync(join(path, RECIPE_FILE), JSON.stringify(recipe));
+    const metadata: Recipe = { chain, within, owner: sandbox.owner, image: container.spec.image, version };
+    writeFileSync(join(path, METADATA_FILE), JSON.stringify(metadata));
     return { base, time };
   };
   try {
     const { base, time } = await watched(outer, TIMEOUT_MS, timeout, (inner) => withinRoom(inner, copy));
     return {
-      async storeIn(moment, as) {
-        await moment.store(outer, { as: { ...as, method: "base", base }, path, content: true, time });
+      async storeIn(group, as) {
+        await group.store(outer, { as: { ...as, method: "base", base }, path, content: true, time });
         await removeTree(path);
       },
     };
@@ -100,7 +100,7 @@ export async function copyBase(
   }
 }
 
-/** Copies what the volume has beside the database, whose folder stays empty. */
+/** Copies the rest of the volume, leaving the database's directory empty. */
 async function copyOthers(context: StepContext, from: string, to: string, within: string): Promise<void> {
   const excluded = [`${within.replace(/[\\*?[]/g, "\\$&")}/*`, ...OWN_ENTRIES].map(
     (each) => `--exclude=/${each}`,

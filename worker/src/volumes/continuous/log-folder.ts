@@ -1,4 +1,5 @@
-// What a receiver has of one chain on its disk, and how much of the database's history that is.
+// A receiver's local WAL directory for one chain. It tracks the current `piece`: the range of WAL positions, and of database
+// time, that the segments on disk cover and that the next upload will contain.
 
 import * as fs from "node:fs";
 import { join } from "node:path";
@@ -11,15 +12,15 @@ import { databaseOf } from "./servers.ts";
 /** The receiver's programs run as nobody. */
 export const RECEIVER_OWNER = { uid: 65_534, gid: 65_534 };
 /**
- * The file beside a piece's log with a line `TIME POSITION` for the end of each time in which nothing was committed. A recovery to a
- * time stops only at the next commit, and DROP DATABASE removes its files before its commit: so the log is cut there.
+ * Stored with the segments: one `TIME POSITION` line for the end of each interval without commits. Point-in-time recovery stops
+ * only at the next commit, and DROP DATABASE deletes its files before it commits, so the WAL is truncated at such a position.
  */
 export const PAUSES_FILE = "pauses";
-/** Each snapshot has all files since the last full piece, and makes those before it needless. */
-const PIECE_BYTES = 512 << 20;
+/** Size at which a new WAL range begins. Each upload contains the whole current range, and supersedes earlier uploads of it. */
+const MAX_RANGE_BYTES = 512 << 20;
 const MAX_WAITING_MARKS = 3_600;
 
-/** Whose log it is. */
+/** Identifies the chain, backup series and cluster that the WAL belongs to. */
 export interface LogOwner {
   chain: LogChain & { layout: LogLayout };
   series: string;
@@ -28,21 +29,21 @@ export interface LogOwner {
 }
 
 interface State {
-  /** Tells it from an earlier folder of the chain on this node. */
+  /** Distinguishes this directory from an earlier one of the same chain on this node. */
   id: string;
   owner: LogOwner;
   piece: LogPiece;
-  /** How far the repository has it. */
+  /** The position and time up to which the WAL has been uploaded. */
   stored: { to: number; until: number };
 }
 
-/** The folder of a chain on its receiver. */
+/** One chain's WAL segments and state on the receiving node. */
 export class LogFolder {
   readonly path: string;
   readonly state: State;
   readonly database: Database;
-  /** Those of this session whose log has not all arrived. */
-  #waiting: Mark[] = [];
+  /** This session's marks whose WAL has not fully arrived yet. */
+  #pendingMarks: Mark[] = [];
   #last: { mark: Mark; isPause: boolean } | undefined;
 
   private constructor(path: string, state: State) {
@@ -51,7 +52,7 @@ export class LogFolder {
     this.database = databaseOf(state.owner.chain.database);
   }
 
-  /** Undefined if there is none. */
+  /** Undefined if the directory has no saved state. */
   static open(path: string): LogFolder | undefined {
     const file = join(path, "state.json");
     if (!fs.existsSync(file)) return undefined;
@@ -60,7 +61,7 @@ export class LogFolder {
     return folder;
   }
 
-  /** A new one, for the log from the file that has `position`. */
+  /** Creates an empty directory for the WAL from the segment that contains `position`. */
   static create(path: string, owner: LogOwner, position: number, id: string): LogFolder {
     const from = position - (position % owner.chain.layout.segmentBytes);
     const piece = { chainId: owner.chain.id, from, to: from, sure: 0, until: 0 };
@@ -77,28 +78,28 @@ export class LogFolder {
     return join(this.path, "log");
   }
 
-  /** What is stored: links to the same files, whose names stay while restic reads them. */
+  /** The directory to upload: hard links to the segments, whose names stay stable while restic reads them. */
   get outgoing(): string {
     return join(this.path, "outgoing");
   }
 
-  /** By how many ms the log that has arrived is behind the database. */
+  /** How far the received WAL lags behind the database, in milliseconds. */
   get lag(): number {
-    const oldest = this.#waiting.find(({ committed }) => committed > this.state.piece.to);
+    const oldest = this.#pendingMarks.find(({ committed }) => committed > this.state.piece.to);
     return oldest && this.#last ? this.#last.mark.time - oldest.time : 0;
   }
 
-  /** Makes sure of a file to go on from: without one, the receiver would begin where the database is now. */
+  /** Ensures that there is a segment to resume from. Otherwise the receiver would start at the database's current position. */
   beginSession(): void {
     const { layout } = this.state.owner.chain;
     const { partialSuffix } = this.database;
-    const last = this.#files().at(-1);
+    const last = this.#segments().at(-1);
     if (last && !last.file.endsWith(partialSuffix)) return;
     const name = last?.file ?? this.database.fileAt(layout, this.state.piece.from) + partialSuffix;
     const { O_CREAT, O_WRONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
     const file = fs.openSync(join(this.log, name), O_CREAT | O_WRONLY | O_NOFOLLOW | O_NONBLOCK, 0o600);
     try {
-      // also one whose making a crash has cut short
+      // also repairs a segment whose creation was interrupted by a crash
       fs.ftruncateSync(file, layout.segmentBytes);
       fs.fchownSync(file, RECEIVER_OWNER.uid, RECEIVER_OWNER.gid);
     } finally {
@@ -114,30 +115,30 @@ export class LogFolder {
       fs.appendFileSync(join(this.outgoing, PAUSES_FILE), `${before.mark.time} ${before.mark.written}\n`);
     this.#last = { mark, isPause };
     piece.to = Math.max(piece.to, mark.received ?? 0);
-    if (this.#waiting.length < MAX_WAITING_MARKS) this.#waiting.push(mark);
-    for (const { time, committed, written } of this.#waiting) {
+    if (this.#pendingMarks.length < MAX_WAITING_MARKS) this.#pendingMarks.push(mark);
+    for (const { time, committed, written } of this.#pendingMarks) {
       if (committed <= piece.to) piece.until = Math.max(piece.until, time);
       if (written <= piece.to) piece.sure = Math.max(piece.sure, written);
     }
-    this.#waiting = this.#waiting.filter(({ committed, written }) => Math.max(committed, written) > piece.to);
+    this.#pendingMarks = this.#pendingMarks.filter(({ committed, written }) => Math.max(committed, written) > piece.to);
   }
 
-  /** Forgets the marks: after a crash, the database writes other records where those were that it had not flushed. */
+  /** Discards pending marks: after a crash, the database reuses the positions of unflushed records. */
   endSession(): void {
     const last = this.#last;
     if (last?.isPause && last.mark.written <= this.state.piece.to)
       fs.appendFileSync(join(this.outgoing, PAUSES_FILE), `${last.mark.time} ${last.mark.written}\n`);
-    this.#waiting = [];
+    this.#pendingMarks = [];
     this.#last = undefined;
-    this.state.piece.to = Math.max(this.state.piece.to, this.#files().at(-1)?.start ?? 0);
+    this.state.piece.to = Math.max(this.state.piece.to, this.#segments().at(-1)?.start ?? 0);
   }
 
-  /** Fills {@link outgoing}; returns what it has at least. */
+  /** Links the segments into {@link outgoing}, and returns the range that it is guaranteed to contain. */
   stage(): LogPiece {
     const piece = { ...this.state.piece };
     const { layout } = this.state.owner.chain;
-    // a second look finds the file that the receiver has renamed during the first
-    for (const { file, name } of [...this.#files(), ...this.#files()])
+    // list twice, to catch a segment that the receiver renamed during the first listing
+    for (const { file, name } of [...this.#segments(), ...this.#segments()])
       try {
         fs.linkSync(join(this.log, file), join(this.outgoing, name));
       } catch (error) {
@@ -148,17 +149,17 @@ export class LogFolder {
     return piece;
   }
 
-  /** Notes that the repository has a piece, and begins the next if that is full or the room is tight. */
-  stored({ from, to, until }: LogPiece, isTight = false): void {
+  /** Records an upload. If the range is full or disk space is low, starts a new range and deletes the uploaded segments. */
+  stored({ from, to, until }: LogPiece, isLowOnSpace = false): void {
     const { state } = this;
     const next = to - (to % state.owner.chain.layout.segmentBytes);
-    const isFull = next - from >= (isTight ? 1 : PIECE_BYTES);
+    const isFull = next - from >= (isLowOnSpace ? 1 : MAX_RANGE_BYTES);
     state.stored = { to: Math.max(to, state.stored.to), until };
     if (isFull) state.piece.from = next;
     this.save();
     if (!isFull) return;
     for (const folder of [this.log, this.outgoing])
-      for (const { file, start } of this.#files(folder, 0)) if (start < next) fs.rmSync(join(folder, file));
+      for (const { file, start } of this.#segments(folder, 0)) if (start < next) fs.rmSync(join(folder, file));
     const pauses = join(this.outgoing, PAUSES_FILE);
     const kept = readPauses(this.outgoing).filter(({ time }) => time >= until);
     fs.writeFileSync(pauses, kept.map(({ time, position }) => `${time} ${position}\n`).join(""));
@@ -168,8 +169,8 @@ export class LogFolder {
     writeDurablySync(join(this.path, "state.json"), JSON.stringify(this.state));
   }
 
-  /** The log's files in order; `name` is the one that each has when it is whole. */
-  #files(folder = this.log, from = this.state.piece.from): { file: string; name: string; start: number }[] {
+  /** The segments in order; `name` is the file name without the partial suffix. */
+  #segments(folder = this.log, from = this.state.piece.from): { file: string; name: string; start: number }[] {
     const { partialSuffix, startOf } = this.database;
     return fs
       .readdirSync(folder, { withFileTypes: true })
@@ -183,7 +184,7 @@ export class LogFolder {
   }
 }
 
-/** The lines of a folder's {@link PAUSES_FILE}, but for one that is being written. */
+/** Parses a directory's {@link IDLE_MARKS_FILE}, ignoring an incomplete last line. */
 export function readPauses(folder: string): { time: number; position: number }[] {
   const file = join(folder, PAUSES_FILE);
   const text = fs.lstatSync(file, { throwIfNoEntry: false })?.isFile() ? fs.readFileSync(file, "utf8") : "";

@@ -2,14 +2,14 @@
 import { PATHS } from "./database.ts";
 import { PASSWORD_FILE } from "./programs.ts";
 
-/** The application name of pg_receivewal, by which commits wait for it. */
+/** The application name of pg_receivewal, as listed in synchronous_standby_names. */
 export const RECEIVER = "creel_receiver";
 
 /** Creel's own statements stay out of the server's log, and have none of the user's timeouts. */
 const CLIENT = `export PGDATABASE=postgres PGCONNECT_TIMEOUT=20 PGAPPNAME=creel LC_ALL=C
 export PGOPTIONS='-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0'`;
 
-/** In the database's container: reads its variables as the official image does. */
+/** Preamble for the database's own container: reads the credentials as the official image does. */
 const LOGIN = `cd "\${PGDATA:?is not set, as it is in the official image}"
 PGUSER=\${POSTGRES_USER:-postgres} PGPASSWORD=\${POSTGRES_PASSWORD:-}
 [ -z "\${POSTGRES_USER_FILE:-}" ] || PGUSER=$(cat "$POSTGRES_USER_FILE")
@@ -19,17 +19,18 @@ PGPORT=$(sed -n 4p postmaster.pid)
 export PGUSER PGPASSWORD PGPORT PGHOST=127.0.0.1
 ${CLIENT}`;
 
-/** In a container of its own. */
+/** Preamble for a helper container: reads the password from a file. */
 const PASSWORD = `PGPASSWORD=$(cat ${PASSWORD_FILE}); export PGPASSWORD\n${CLIENT}`;
 
-/** Prints a line each for the folder, the port and the user, and then the password. */
+/** Prints the data directory, the port and the user on one line each, and then the password. */
 export const FIND = `${LOGIN}
 pwd -P
 printf '%s\\n%s\\n%s' "$PGPORT" "$PGUSER" "$PGPASSWORD"`;
 
 /**
- * Its arguments are psql's. A replication connection takes none of max_connections, which waiting commits may have used up. The
- * official image trusts its UNIX socket, whatever the password is. With wal_level=minimal, only an ordinary login works.
+ * Runs psql with the given arguments, using the first login that works. A replication connection does not count against
+ * max_connections, which waiting commits may have used up. The official image trusts its UNIX socket regardless of the
+ * password. With wal_level=minimal, only an ordinary login works.
  */
 export const SQL = `${LOGIN}
 for way in replication=database "replication=database host='$(sed -n 5p postmaster.pid)'" replication=false; do
@@ -37,32 +38,35 @@ for way in replication=database "replication=database host='$(sed -n 5p postmast
 done
 psql -XAtqw -d "$way" -v ON_ERROR_STOP=1 "$@"`;
 
-const WAITS = `^synchronous_standby_names = '${RECEIVER}'`;
+const SYNC_STANDBY_PATTERN = `^synchronous_standby_names = '${RECEIVER}'`;
 
 /** Prints the owner of the database's files. */
 export const OWNER = `stat -c %u:%g "$PGDATA/postmaster.pid"`;
 
-/** As that owner: switches synchronous commits off without a login. */
+/** Disables synchronous commits without logging in. Must run as the owner of the database's files. */
 export const RELEASE_COMMITS = `cd "$PGDATA"
-if grep -qs "${WAITS}" postgresql.auto.conf; then
-  sed "/${WAITS}/d" postgresql.auto.conf > postgresql.auto.conf.creel
+if grep -qs "${SYNC_STANDBY_PATTERN}" postgresql.auto.conf; then
+  sed "/${SYNC_STANDBY_PATTERN}/d" postgresql.auto.conf > postgresql.auto.conf.creel
   chmod "$(stat -c %a postgresql.auto.conf)" postgresql.auto.conf.creel
   sync postgresql.auto.conf.creel
   mv postgresql.auto.conf.creel postgresql.auto.conf
 fi
 kill -HUP "$(sed -n 1p postmaster.pid)"`;
 
-/** Into $1. Prints whether the server has the slot $2, and the manifest's range of log. A restored copy has no receiver to wait for. */
+/**
+ * Writes a base backup to $1. Prints whether the slot $2 exists, and the manifest's WAL range. Disables synchronous commits in
+ * the copy, which will have no receiver after a restore.
+ */
 export const BACK_UP = `${PASSWORD}
 pg_basebackup -w -D "$1" -Fp -X stream -c fast --no-sync --manifest-checksums=none
 cd "$1"
-[ ! -f postgresql.auto.conf ] || sed -i "/${WAITS}/d" postgresql.auto.conf
+[ ! -f postgresql.auto.conf ] || sed -i "/${SYNC_STANDBY_PATTERN}/d" postgresql.auto.conf
 psql -XAtqw -d replication=database -c "select 'slots: ' || count(*) from pg_replication_slots where slot_name = '$2'"
 tail -n 5 backup_manifest`;
 
 /**
- * $1 is the query of marks. A connection for replication takes none of max_connections, and holds no shutdown up. The receiver needs
- * no slot: the chain's own keeps the log until the repository has it.
+ * Streams WAL, and runs the mark query $1 every second. A replication connection does not count against max_connections or
+ * delay a shutdown. The receiver uses no slot: the chain's slot retains the WAL until it is in the repository.
  */
 export const RECEIVE = `${PASSWORD}
 printf '%s \\\\watch 1\\n' "$1" | psql -XAtqw -d 'dbname=postgres replication=database' &
@@ -74,10 +78,11 @@ exit 1`;
 export const VERSION = `postgres -V | sed 's/^[^0-9]*\\([0-9]*\\).*/\\1/'`;
 
 /**
- * In $1, up to the time $2 if that is not empty. Prints the last line of the new timeline's history. The server gets none of the user's
- * settings, which may name files and libraries that only the service has; those that a recovery depends on come from the
- * control file. PostgreSQL fails if no commit follows the time: then all of
- * the log is before it.
+ * Recovers the data directory $1, up to the time $2 if given. Prints the last line of the new timeline's history.
+ *
+ * The user's settings are ignored, since they may name files and libraries that only the service has; those that recovery
+ * depends on come from the control file. PostgreSQL fails if no commit follows the target time. All WAL then precedes that
+ * time, so recovery is repeated without a target.
  */
 export const REPLAY = `export LC_ALL=C PGDATA="$1"
 cd "$1"

@@ -19,13 +19,13 @@ import { execute } from "./programs.ts";
 
 const MIN_VERSION = 130_000;
 const MB = 1 << 20;
-/** What a slot may keep: this share of the free room, within these bounds. */
-const KEEP = { share: 0.25, least: 64 * MB, most: 16_384 * MB };
+/** How much WAL a replication slot may retain: this share of the free disk space, within these bounds. */
+const SLOT_RETENTION = { share: 0.25, least: 64 * MB, most: 16_384 * MB };
 const PAGE_BYTES = 8192;
-/** Of the first page of a file, and of the others. No record ends within them. */
+/** Header sizes of a segment's first page and of its other pages. No record ends inside a header. */
 const PAGE_HEADERS = [40, 24];
 const SLOT_PREFIX = "creel_log_";
-const HALF = 2 ** 32;
+const LSN_HIGH_UNIT = 2 ** 32;
 
 const setting = (name: string): string =>
   `(select json_build_object('value', setting, 'isFixed', source = 'command line') from pg_settings where name = '${name}')`;
@@ -45,7 +45,7 @@ const MARK =
     " ",
   );
 
-/** The answer of {@link STATE}. */
+/** The result of the {@link STATE} query. */
 export interface State {
   version: number;
   level: string;
@@ -57,17 +57,17 @@ export interface State {
   tablespaces: number;
   limit: { value: string; isFixed: boolean };
   standbys: { value: string; isFixed: boolean };
-  /** Creel's, with the position from which each keeps the log; null once it has passed the limit. */
+  /** Creel's replication slots and their restart LSNs; null once a slot has exceeded the limit. */
   slots: Record<string, string | null>;
 }
 
 const hex = (value: number, digits = 0): string => value.toString(16).toUpperCase().padStart(digits, "0");
-const lsnOf = (position: number): string => `${hex(Math.floor(position / HALF))}/${hex(position % HALF)}`;
+const lsnOf = (position: number): string => `${hex(Math.floor(position / LSN_HIGH_UNIT))}/${hex(position % LSN_HIGH_UNIT)}`;
 
 function positionOf(lsn: string | undefined): number {
   const [, high, low] = /^([\dA-F]{1,5})\/([\dA-F]{1,8})$/.exec(lsn ?? "") ?? [];
   if (!high || !low) throw failure(`PostgreSQL returned no WAL position: ${lsn?.slice(0, 100)}`);
-  return Number.parseInt(high, 16) * HALF + Number.parseInt(low, 16);
+  return Number.parseInt(high, 16) * LSN_HIGH_UNIT + Number.parseInt(low, 16);
 }
 
 function sql(context: StepContext, { container }: Server, statements: string[]): Promise<string> {
@@ -84,8 +84,8 @@ async function releaseCommits(context: StepContext, { container }: Server): Prom
   await execute(context, container.id, { name, script: RELEASE_COMMITS }, owner.trim());
 }
 
-/** Why the server cannot have a stream; empty if it can. */
-function obstacleOf({ version, level, tablespaces, limit, standbys }: State, synchronous: boolean): string {
+/** Why the server cannot stream its WAL; empty if it can. */
+function unsupportedReason({ version, level, tablespaces, limit, standbys }: State, synchronous: boolean): string {
   if (version < MIN_VERSION) return "it needs PostgreSQL 13 or newer";
   if (level === "minimal") return "it needs wal_level=replica or logical";
   if (tablespaces > 0) return "the database has tablespaces outside its folder";
@@ -97,21 +97,23 @@ function obstacleOf({ version, level, tablespaces, limit, standbys }: State, syn
     : "";
 }
 
-/** The statements that make the server as the request wants it. They never make a slot for a chain that has lost its own. */
+/**
+ * The SQL statements that reconcile the server with the request. They never create a slot for an existing chain that has none.
+ */
 export function changesFor(state: State, request: OfferLog, free: number): string[] {
   const { id, layout } = request.of.chain;
   const slot = SLOT_PREFIX + id;
   const drop = (name: string) => `select pg_drop_replication_slot('${name}')`;
   const settings: string[] = [];
-  const waits = request.synchronous && !request.end;
-  if (waits !== (state.standbys.value === RECEIVER))
+  const isSynchronous = request.synchronous && !request.end;
+  if (isSynchronous !== (state.standbys.value === RECEIVER))
     settings.push(
-      waits
+      isSynchronous
         ? `alter system set synchronous_standby_names = '${RECEIVER}'`
         : "alter system reset synchronous_standby_names",
     );
   if (!request.end && state.limit.value === "-1") {
-    const bytes = Math.min(KEEP.most, Math.max(KEEP.least, free * KEEP.share));
+    const bytes = Math.min(SLOT_RETENTION.most, Math.max(SLOT_RETENTION.least, free * SLOT_RETENTION.share));
     settings.push(`alter system set max_slot_wal_keep_size = '${Math.floor(bytes / MB)}MB'`);
   }
   const statements = [
@@ -123,9 +125,9 @@ export function changesFor(state: State, request: OfferLog, free: number): strin
   if (request.end || (kept === undefined && layout)) return statements;
   if (!kept) return [...statements, ...(kept === null ? [drop(slot)] : []), create];
   const [from, position] = [positionOf(kept), positionOf(state.position)];
-  // other files may have taken the room since the limit was set
-  const isTight = position - from > Math.max(KEEP.least, free);
-  const to = isTight ? position : Math.min(request.stored, position);
+  // other files may have used up the disk space since the limit was set
+  const isLowOnSpace = position - from > Math.max(SLOT_RETENTION.least, free);
+  const to = isLowOnSpace ? position : Math.min(request.stored, position);
   return to > from
     ? [...statements, `select pg_replication_slot_advance('${slot}', '${lsnOf(to)}')`]
     : statements;
@@ -150,12 +152,12 @@ export const postgres: Database = {
       if (!request.synchronous) await releaseCommits(context, server);
       throw new CreelError("database_login_failed", { message: messageOf(error) });
     });
-    const obstacle = request.end ? "" : obstacleOf(state, request.synchronous);
-    if (obstacle) {
-      // without a stream, a slot would only take room, and commits would wait for nothing
+    const unsupported = request.end ? "" : unsupportedReason(state, request.synchronous);
+    if (unsupported) {
+      // without a stream, a slot would only waste disk space, and synchronous commits would block
       const undo = changesFor(state, { ...request, end: true }, free);
       if (undo.length > 0) await sql(context, server, undo);
-      throw failure(obstacle);
+      throw failure(unsupported);
     }
     const changes = changesFor(state, request, free);
     if (changes.length > 0) state = await read(changes);
@@ -204,13 +206,13 @@ export const postgres: Database = {
   },
 
   fileAt: ({ timeline, segmentBytes }, position) =>
-    [timeline, Math.floor(position / HALF), Math.floor((position % HALF) / segmentBytes)]
+    [timeline, Math.floor(position / LSN_HIGH_UNIT), Math.floor((position % LSN_HIGH_UNIT) / segmentBytes)]
       .map((part) => hex(part, 8))
       .join(""),
 
   startOf({ timeline, segmentBytes }, name) {
     if (!/^[\dA-F]{24}$/.test(name) || !name.startsWith(hex(timeline, 8))) return undefined;
-    return Number.parseInt(name.slice(8, 16), 16) * HALF + Number.parseInt(name.slice(16), 16) * segmentBytes;
+    return Number.parseInt(name.slice(8, 16), 16) * LSN_HIGH_UNIT + Number.parseInt(name.slice(16), 16) * segmentBytes;
   },
 
   replay: (dataDir, time) => ({

@@ -18,24 +18,24 @@ const LABEL = "creel.continuous-backup";
 const EXEC_TIMEOUT_MS = 60_000;
 const MAX_OUTPUT = 64 << 10;
 const STDOUT = 1;
-/** An output that ends with this is whole. */
-const END = "\ncreel: done\n";
+/** Printed after a script succeeds, to show that its output is complete. */
+const SUCCESS_MARKER = "\ncreel: done\n";
 
 /** A script for /bin/sh. */
 export interface Program {
-  /** For errors. */
+  /** Used in error messages. */
   name: string;
   script: string;
   args?: string[];
   env?: string[];
-  /** It finds this in the file `PASSWORD_FILE`, which is in memory. */
+  /** Passed to the script in the in-memory file `PASSWORD_FILE`. */
   password?: string;
 }
 
 /** See {@link Program.password}. */
 export const PASSWORD_FILE = "/creel/password";
 
-/** Where a program runs. */
+/** The helper container in which a program runs. */
 export interface Sandbox {
   name: string;
   image: string;
@@ -43,11 +43,11 @@ export interface Sandbox {
   owner: { uid: number; gid: number };
   /** Folders of the node, by their paths in the container. */
   folders: Record<string, string>;
-  /** The id of a container whose network it has; default: none. */
+  /** The id of a container whose network namespace to join; default: no network. */
   beside?: string;
-  /** It gets as much CPU as a task, because its delay means downtime or lost writes. */
+  /** Gives the program as much CPU as a task, because its delay means downtime or lost writes. */
   isUrgent?: boolean;
-  /** Gets each line of the output. If it throws, the program is ended. */
+  /** Called for each output line. If it throws, the program is killed. */
   onLine?(line: string): void;
 }
 
@@ -72,11 +72,11 @@ export async function execute(
       }),
     );
     const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
-    return await outputOn(socket, signal, program);
+    return await readOutput(socket, signal, program);
   });
 }
 
-/** Runs a program in a container without any privilege, which is removed afterwards; returns the end of its output. */
+/** Runs a program in a temporary, unprivileged container, and returns the tail of its output. */
 export async function runBeside(context: StepContext, sandbox: Sandbox, program: Program): Promise<string> {
   const { engine, signal } = context;
   const { name, image, owner, folders, beside } = sandbox;
@@ -110,7 +110,7 @@ export async function runBeside(context: StepContext, sandbox: Sandbox, program:
     const { socket } = await engine.containers.logs(
       LogsRequest.fromPartial({ id, follow: true, stdout: true, stderr: true, tail: -1 }),
     );
-    return await outputOn(socket, signal, program, sandbox.onLine);
+    return await readOutput(socket, signal, program, sandbox.onLine);
   } catch (error) {
     if (!signal.aborted) await throwIfOomKilled(context, id, program.name);
     throw error;
@@ -126,10 +126,10 @@ export async function removePrograms(environment: Pick<VolumeEnvironment, "engin
 }
 
 function commandOf({ script, args = [] }: Program): string[] {
-  return ["/bin/sh", "-c", `(set -e\n${script}\n)\n[ $? = 0 ] && printf '${END}'`, "sh", ...args];
+  return ["/bin/sh", "-c", `(set -e\n${script}\n)\n[ $? = 0 ] && printf '${SUCCESS_MARKER}'`, "sh", ...args];
 }
 
-async function outputOn(
+async function readOutput(
   socket: string,
   signal: AbortSignal,
   { name }: Program,
@@ -146,8 +146,8 @@ async function outputOn(
     rest = (lines.pop() ?? "").slice(-MAX_OUTPUT);
     for (const line of lines) onLine?.(line);
   }
-  if (!output.endsWith(END)) throw failure(`${name} has failed: ${lastLines(errors) || "it was terminated"}`);
-  return output.slice(0, -END.length);
+  if (!output.endsWith(SUCCESS_MARKER)) throw failure(`${name} has failed: ${lastLines(errors) || "it was terminated"}`);
+  return output.slice(0, -SUCCESS_MARKER.length);
 }
 
 async function remove({ engine }: Pick<VolumeEnvironment, "engine">, id: string): Promise<void> {

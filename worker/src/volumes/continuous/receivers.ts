@@ -1,4 +1,4 @@
-// The side of a stream that gets the log, and stores it in the repository. It goes on while there is no leader.
+// The receiving side of WAL streaming: spools the WAL on disk and uploads it to the repository. Keeps running without a leader.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { backoff, CreelError, elapsed, invalid, messageOf, Semaphore, sleep } from "@creel/shared";
@@ -15,20 +15,20 @@ import { LogFolder } from "./log-folder.ts";
 import { runSession } from "./session.ts";
 import { SPOOL_FULL, spoolUse } from "./spool.ts";
 
-/** From the start of one upload to the next, and after one has failed. */
-const STORE_MS = { every: 30_000, again: 5_000 };
+/** Interval between the starts of uploads, and the retry delay after a failure. */
+const UPLOAD_MS = { every: 30_000, again: 5_000 };
 const RETRY_MS = { first: 1_000, longest: 15_000 };
-/** The answer to `receive` waits so long for a change. */
+/** The `receive` action is a long poll, which waits this long for the streaming state to change. */
 const WATCH_MS = { streaming: 10_000, otherwise: 2_000 };
 const CATCH_UP_MS = 5_000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const MAX_QUEUED = 100;
 
-/** The chains whose log this node has. */
+/** This node's WAL receivers, one per chain. */
 export class Receivers {
   readonly #environment: VolumeEnvironment;
   readonly #receivers = new Map<string, Receiver>();
-  readonly #turns = new Map<string, Semaphore>();
+  readonly #locks = new Map<string, Semaphore>();
 
   constructor(environment: VolumeEnvironment) {
     this.#environment = environment;
@@ -37,14 +37,14 @@ export class Receivers {
   async do(context: StepContext, repository: Repository, request: ReceiveLog): Promise<LogReceived> {
     const { action, chain, until } = request;
     if (!/^[\da-f]{1,32}$/.test(chain.id)) throw invalid("the step names no chain");
-    const turns = this.#turns.get(chain.id) ?? new Semaphore(1, MAX_QUEUED);
-    this.#turns.set(chain.id, turns);
-    const receiver = await turns.run(() => this.#prepare(repository, request), context.signal);
+    const lock = this.#locks.get(chain.id) ?? new Semaphore(1, MAX_QUEUED);
+    this.#locks.set(chain.id, lock);
+    const receiver = await lock.run(() => this.#prepare(repository, request), context.signal);
     if (!receiver) return LogReceived.fromPartial({});
     const { piece } = receiver.folder.state;
     if (action === "receive") {
-      const was = receiver.streaming;
-      await waitFor(context, was ? WATCH_MS.streaming : WATCH_MS.otherwise, () => receiver.streaming !== was);
+      const wasStreaming = receiver.streaming;
+      await waitFor(context, wasStreaming ? WATCH_MS.streaming : WATCH_MS.otherwise, () => receiver.streaming !== wasStreaming);
     } else if (action === "store") {
       await waitFor(context, CATCH_UP_MS, () => !receiver.streaming || piece.until >= until);
       await receiver.store(context.signal);
@@ -52,25 +52,25 @@ export class Receivers {
     return receiver.report();
   }
 
-  /** A folder with all that this node has of a chain, for another node to read. */
+  /** Returns a directory with all of a chain's local WAL, for another node to read. */
   stage(chainId: string): string | undefined {
     const folder = this.#receivers.get(chainId)?.folder;
     folder?.stage();
     return folder?.outgoing;
   }
 
-  /** What they have stays on the disk. */
+  /** Stops all receivers; their WAL stays on disk. */
   async stop(): Promise<void> {
     await Promise.all([...this.#receivers.values()].map((receiver) => receiver.stop()));
   }
 
-  /** The chain's receiver, as the request wants it; undefined if there is none. */
+  /** Creates, updates or closes the chain's receiver as requested. Undefined if there is none afterwards. */
   async #prepare(repository: Repository, request: ReceiveLog): Promise<Receiver | undefined> {
     const { action, chain, series, clusterId, writer, stored } = request;
     const path = join(this.#environment.dir, "logs", chain.id);
     let receiver = this.#receivers.get(chain.id);
     let folder = receiver?.folder ?? LogFolder.open(path);
-    // another node has gone on meanwhile, and the database may not have the log between any more
+    // another node has continued the chain meanwhile, and the database may no longer have the WAL in between
     const isOutdated =
       action === "receive" && folder && Math.max(folder.state.piece.to, folder.state.stored.to) < stored;
     if (isOutdated || action === "close") {
@@ -103,10 +103,10 @@ export class Receivers {
 
 async function waitFor({ clock, signal }: StepContext, ms: number, isDone: () => boolean): Promise<void> {
   for (const end = clock.now() + ms; !isDone() && clock.now() < end && !signal.aborted; )
-    await sleep(clock, ms > CATCH_UP_MS ? 5 * LOOK_MS : LOOK_MS, signal);
+    await sleep(clock, ms > CATCH_UP_MS ? 5 * POLL_MS : POLL_MS, signal);
 }
 
-/** Receives and stores the log of one chain. */
+/** Receives and uploads the WAL of one chain. */
 class Receiver {
   readonly folder: LogFolder;
   repository: Repository;
@@ -117,7 +117,7 @@ class Receiver {
   #sessions: { ticket: string; abort: AbortController; ended: Promise<void> } | undefined;
   #access: DatabaseAccess | undefined;
   #storing: Promise<void> | undefined;
-  /** A session has ended, and may have got more than its last mark says. */
+  /** Whether a session has ended since the last upload. It may have received WAL beyond its last mark. */
   #hasTail = true;
   #unstoredSince: number | undefined;
   #isFull = false;
@@ -132,9 +132,9 @@ class Receiver {
     this.#context = { ...environment, operationId: "", tempDir, signal: this.#abort.signal, progress() {} };
   }
 
-  /** Keeps storing, and with `access` receiving. */
+  /** Starts the upload loop and, if `access` has a new ticket, restarts streaming. */
   run(access: DatabaseAccess | undefined): void {
-    this.#storing ??= this.#keepStoring();
+    this.#storing ??= this.#uploadLoop();
     const before = this.#sessions;
     this.#access = access ?? this.#access;
     if (!access || access.ticket === before?.ticket) return;
@@ -144,7 +144,7 @@ class Receiver {
     const abort = new AbortController();
     const signal = AbortSignal.any([abort.signal, this.#abort.signal]);
     const ended = Promise.resolve(before?.ended).then(() =>
-      this.#keepReceiving({ ...this.#context, signal }),
+      this.#receiveLoop({ ...this.#context, signal }),
     );
     this.#sessions = { ticket: access.ticket, abort, ended };
   }
@@ -152,11 +152,11 @@ class Receiver {
   async stop(): Promise<void> {
     this.#abort.abort(new CreelError("stopped", { what: "the receiver" }));
     await Promise.all([this.#sessions?.ended, this.#storing]);
-    // an upload that a step has asked for ends too
+    // also wait for uploads that a step has requested
     await this.#uploads.run(async () => {});
   }
 
-  /** Stores all that has arrived. */
+  /** Uploads all WAL received so far. */
   store(signal?: AbortSignal): Promise<void> {
     const context = {
       ...this.#context,
@@ -178,7 +178,7 @@ class Receiver {
             { ...state.owner, folderId: state.id, path, lockMarker },
             piece,
           );
-          this.folder.stored(piece, this.#isTight());
+          this.folder.stored(piece, this.#isLowOnSpace());
         }
         this.#unstoredSince = this.#hasUnstored() ? began : undefined;
         this.#storeError = "";
@@ -207,8 +207,8 @@ class Receiver {
     };
   }
 
-  /** Whether the folder has whole files that an upload should free now. */
-  #isTight(): boolean {
+  /** Whether the spool is filling up, and an upload would free complete segments. */
+  #isLowOnSpace(): boolean {
     const { piece, owner } = this.folder.state;
     return (
       piece.to - piece.from >= owner.chain.layout.segmentBytes &&
@@ -221,7 +221,7 @@ class Receiver {
     return piece.to > stored.to || this.#hasTail;
   }
 
-  async #keepReceiving(context: StepContext): Promise<void> {
+  async #receiveLoop(context: StepContext): Promise<void> {
     const { clock, signal } = context;
     for (let failures = 1; !signal.aborted && this.#access; failures++) {
       const onStream = () => {
@@ -240,16 +240,16 @@ class Receiver {
     }
   }
 
-  async #keepStoring(): Promise<void> {
+  async #uploadLoop(): Promise<void> {
     const { clock, signal, logger } = this.#context;
     for (let next = 0; ; ) {
-      await sleep(clock, STORE_MS.again, signal);
+      await sleep(clock, UPLOAD_MS.again, signal);
       if (signal.aborted) return;
       try {
-        const isTight = this.#isTight();
-        if (elapsed(clock) < next && !isTight) continue;
-        next = elapsed(clock) + STORE_MS.every - STORE_MS.again / 2;
-        if (this.#hasUnstored() || isTight) await this.store();
+        const isLowOnSpace = this.#isLowOnSpace();
+        if (elapsed(clock) < next && !isLowOnSpace) continue;
+        next = elapsed(clock) + UPLOAD_MS.every - UPLOAD_MS.again / 2;
+        if (this.#hasUnstored() || isLowOnSpace) await this.store();
         else this.folder.save();
       } catch (error) {
         if (!signal.aborted) logger.warn({ error: messageOf(error) }, "could not store a database's log");

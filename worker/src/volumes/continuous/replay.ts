@@ -1,4 +1,4 @@
-// Brings a restored base backup to a time, or to the end of its log.
+// Point-in-time recovery: replays WAL on a restored base backup, up to a target time or to the end.
 import { chmodSync, lstatSync, mkdirSync, renameSync, truncateSync } from "node:fs";
 import { join, posix } from "node:path";
 import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
@@ -15,13 +15,13 @@ import { runBeside, type Sandbox } from "./programs.ts";
 import { databaseOf } from "./servers.ts";
 
 const TIMEOUT_MS = 24 * 3_600_000;
-/** A commit that does not wait for the disk gets there a little later. */
+/** Margin for asynchronous commits, which reach the disk after their commit time. */
 const LATE_COMMIT_MS = 5_000;
 
-/** The pieces of a log, each in a folder of this node. Later ones have more. */
+/** Downloaded WAL ranges, each in a local directory, ordered by end position. */
 export type Downloaded = (StoredPiece & { folder: string })[];
 
-/** Of a chain's pieces, those that lead from the base backup to the replay's end; throws if there is a gap. */
+/** Selects the WAL ranges that lead from the base backup to the recovery target; throws if there is a gap. */
 export function piecesFor(all: StoredPiece[], base: BaseBackup, { time, to }: Replay): StoredPiece[] {
   const log = joinPieces(all).find((each) => covers(each, base));
   if (!log || log.to < to) throw failure("part of the WAL is missing in the repository");
@@ -34,7 +34,7 @@ export function piecesFor(all: StoredPiece[], base: BaseBackup, { time, to }: Re
   return pieces.filter((each) => !enough || each.to <= enough.to || each.from < enough.from);
 }
 
-/** Fetches the log for a replay. */
+/** Downloads the WAL for a replay, from the repository and from the receivers' spools (`tails`). */
 export async function downloadLog(
   context: StepContext,
   repository: Repository,
@@ -42,7 +42,7 @@ export async function downloadLog(
   replay: Replay,
   tails: LogTail[],
 ): Promise<Downloaded> {
-  // before the listing: a receiver removes only files that it has stored
+  // copy before listing the repository: a receiver deletes only uploaded segments, so none is missed
   const received: StoredPiece[] = [];
   for (const { piece, copy } of tails) {
     if (!piece || !copy) continue;
@@ -60,7 +60,7 @@ export async function downloadLog(
   return downloaded;
 }
 
-/** Replays the log on the files in `data`. `unpacked` has the rest of the snapshot. */
+/** Replays the WAL on the files in `data`. `unpacked` contains the rest of the snapshot. */
 export async function replayLog(
   outer: StepContext,
   request: Unpack & { replay: Replay; base: BaseBackup },
@@ -68,30 +68,30 @@ export async function replayLog(
   pieces: Downloaded,
 ): Promise<void> {
   const { replay, base } = request;
-  const recipe = recipeIn(unpacked);
-  const database = databaseOf(recipe.chain.database);
-  const { layout } = recipe.chain;
+  const metadata = recipeIn(unpacked);
+  const database = databaseOf(metadata.chain.database);
+  const { layout } = metadata.chain;
   if (!layout) throw failure("the base backup belongs to no stream");
   const log = join(outer.tempDir, "log");
-  const sure = gather(database, layout, { base, time: replay.time, pieces }, log);
+  const requiredPosition = gather(database, layout, { base, time: replay.time, pieces }, log);
   const timeout = () => {
     throw failure("the WAL replay timed out after 24 hours");
   };
   await watched(outer, TIMEOUT_MS, timeout, async (context) => {
     context.progress("replaying the WAL");
-    const sandbox = await sandboxFor(context, database, recipe, request);
+    const sandbox = await sandboxFor(context, database, metadata, request);
     const folders = { [PATHS.volume]: data, [PATHS.log]: log };
-    const program = database.replay(posix.join(PATHS.volume, recipe.within), replay.time);
+    const program = database.replay(posix.join(PATHS.volume, metadata.within), replay.time);
     const { position, atTime } = database.replayed(
       await runBeside(context, { ...sandbox, folders, isUrgent: !request.trial }, program),
     );
-    // a database takes a record that it cannot read for the end of its log
-    if (!atTime && position < sure)
-      throw failure(`the WAL is damaged: its replay ends ${sure - position} bytes early`);
+    // the database treats an unreadable record as the end of its WAL
+    if (!atTime && position < requiredPosition)
+      throw failure(`the WAL is damaged: its replay ends ${requiredPosition - position} bytes early`);
   });
 }
 
-/** Puts the files that a replay needs into one folder; returns the position that it has to reach, unless it stops at its time. */
+/** Moves the needed segments into the directory `log`. Returns the position that replay must reach, unless it stops at `time`. */
 export function gather(
   database: Database,
   layout: LogLayout,
@@ -99,11 +99,11 @@ export function gather(
   log: string,
 ): number {
   const size = layout.segmentBytes;
-  const pauses = pieces.flatMap(({ folder }) => readPauses(folder)).sort((a, b) => a.time - b.time);
-  const cut = pauses.find((pause) => time > 0 && pause.time >= time && pause.position >= base.end)?.position;
+  const idleMarks = pieces.flatMap(({ folder }) => readPauses(folder)).sort((a, b) => a.time - b.time);
+  const cut = idleMarks.find((mark) => time > 0 && mark.time >= time && mark.position >= base.end)?.position;
   const end = Math.min(cut ?? Number.POSITIVE_INFINITY, pieces.at(-1)?.to ?? 0);
   mkdirSync(log, { mode: 0o755 });
-  // a receiver may have got more than it has noted
+  // continue past `end`: a receiver may have received more than it recorded
   for (let at = base.start - (base.start % size); cut === undefined || at < cut; at += size) {
     const name = database.fileAt(layout, at);
     const from = pieces
@@ -121,11 +121,11 @@ export function gather(
     truncateSync(file, cut - at);
     truncateSync(file, size);
   }
-  const sure = pieces.reduce((most, each) => Math.max(most, each.sure), base.end);
-  return Math.min(sure, cut ?? sure);
+  const requiredPosition = pieces.reduce((most, each) => Math.max(most, each.sure), base.end);
+  return Math.min(requiredPosition, cut ?? requiredPosition);
 }
 
-/** With the image of the service if that is of the backup's release, or else the backup's own. */
+/** Uses the service's image if its database version matches the backup's, and otherwise the backup's own image. */
 async function sandboxFor(
   context: StepContext,
   database: Database,

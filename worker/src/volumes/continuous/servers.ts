@@ -11,9 +11,9 @@ import { postgres } from "./postgres.ts";
 
 const DATABASES = new Map<string, Database>([["postgres", postgres]]);
 
-/** A server, and where its files are. */
+/** A server with the location of its files. */
 export interface Found extends Server {
-  /** Their folder within the volume; empty if it is the whole. */
+  /** The data directory relative to the volume; empty for the volume's root. */
   within: string;
 }
 
@@ -27,7 +27,7 @@ export function databaseOf(kind: string): Database {
   return database;
 }
 
-/** Undefined if no task runs on the volume. Throws if tasks do, and none has its database there. */
+/** Undefined if no running task writes to the volume. Throws if some do, but none has its database there. */
 export async function serverIn(
   context: StepContext,
   database: Database,
@@ -40,7 +40,7 @@ export async function serverIn(
   for (const { id } of tasks.sort((a, b) => Number(BigInt(a.createdNanos) - BigInt(b.createdNanos)))) {
     try {
       const server = await database.find(context, await context.engine.containers.inspect({ id }));
-      return { ...server, within: folderOf(server, place) };
+      return { ...server, within: relativeDataDir(server, place) };
     } catch (error) {
       errors.push(error);
     }
@@ -49,14 +49,14 @@ export async function serverIn(
   return undefined;
 }
 
-function folderOf({ container, dataDir }: Server, { name }: Place): string {
+function relativeDataDir({ container, dataDir }: Server, { name }: Place): string {
   const targetOf = ({ target }: { target: string }) => posix.resolve(target);
   const [innermost] = [...container.spec.mounts, ...container.mounts]
     .filter((mount) => isWithin(targetOf(mount), dataDir))
     .sort((a, b) => targetOf(b).length - targetOf(a).length);
   const path = innermost && hostPathOf(innermost);
-  const isMeant = isFolder(name) ? isWithin(name, path ?? "") : innermost?.source === name;
-  if (!innermost || !isMeant || dataDir !== posix.resolve(dataDir))
+  const isInPlace = isFolder(name) ? isWithin(name, path ?? "") : innermost?.source === name;
+  if (!innermost || !isInPlace || dataDir !== posix.resolve(dataDir))
     throw failure(`the database has its files in ${dataDir}, which is not in ${name}: mount that there`);
   const above = path === undefined ? innermost.subpath : path.slice(name.length);
   return posix.resolve("/", `./${above}`, posix.relative(targetOf(innermost), dataDir)).slice(1);

@@ -1,4 +1,4 @@
-// One run of a receiver's programs: they reach the database by a socket that a relay joins to the database's node.
+// One WAL streaming session. The receiver's container connects to a local UNIX socket, which is relayed to the database's node.
 import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
@@ -17,7 +17,7 @@ import { requireSpoolRoom } from "./spool.ts";
 const SILENCE_MS = 30_000;
 const MAX_CONNECTIONS = 4;
 
-/** Receives the log until that fails. `onStream` is called at each mark that shows the receiver connected. */
+/** Streams WAL until an error occurs. `onStream` is called at each mark that shows the receiver connected. */
 export async function runSession(
   outer: StepContext,
   folder: LogFolder,
@@ -28,10 +28,10 @@ export async function runSession(
   const { image, registryAuth } = access.container;
   requireSpoolRoom(folder);
   await outer.ensureImage(image, registryAuth, outer.signal);
-  let heardAt = outer.clock.now();
+  let lastMarkAt = outer.clock.now();
   const check = () => {
     requireSpoolRoom(folder);
-    if (outer.clock.now() - heardAt > SILENCE_MS)
+    if (outer.clock.now() - lastMarkAt > SILENCE_MS)
       throw failure(`the database did not respond within the timeout of ${SILENCE_MS / 1000} s`);
   };
   const onLine = (line: string) => {
@@ -39,7 +39,7 @@ export async function runSession(
     if (!mark) return;
     folder.note(mark);
     if (mark.received === undefined) return;
-    heardAt = outer.clock.now();
+    lastMarkAt = outer.clock.now();
     onStream();
   };
   const ended = new AbortController();
@@ -49,7 +49,7 @@ export async function runSession(
   const listener = createServer({ pauseOnConnect: true });
   try {
     await watched(scope, 500, check, async (context) => {
-      // before a container is made in vain
+      // test the connection before creating a container
       (await dial(context, access)).destroy();
       const links = new Set<Socket>();
       listener.on("connection", (client) => {
@@ -66,7 +66,7 @@ export async function runSession(
       });
       const path = join(sockets, database.socketName);
       await once(listener.listen(path), "listening");
-      // the folder above is root's alone
+      // safe, because only root can enter the parent directory
       chmodSync(sockets, 0o755);
       chmodSync(path, 0o666);
       folder.beginSession();
@@ -79,7 +79,7 @@ export async function runSession(
       );
     });
   } catch (error) {
-    // the programs report only that their connections have ended
+    // prefer a full spool as the cause: the programs report only a closed connection
     requireSpoolRoom(folder);
     throw error;
   } finally {
@@ -90,7 +90,7 @@ export async function runSession(
   }
 }
 
-/** Joins a client to the database, until the context ends. creeld carries the bytes itself only for a node of 0.4.0. */
+/** Relays a client to the database until the context aborts. creeld copies the bytes itself only for a 0.4.0 peer. */
 async function link(context: StepContext, access: DatabaseAccess, client: Socket): Promise<Duplex> {
   const { identity, engineBinary, signal } = context;
   if (access.relayTicket !== undefined) {
@@ -106,7 +106,7 @@ async function link(context: StepContext, access: DatabaseAccess, client: Socket
   return socket.once("close", () => client.end());
 }
 
-/** A connection to the database, which ends with the context. */
+/** Opens a connection to the database, which is closed when the context aborts. */
 async function dial(
   { identity, signal }: StepContext,
   { addr, nodeId, ticket }: DatabaseAccess,

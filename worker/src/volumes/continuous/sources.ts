@@ -1,4 +1,4 @@
-// The side of a stream that has the database: it lets one node reach the server at its own loopback, where it trusts replication.
+// The database's side of WAL streaming. Relays one other node to the server's loopback address, where replication is trusted.
 import { statfsSync } from "node:fs";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
@@ -14,7 +14,7 @@ import { databaseOf, serverIn } from "./servers.ts";
 
 /** The first byte of a connection that has reached the database. */
 export const CONNECTED = "+";
-/** pg_receivewal and the marks have one each, and those of a broken session may not have ended yet. */
+/** pg_receivewal and the mark query use one each, and those of a broken session may still be open. */
 const MAX_CONNECTIONS = 8;
 
 interface Source {
@@ -39,7 +39,7 @@ export class Sources {
     this.#environment = environment;
   }
 
-  /** Undefined if the database does not run. */
+  /** Configures WAL retention, and issues tickets for the receiving node. Undefined if the database is not running. */
   async offer(context: StepContext, request: OfferLog): Promise<LogOffered | undefined> {
     const { volume, chain } = request.of;
     const { toNodeId, synchronous } = request;
@@ -76,7 +76,7 @@ export class Sources {
     };
   }
 
-  /** Takes a connection of another node, if the ticket is one of its own. */
+  /** Serves another node's connection. Returns false unless the ticket was issued here to that node. */
   serve(socket: TLSSocket, nodeId: string, ticket: string): boolean {
     const source = [...this.#sources.values()].find((each) =>
       [each.ticket, each.relayTicket].includes(ticket),
@@ -109,7 +109,7 @@ export class Sources {
       socket.pipe(server).pipe(socket);
       return;
     }
-    // Unless commits wait for it, log is sent in batches: each costs both nodes a wake-up, and the receiver a write to its disk.
+    // Unless commits are synchronous, WAL is batched: each send costs both nodes a wake-up, and the receiver a disk write.
     const args = source.synchronous ? ["client"] : ["client", "--batch"];
     const connection = await new Promise<HandedOver>((resolve) => acceptHandOver(socket, resolve));
     track(source, startRelay(engineBinary, { stdin: server, stdout: server }, connection, args));

@@ -1,19 +1,21 @@
-// The limit for the log that a node keeps for all its streams together.
+// Limits the disk space of the spool: the WAL that a node holds locally for all of its streams.
 import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { failure } from "../environment.ts";
 import { spareRoom } from "../room.ts";
 import type { LogFolder } from "./log-folder.ts";
 
-/** Of the room that would be free without the spool. A replication slot on the same disk may take as much again. */
+/**
+ * `share` refers to the space that would be free without the spool. A replication slot on the same disk may use as much again.
+ */
 const LIMIT = { share: 0.25, bytes: 16 * 2 ** 30 };
-/** A stream needs so many files to work at all, whatever the others have. */
+/** The segments that a stream needs to work at all, allowed even above the limit. */
 const MIN_FILES = 2;
 
-/** Ends a receiver's session. */
+/** The error that aborts a receiver's session when the spool is full. */
 export const SPOOL_FULL: Error = failure("it has no disk space for more WAL");
 
-/** The share of its limit that the node's spool takes. */
+/** The spool's size as a fraction of its limit. */
 export function spoolUse({ path }: LogFolder): number {
   const spool = dirname(path);
   const bytes = readdirSync(spool).reduce((sum, chain) => sum + bytesIn(join(spool, chain, "log")), 0);
@@ -27,7 +29,7 @@ export function requireSpoolRoom(folder: LogFolder): void {
     throw SPOOL_FULL;
 }
 
-/** All files of a log have one size. */
+/** Needs only one stat, since all segments of a chain have the same size. */
 function bytesIn(log: string): number {
   const files = existsSync(log) ? readdirSync(log).sort() : [];
   return files[0] ? files.length * (statSync(join(log, files[0]), { throwIfNoEntry: false })?.size ?? 0) : 0;

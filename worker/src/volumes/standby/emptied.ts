@@ -10,7 +10,10 @@ export interface SourceChange extends Pick<Offered, "wasAccepted" | "startedEmpt
   after: number;
 }
 
-/** The index of a source that has lost its data, or -1. A small directory beside the main one, such as a spool, may run empty. */
+/**
+ * The index of a source that has lost its data, or -1. A small secondary directory, such as a spool, is allowed to become
+ * empty.
+ */
 export function findEmptied(sources: SourceChange[]): number {
   return sources.findIndex(({ before, after, wasAccepted, startedEmpty }) => {
     const matters = before >= SHRINK.bytes || sources.every((other) => other.before <= before);

@@ -21,7 +21,7 @@ const HEADER_BYTES = 10;
 
 /** A file with changes in the log. */
 export interface LoggedFile {
-  /** Below `_data`; empty if that is the file. */
+  /** Path relative to `_data`; empty if `_data` itself is the file. */
   name: string;
   size: number;
   previousSize: number;
@@ -29,13 +29,16 @@ export interface LoggedFile {
   neededBytes: number;
 }
 
-/** The folder that has a source's `_data`, and that of its log. */
+/** The directory that contains a source's `_data`, and the directory of its redo log. */
 export interface LogFolders {
   tree: string;
   log: string;
 }
 
-/** Logs how these files of the tree differ from the offered ones, and changes none. Returns those that the source has served. */
+/**
+ * Writes the differences from the offered files to the redo log, leaving the tree unchanged. Returns the files that were
+ * logged.
+ */
 export async function writeLog(
   context: StepContext,
   request: Copy,
@@ -119,7 +122,7 @@ export async function applyLog(
   const files: LoggedFile[] = JSON.parse(await readFile(join(log, "files.json"), "utf8"));
   for (const [i, { name, size }] of files.entries()) {
     const path = join(tree, DATA, name);
-    // a restore has linked it into a volume
+    // a restore has hard-linked the file into a volume, which must not change
     if ((await lstat(path)).nlink > 1) await unshare(context, path, join(log, "unshared"));
     await using file = await open(path, "r+");
     await using records = await open(join(log, String(i)));

@@ -1,4 +1,4 @@
-// The node with the data captures it in local mirrors, so that no pause waits for the network.
+// The source side of a standby copy. Data is captured in local mirrors first, so that paused tasks never wait for the network.
 
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
@@ -21,7 +21,10 @@ import { isActive, type Place, usersOf } from "../volume.ts";
 
 const MAX_PAUSE_MS = 60_000;
 const REMEDY = "put the data on XFS or btrfs, or for PostgreSQL use creel.backup.continuous instead";
-/** A generation is offered after its pause, and a write to a mapped file may carry the time of an earlier one. */
+/**
+ * Extra look-back for changes: a generation is offered after its pause, and a write to a mapped file may keep an older
+ * timestamp.
+ */
 const LAST_COPY_MARGIN_MS = 10 * 60_000;
 
 const pathsOf = (places: Place[]): string[] => places.map(({ mountpoint }) => mountpoint);
@@ -33,19 +36,19 @@ export async function capture(
   context: StepContext,
   keeper: MirrorKeeper,
   offers: Offers,
-  { copy, room }: StandbyStep,
+  { copy, room: standbyCapacity }: StandbyStep,
 ): Promise<Captured> {
   const places = await placesOf(context, copy);
   const paths = pathsOf(places);
-  const began = elapsed(context.clock);
+  const startedAt = elapsed(context.clock);
   const recent = changedAfter(context.clock.now() - FILE_TIME_LAG_MS);
   for (const path of paths) await flush(context, path);
   const fingerprint = await fingerprintOf(context, paths, recent);
   if (fingerprint !== "" && fingerprint === copy.fingerprint) return Captured.fromPartial({ fingerprint });
   const fill = async (inner: StepContext, mirrors: Mirror[]): Promise<Partial<Captured>> => {
     for (const mirror of mirrors) await mirror.fill(inner);
-    await requireSpace(inner, mirrors, room);
-    const delay = Math.floor(elapsed(context.clock) - began);
+    await requireSpace(inner, mirrors, standbyCapacity);
+    const delay = Math.floor(elapsed(context.clock) - startedAt);
     const pausedFor = Math.max(0, Math.round(await finish(inner, places, mirrors)));
     for (const mirror of mirrors) await mirror.keep(true);
     return { delay, pausedFor };
@@ -65,34 +68,36 @@ export async function capture(
   return captured;
 }
 
-/** Throws unless both nodes have the space for the filled mirrors. An older standby or leader tells no `room`. */
+/** Throws unless both nodes have space for the filled mirrors. An older standby or leader does not send its capacity. */
 async function requireSpace(
   context: StepContext,
   mirrors: Mirror[],
-  room: number | undefined,
+  standbyCapacity: number | undefined,
 ): Promise<void> {
   for (const mirror of mirrors) mirror.requireSpace();
-  if (room === undefined) return;
+  if (standbyCapacity === undefined) return;
   let bytes = 0;
   for (const { path } of mirrors) bytes += await diskUsage(context, path);
-  if (bytes < room) return;
-  // or each attempt would write them anew
+  if (bytes < standbyCapacity) return;
+  // retain the mirrors, or each attempt would copy everything again
   for (const mirror of mirrors) await mirror.keep(true);
   throw failure("the standby node has too little disk space for it");
 }
 
-/** Brings the mirrors to one moment, and returns the milliseconds for which tasks were paused. On btrfs, that is only for a snapshot. */
+/**
+ * Finishes all mirrors at one point in time, and returns the pause in milliseconds. On btrfs the pause covers only a snapshot.
+ */
 async function finish(context: StepContext, places: Place[], mirrors: Mirror[]): Promise<number> {
-  // apart from the snapshots of backups
+  // a separate directory from the snapshots of backups
   const dir = context.tempDir;
   const plan = await planSnapshots({ ...context, dir }, pathsOf(places));
   let snapshots: string[] | undefined;
-  const whileStill = async (paused: StepContext): Promise<void> => {
+  const duringPause = async (paused: StepContext): Promise<void> => {
     if (plan && (await takeSnapshots({ ...paused, dir }, plan))) snapshots = plan.paths;
     else for (const mirror of mirrors) await mirror.finish(paused);
   };
   try {
-    const { pausedFor } = await whilePaused(context, places, MAX_PAUSE_MS, whileStill, REMEDY);
+    const { pausedFor } = await whilePaused(context, places, MAX_PAUSE_MS, duringPause, REMEDY);
     if (snapshots) for (const [i, mirror] of mirrors.entries()) await mirror.finish(context, snapshots[i]);
     return pausedFor;
   } finally {
@@ -133,7 +138,7 @@ async function changesAsMirror(context: StepContext, path: string, changedSince:
   return { ...changes, changed: Buffer.from(list.join(""), "latin1") };
 }
 
-/** Stays the same while the data does. Throws if a container can write to it. */
+/** A version string that changes whenever the data does. Throws if a container can still write to it. */
 export async function versionOfLast(context: StepContext, copy: StandbyCopy): Promise<string> {
   const places = await placesOf(context, copy);
   for (const place of places) {
@@ -145,7 +150,7 @@ export async function versionOfLast(context: StepContext, copy: StandbyCopy): Pr
   return fingerprint;
 }
 
-/** Stays the same while the mirrors do. Throws if one has been removed for lack of disk space. */
+/** A version string that changes whenever the mirrors do. Throws if one was evicted for lack of disk space. */
 export async function versionOf(context: StepContext, copy: StandbyCopy): Promise<string> {
   const versions = (await placesOf(context, copy)).map(({ mountpoint }) =>
     new Mirror(context, mountpoint, STANDBY).version(),

@@ -5,15 +5,17 @@ import { dropOldest, elapsed, messageOf } from "@creel/shared";
 import { diskUsage } from "../changes.ts";
 import { failure, type StepContext, watched } from "../environment.ts";
 
-/** So much of the disk stays free for the node's own tasks. */
+/** Disk space reserved for the node's own tasks. */
 const RESERVE = { share: 0.1, maxBytes: 10e9 };
 const CHECK_MS = 200;
-/** Only a transfer shows how much has changed. One that did not fit is repeated after this time, or with this much more space. */
+/**
+ * A transfer's size is not known in advance. If it did not fit, it is retried after `ms`, or once free space grows by `factor`.
+ */
 const RETRY = { ms: 15 * 60_000, factor: 1.1 };
 const MAX_REMEMBERED = 1_000;
 const NO_SPACE: Error = failure(`${hostname()} has too little disk space for it`);
 
-/** By copy: the spare bytes into which its last transfer did not fit. */
+/** By copy id: the spare bytes that were not enough for its last transfer. */
 const shortages = new Map<string, { spare: number; at: number }>();
 
 function spareBytes({ dir }: StepContext): number {
@@ -21,12 +23,12 @@ function spareBytes({ dir }: StepContext): number {
   return Math.floor(bavail * bsize - Math.min(RESERVE.share * blocks * bsize, RESERVE.maxBytes));
 }
 
-/** Throws unless so many more bytes fit. */
+/** Throws unless `bytes` more fit without using the reserve. */
 export function requireSpace(context: StepContext, bytes = 0): void {
   if (spareBytes(context) < bytes) throw NO_SPACE;
 }
 
-/** Runs a transfer for a copy, and ends it when it reaches the reserve. */
+/** Runs a copy's transfer, and aborts it when it reaches the reserve. */
 export async function withinSpace(
   context: StepContext,
   id: string,

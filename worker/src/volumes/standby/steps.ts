@@ -6,7 +6,7 @@ import { prefetch } from "../unpack.ts";
 import { capture, captureLast, versionOf, versionOfLast } from "./source.ts";
 import { prune, receive, setAside, unpackStandby } from "./store.ts";
 
-/** Does a step for a standby copy, on either of its nodes. */
+/** Runs one step of a standby copy, on either the source or the standby node. */
 export async function doStandbyStep(
   context: StepContext,
   keeper: MirrorKeeper,

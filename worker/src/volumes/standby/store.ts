@@ -36,7 +36,7 @@ import { requireSpace, roomFor, withinSpace } from "./space.ts";
 const PENDING = ".pending";
 const LOGS = "logs";
 const MAX_QUEUED = 100;
-/** Without what a mirror notes beside its copy. */
+/** rsync filters that exclude a mirror's metadata files. */
 const ONLY_DATA = [`--include=/${DATA}`, "--exclude=/*"];
 
 function folderOf({ dir }: StepContext, ...names: string[]): string {
@@ -52,13 +52,13 @@ function foldersOf(generation: string, index: number): LogFolders {
 export async function receive(outer: StepContext, step: StandbyStep): Promise<void> {
   const { copy, generation, offers } = step;
   const next = folderOf(outer, copy.id, generation) + PENDING;
-  const last = copy.generation ? await complete(outer, copy) : undefined;
+  const last = copy.generation ? await completeGeneration(outer, copy) : undefined;
   const transfer = async (context: StepContext): Promise<void> => {
     requireSpace(
       context,
       offers.reduce((sum, { bytes }) => sum + bytes, 0),
     );
-    // before each file has a second link
+    // must precede `cp -al`, because hard-linked files are not patched
     const large: string[][] = [];
     for (const [i, offered] of offers.entries())
       large.push(last ? await findPatchable(context, foldersOf(last, i).tree, offered) : []);
@@ -74,7 +74,7 @@ export async function receive(outer: StepContext, step: StandbyStep): Promise<vo
       const before = await bytesIn(context, foldersOf(last, i).tree);
       changes.push({ ...offered, before, after: (await bytesIn(context, folders.tree)) + growth });
     }
-    refuseEmptied(copy, changes);
+    rejectIfEmptied(copy, changes);
     requireSpace(context, neededBytes);
   };
   try {
@@ -96,7 +96,7 @@ function requestOf({ copy, fromAddr, offers }: StandbyStep, index: number): Copy
   });
 }
 
-/** The entries of `Offered.changed`, with a character for each byte. */
+/** The paths in `Offered.changed`, as Latin-1 byte strings. */
 const entriesOf = ({ changed }: Offered): string[] => changed.toString("latin1").split("\0").slice(0, -1);
 const entryFor = (name: string): string => `./${join(DATA, name)}`;
 
@@ -108,7 +108,7 @@ async function findPatchable(context: StepContext, tree: string, offered: Offere
   return largest(files.filter(({ path }) => offered.allChanged || changed.has(entryFor(path)))).map(decoded);
 }
 
-/** Logs the changes of the large files, has rsync copy the rest, and writes both to the disk. */
+/** Writes the large files' changes to the redo log, copies the rest with rsync, and syncs both to disk. */
 async function receiveSource(
   context: StepContext,
   request: Copy,
@@ -129,7 +129,7 @@ async function receiveSource(
   return logged;
 }
 
-function refuseEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
+function rejectIfEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
   const name = copy.sources[findEmptied(changes)]?.name;
   if (name !== undefined)
     throw failure(
@@ -137,11 +137,13 @@ function refuseEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
     );
 }
 
-/** A restore and a refresh may want the same generation. */
+/** A restore and a refresh may try to complete the same generation concurrently. */
 const completions = new Semaphore(1, MAX_QUEUED);
 
-/** Returns the folder of the recorded generation. If that is still pending, it replaces the previous one now. */
-async function complete(context: StepContext, { id, generation, sources }: StandbyCopy): Promise<string> {
+/**
+ * Returns the recorded generation's directory. If it is still pending, first applies its redo log and deletes the previous one.
+ */
+async function completeGeneration(context: StepContext, { id, generation, sources }: StandbyCopy): Promise<string> {
   const folder = folderOf(context, id, generation);
   const pending = folder + PENDING;
   const apply = async (): Promise<void> => {
@@ -159,10 +161,10 @@ async function removeAllBut(folder: string, kept: string): Promise<void> {
   for (const name of readdirSync(folder)) if (name !== kept) await removeTree(join(folder, name));
 }
 
-/** Removes all but the recorded generation. Returns whether that one is there, and the room for the next. */
+/** Removes all but the recorded generation. Returns whether that exists, and the capacity for the next. */
 export async function prune(context: StepContext, copy: StandbyCopy): Promise<Partial<StepResult>> {
   const folder = folderOf(context, copy.id);
-  const ready = copy.generation !== "" && existsSync(await complete(context, copy));
+  const ready = copy.generation !== "" && existsSync(await completeGeneration(context, copy));
   await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
   return { ready, numbers: { room: await roomFor(context, copy.id, folder) } };
 }
@@ -170,7 +172,7 @@ export async function prune(context: StepContext, copy: StandbyCopy): Promise<Pa
 /** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */
 export async function unpackStandby(context: StepContext, { copy, volume }: StandbyStep): Promise<void> {
   const index = copy.sources.findIndex(({ name }) => name === volume);
-  const from = join(await complete(context, copy), String(index), DATA);
+  const from = join(await completeGeneration(context, copy), String(index), DATA);
   if (!existsSync(from)) throw failure(`the standby copy of ${volume} is missing on ${hostname()}`);
   await requireExchangeable(context, volume);
   const scratch = await scratchFor(context, volume, { empty: true });
@@ -180,7 +182,7 @@ export async function unpackStandby(context: StepContext, { copy, volume }: Stan
     mkdirSync(dirname(dirname(to)), { recursive: true });
     mkdirSync(dirname(to), { mode: 0o700 });
   }
-  // a folder may be on another file system
+  // hard links fail if a host directory is on another file system
   if ((await runProgram(context, ["cp", "-alT", from, to])).code !== 0)
     await withinRoom(
       context,
@@ -193,7 +195,7 @@ export async function unpackStandby(context: StepContext, { copy, volume }: Stan
 /** Turns a copy whose original is gone into ordinary volumes, which only a user removes. */
 export async function setAside(context: StepContext, copy: StandbyCopy): Promise<void> {
   const { id, sources } = copy;
-  const folder = await complete(context, copy);
+  const folder = await completeGeneration(context, copy);
   for (const [i, { name: original }] of sources.entries()) {
     const data = join(folder, String(i), DATA);
     if (!existsSync(data)) continue;
