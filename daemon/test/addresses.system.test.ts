@@ -4,14 +4,14 @@ import { lostAddress, withHeldAddresses } from "../src/cluster/address-changes.t
 import { managerAddress, resolveAddresses } from "../src/cluster/addresses.ts";
 
 describe("a node's addresses in a cluster", () => {
-  /** Without what is recorded of the machine, for following its addresses. */
+  /** Omits the fields that only serve to track address changes. */
   const resolve = (listenAddr: string, advertiseAddr = "", dataPathAddr = "") => {
     const all = resolveAddresses({ listenAddr, advertiseAddr, dataPathAddr }, new Set());
     const { held: _, machine: __, ...addresses } = all;
     return addresses;
   };
 
-  it("of releases before 0.4.0 are followed if they are alone on their interface", () => {
+  it("stored by releases before 0.4.0 follow changes if they are alone on their interface", () => {
     const address = "203.0.113.7";
     const stored = { listen: "0.0.0.0:2377", advertise: `${address}:2377`, dataPath: address };
     const follows = (...all: string[]) =>
@@ -28,7 +28,7 @@ describe("a node's addresses in a cluster", () => {
     );
   });
 
-  it("are completed", () => {
+  it("are completed with defaults", () => {
     assert.deepEqual(resolve("0.0.0.0:7000", "127.0.0.1"), {
       listen: "0.0.0.0:7000",
       advertise: "127.0.0.1:7000",

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer, type Server } from "node:net";
 import { Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { ask } from "../src/proxy/ask.ts";
 
-describe("Creel's own requests to a task", () => {
+describe("HTTP probes of a task", () => {
   const servers: Server[] = [];
   after(() => {
     for (const server of servers) server.close();
@@ -23,7 +23,7 @@ describe("Creel's own requests to a task", () => {
       timeoutMs,
     );
 
-  it("look like those of the proxy", async () => {
+  it("look like the proxy's requests", async () => {
     const port = await listen(
       httpServer(({ url, headers }, response) => {
         const isRight =
@@ -34,7 +34,7 @@ describe("Creel's own requests to a task", () => {
     assert.deepEqual(await askAt(port, { https: true }), { outcome: Outcome.OUTCOME_ANSWERED, status: 204 });
   });
 
-  it("get an answer from a server that speaks only HTTP/2, as those of gRPC do", async () => {
+  it("get a response from an HTTP/2-only server, such as a gRPC server", async () => {
     const port = await listen(http2Server((_, response) => response.writeHead(415).end()));
     assert.equal((await askAt(port)).status, 415);
     assert.equal((await askAt(port, { h2c: true })).status, 415);
@@ -64,7 +64,7 @@ describe("Creel's own requests to a task", () => {
       );
     });
 
-  it("tell a closed port, silence and another protocol apart", async () => {
+  it("distinguish a closed port, a timeout and a non-HTTP protocol", async () => {
     const silent = await listen(createServer((socket) => socket.resume().on("error", () => {})));
     assert.equal((await askAt(silent, {}, 500)).outcome, Outcome.OUTCOME_TIMEOUT);
     assert.equal((await askAt(silent, { path: "" })).outcome, Outcome.OUTCOME_ANSWERED);

@@ -25,7 +25,7 @@ describe("the audit log", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("is bounded, and refused requests do not push out changes", async () => {
+  it("is bounded, and rejected requests do not evict changes", async () => {
     log.add("cluster", entry(1));
     for (let at = 2; at <= 1_000; at++) log.add("refused", entry(at));
     const sizes = readdirSync(join(dir, "audit")).map((name) => statSync(join(dir, "audit", name)).size);
@@ -44,7 +44,7 @@ describe("the audit log", () => {
     assert.deepEqual(await read({ since: 4 }), [4, 5, 6]);
   });
 
-  it("goes on after a line that was cut off", async () => {
+  it("continues after a truncated line", async () => {
     log.add("cluster", entry(1));
     log.close();
     appendFileSync(join(dir, "audit/cluster.log"), '\n{"Time":"19');

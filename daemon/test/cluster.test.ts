@@ -41,7 +41,7 @@ describe("the files of a membership", () => {
     assert.equal(files.read(), undefined);
   });
 
-  it("have the last needs at once and after a restart, and none after the node has left", async () => {
+  it("return the latest service needs immediately and after a restart, and none after the node has left", async () => {
     const files = new MembershipFiles(dir);
     mkdirSync(files.dir);
     const needsOf = (name: string) => ({ volumes: [{ name, sleeper: "db" }], images: [] });
@@ -50,7 +50,7 @@ describe("the files of a membership", () => {
     await Promise.all(writes);
     assert.deepEqual(new MembershipFiles(dir).needs(), needsOf("c"));
 
-    // a write that has failed is made up for when the leader says the same again
+    // a failed write is retried when the leader sends the same needs again
     mkdirSync(join(files.dir, "needs.json.tmp"));
     await assert.rejects(files.writeNeeds(needsOf("d")));
     assert.deepEqual(files.needs(), needsOf("d"));

@@ -20,7 +20,7 @@ describe("the daemon's configuration", () => {
     return read("--config-file", file, ...args);
   };
 
-  it("takes dockerd's flags", () => {
+  it("accepts dockerd's flags", () => {
     const config = read(
       ...["--data-root", "/d", "--exec-root", "/e", "-H", "unix:///a", "--host", "unix:///b"],
       ...["--pidfile", "/p", "--log-level", "warning", "--label", "a=b", "--storage-driver", "vfs"],
@@ -144,7 +144,7 @@ describe("the daemon's configuration", () => {
     assert.throws(() => read("--config-file", join(dir, "none.json")), { message: /ENOENT/ });
   });
 
-  it("reads defaults of containers, as dockerd has them", () => {
+  it("reads container defaults in dockerd's format", () => {
     const flags = [
       "--default-ulimit",
       "nofile=64000:65000",
@@ -175,7 +175,7 @@ describe("the daemon's configuration", () => {
     });
   });
 
-  it("names the nearest known key, and knows dockerd's own", () => {
+  it("suggests the nearest known key, and recognizes dockerd-only keys", () => {
     assert.throws(() => withFile({ "registry-miror": [] }), {
       message: /: registry-miror \(did you mean registry-mirrors\?\)/,
     });

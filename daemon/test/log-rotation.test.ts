@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { rotate } from "../src/log-rotation.ts";
 
 describe("the rotation of a log", () => {
-  it("keeps its end, while its writer goes on with the same descriptor", async () => {
+  it("retains the tail, while the writer continues with the same descriptor", async () => {
     await using dir = await mkdtempDisposable(join(tmpdir(), "creel-log-"));
     const path = join(dir.path, "engine.log");
     await rotate(path, 8);

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
-/** Keeps a tenth of many objects and buffers, so that V8 and malloc are left with holes. Its clock is twenty times too fast, and its machine is overloaded for the first three looks. */
+/**
+ * Retains a tenth of many objects and buffers, to fragment the heaps of V8 and malloc. Its clock runs twenty times faster, and
+ * its machine is overloaded for the first three polls.
+ */
 const PROGRAM = `
   const { returnMemory } = await import(${JSON.stringify(import.meta.resolve("../src/memory.ts"))});
   const kept = Array.from({ length: 50_000 }, (_, i) => ({ i, bytes: Buffer.allocUnsafeSlow(2_000).fill(1) })).filter((_, i) => i % 10 === 0);
@@ -12,8 +15,8 @@ const PROGRAM = `
   await returnMemory(clock, { debug }, new AbortController().signal, () => (++looks > 3 ? 0 : 10));
 `;
 
-describe("a calm creeld", () => {
-  it("gives back the memory that its work has needed, once the machine has time for that", async () => {
+describe("an idle creeld", () => {
+  it("releases unused memory once the machine's load allows it", async () => {
     const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", PROGRAM]);
     const { before, after, looks } = JSON.parse(stdout);
     assert.equal(looks, 4);
@@ -21,7 +24,7 @@ describe("a calm creeld", () => {
   });
 });
 
-/** Makes such holes only after its start, on a machine that stays overloaded. */
+/** Fragments its heaps only after its start, on a machine that stays overloaded. */
 const BUSY_PROGRAM = `
   const { returnMemory } = await import(${JSON.stringify(import.meta.resolve("../src/memory.ts"))});
   const clock = { after: (ms, fn) => { const timer = setTimeout(fn, Math.min(ms, 500)); return { cancel: () => clearTimeout(timer) }; } };
@@ -30,7 +33,7 @@ const BUSY_PROGRAM = `
   const kept = Array.from({ length: 2_000 }, () => Buffer.allocUnsafeSlow(50_000).fill(1)).filter((_, i) => i % 10 === 0);
 `;
 
-describe("a creeld that never gets calm", () => {
+describe("a creeld that is never idle", () => {
   it("does not stay at its peak", async () => {
     const args = ["--no-concurrent-array-buffer-sweeping", "--input-type=module", "-e", BUSY_PROGRAM];
     const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 100_000 });

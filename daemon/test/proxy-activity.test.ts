@@ -23,12 +23,12 @@ describe("the requests of a node", () => {
     });
   });
 
-  it("are not complete while a proxy of an earlier release has connections", async () => {
+  it("are reported as incomplete while a proxy of an earlier release has connections", async () => {
     const all = [proxy({}, false), proxy({ idle: 900 })];
     assert.equal((await new NodeActivity(() => all, clock).report(["web"])).isComplete, false);
   });
 
-  it("are told to the leader as soon as one waits for a sleep that it does not know of", async () => {
+  it("notify the leader as soon as there is new demand for a sleeping service", async () => {
     const only = proxy({});
     only.demand = { web: 7 };
     const activity = new NodeActivity(() => [only], clock);

@@ -4,8 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { askForNumber, numberIn } from "../src/usage/reported-number.ts";
 
-describe("the number that a task reports", () => {
-  it("is the whole answer, or the sum of a Prometheus metric's samples", () => {
+describe("a task's custom autoscaling metric", () => {
+  it("is the whole response body, or the sum of a Prometheus metric's samples", () => {
     assert.equal(numberIn("42\n", undefined), 42);
     for (const text of ["", "-1", "NaN", "0x10", "1e999", "4 2", "<html>"])
       assert.equal(numberIn(text, undefined), undefined, text);
@@ -16,7 +16,7 @@ describe("the number that a task reports", () => {
     assert.equal(numberIn(page, "job"), undefined);
   });
 
-  it("is missing, with the reason, after any other answer", async () => {
+  it("is missing, with the reason, after any other response", async () => {
     const server = createServer(({ url }, response) => {
       if (url === "/moved") response.writeHead(302, { location: "/queue" }).end();
       else if (url === "/large") response.end(Buffer.alloc(3 * 2 ** 20, "1"));

@@ -15,7 +15,7 @@ describe("a node's history of usage", () => {
     assert.deepEqual(cpu(history, ["a", "b"], 5, 5, 66), [1, 5, 15, 15, Number.NaN]);
   });
 
-  it("forgets old values, and of too many series only those that have ended", () => {
+  it("drops old values and, at the series limit, only stale series", () => {
     const history = new UsageHistory();
     history.add("a", START, START + 60_000, { CPU: 1 });
     assert.ok(cpu(history, ["a"], 60, 360, 7 * 3600)!.every(Number.isNaN));

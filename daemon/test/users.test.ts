@@ -16,7 +16,7 @@ const PASSED = "has passed the check of roles";
 const DAY_MS = 24 * 60 * 60_000;
 type Tls = { cert?: string; key?: string; agent?: Agent };
 
-/** Has every property, and every function returns another such. No handler gets to use it. */
+/** A stub that has every property, and whose functions return further stubs. No handler gets to use it. */
 const anything = (): never =>
   new Proxy(() => {}, {
     get: (_, name) => (name === "then" ? undefined : anything()),
@@ -99,7 +99,7 @@ describe("the managers' port for users", () => {
   });
   afterEach(() => listener.update(undefined));
 
-  /** Each route, and those that upgrade the connection also without asking for that. */
+  /** Every route. Routes that upgrade the connection are also tried without an upgrade request. */
   const everyRequest = () =>
     routes.flatMap((route) => (route.protocol ? [route, { ...route, protocol: undefined }] : route));
 
@@ -121,7 +121,7 @@ describe("the managers' port for users", () => {
 
   it("serves no route without a certificate", async () => {
     for (const [i, route] of everyRequest().entries()) {
-      // so that the address is not taken for one that keeps failing
+      // so that the address is not rate-limited for failed handshakes
       if (i % 50 === 0) await ping(clients.viewer!);
       reached.length = 0;
       assert.deepEqual([(await call({}, route)).status, reached], [401, []], route.key);
@@ -143,7 +143,7 @@ describe("the managers' port for users", () => {
     );
   });
 
-  it("takes no node's certificate for a user's, and no user's for a node's", async () => {
+  it("does not accept a node's certificate as a user's, or vice versa", async () => {
     const { certificate: cert, key, root } = cluster.identity;
     const { status, text } = await ping({ cert, key });
     assert.equal(status, 401);
@@ -165,7 +165,7 @@ describe("the managers' port for users", () => {
     await assert.rejects(ping(clients.admin!), /ECONNREFUSED/);
   });
 
-  it("says why it cannot listen", async () => {
+  it("reports why it cannot listen", async () => {
     const second = new UserListener(context, { host: "127.0.0.1", port, advertised: "127.0.0.1" });
     await second.update(directory);
     assert.match(second.warnings().join(), /users cannot connect to this manager: .*EADDRINUSE/);

@@ -4,7 +4,7 @@ import { type EngineClient, TASK_LABEL } from "@creel/worker";
 import { whichRun } from "../src/proxy/local-tasks.ts";
 
 describe("the tasks that a node confirms as running", () => {
-  it("lack one whose exit the engine has not noticed yet", async () => {
+  it("exclude a task whose exit the engine has not noticed yet", async () => {
     const pids = { alive: process.pid, ended: spawnSync("true").pid };
     const containers = Object.entries(pids).map(([id, pid]) => ({
       spec: { labels: { [TASK_LABEL]: id } },

@@ -46,7 +46,7 @@ class TestManager {
       });
   }
 
-  /** It subscribes at its next look after it has connected. Timers keep their order on a busy machine too. */
+  /** A manager subscribes at its first poll after connecting. Timers keep their order even on a busy machine. */
   async listens(): Promise<void> {
     while (!this.publisher.connection) await delay(10);
     await delay(1_200);
@@ -67,7 +67,7 @@ describe("the cluster's events on the bus", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("are published once, also those that a leader did not publish before it lost the leadership", async () => {
+  it("are published exactly once, including those that a deposed leader had not published", async () => {
     await server.start();
     const [first, second] = ["n1", "n2"].map((node) => new TestManager(server.address, node)) as [
       TestManager,

@@ -79,7 +79,7 @@ describe("logs for the bus", () => {
     assert.equal(at(5_000).log("c1"), "1000000000");
   });
 
-  it("wait on disk while NATS takes nothing, and say how many lines were rotated away by then", async () => {
+  it("stay on disk while NATS is unavailable, and report how many lines were lost to rotation", async () => {
     const sent: Message[] = [];
     let open = () => {};
     let room = Promise.resolve();
@@ -130,7 +130,7 @@ describe("logs for the bus", () => {
       for (let turn = 0; turn < 100; turn++) await setImmediate();
     };
     await writeAndBeRead(10);
-    // longer than a log waits before it only counts
+    // longer than a log waits before it starts skipping lines
     await delay(2_200);
     await writeAndBeRead(500);
     log.first = 411;

@@ -24,7 +24,7 @@ export class NatsServer {
     const child = spawn("nats-server", ["-c", this.#file], { stdio: ["ignore", "ignore", "pipe"] });
     this.#process = child;
     let output = "";
-    // the server ends if nobody reads its log
+    // the server exits if nobody reads its log
     const ready = new Promise<void>((resolve, reject) => {
       child.on("exit", () => reject(new Error(`nats-server has ended: ${output}`)));
       child.stderr.on("data", (chunk) => {

@@ -197,7 +197,7 @@ describe("the publisher", () => {
     assert.equal(bus.problem, "");
   });
 
-  it("uses TLS with client certificates, and refuses certificates of another authority", async () => {
+  it("uses TLS with client certificates, and rejects certificates from another CA", async () => {
     const openssl = (...args: string[]) => execFileSync("openssl", args, { cwd: dir, stdio: "ignore" });
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"];
     for (const name of ["ca", "other"])
@@ -238,7 +238,7 @@ describe("the publisher", () => {
     await reports(plain, /does not offer TLS/);
   });
 
-  it("goes on with other subjects if the user may not publish to one", async () => {
+  it("continues with other subjects if the user may not publish to one", async () => {
     const user =
       'user: ann, password: x, permissions: { publish: { deny: "creel.*.logs.>" }, subscribe: ">" }';
     const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }\nauthorization { users: [{ ${user} }] }`;
@@ -253,7 +253,7 @@ describe("the publisher", () => {
     assert.equal(bus.problem, "the user may not publish to creel.c.logs.web.1");
   });
 
-  it("publishes without history if JetStream has no room for the stream, and says so", async () => {
+  it("publishes without history, and warns, if JetStream has no capacity for the stream", async () => {
     await server.start(`jetstream { store_dir: "${dir}/store", max_file_store: 1M }`);
     const bus = publisher(server.address);
     await connected(bus);
