@@ -105,7 +105,7 @@ describe("attachments", () => {
     await until("it is released", () => last().length === 0);
   });
 
-  it("are refused with the managers' error", async () => {
+  it("are rejected with the managers' error", async () => {
     attachments.setAssigned([]);
     const refused = attachments.attach("closed", "");
     await until("the request is sent", () => reports.length > 0);

@@ -10,7 +10,7 @@ describe("assigned balancers", () => {
       backendChanges: [{ networkId: "net", balancerId: "web", set: backends(...set), remove }],
     });
 
-  it("reach the engine whole when only their backends were sent", () => {
+  it("are passed to the engine in full when only backend changes were sent", () => {
     const balancers = new AssignedBalancers();
     const web = { id: "web", vip: "10.0.0.2", backends: backends("a", "b") };
     balancers.complete(

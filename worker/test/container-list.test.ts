@@ -13,7 +13,7 @@ const encode = (...containers: Container[]) =>
   Buffer.from(ListContainersReply.encode({ containers }).finish());
 
 describe("a list of containers", () => {
-  it("is decoded, with the same objects for those that did not change since the last one", () => {
+  it("reuses the decoded objects of unchanged containers", () => {
     const decoder = new ContainerListDecoder();
     const before = [container("a"), container("b"), container("c")];
     const first = decoder.decode(encode(...before)).containers;

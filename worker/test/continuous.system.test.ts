@@ -36,7 +36,7 @@ describe("continuous backups on a node", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  it("the retention keeps each span whole over its days", () => {
+  it("retention keeps each recovery window intact for the configured days", () => {
     const base = (id: string, day: number, start: number) =>
       RepositorySnapshot.fromPartial({
         id,
@@ -74,7 +74,7 @@ describe("continuous backups on a node", () => {
     assert.equal(kept(1, 0, ["v"]), "o1,a1,b1 without x0");
   });
 
-  it("a replay takes the pieces up to its time, and none across a gap", () => {
+  it("a replay selects the WAL ranges up to its target time, and none across a gap", () => {
     const all = [
       piece("a0", 0, 100, T),
       piece("a1", 100, 200, T + DAY),
@@ -89,7 +89,7 @@ describe("continuous backups on a node", () => {
     assert.throws(() => ids(0, 500), /WAL is missing/);
   });
 
-  it("a receiver claims only the times whose log has arrived, and a replay ends with a pause", () => {
+  it("a receiver reports only times whose WAL has arrived, and a replay ends at an idle interval", () => {
     const owner = {
       chain: { id: "a", database: "postgres", layout },
       series: "v",
@@ -130,7 +130,7 @@ describe("continuous backups on a node", () => {
     );
   });
 
-  it("PostgreSQL gets its limit before its slot, and no new slot for a chain that has lost its own", () => {
+  it("PostgreSQL's WAL limit is set before the slot is created, and a chain's lost slot is not recreated", () => {
     const unset = (value: string) => ({ value, isFixed: false });
     const changes = (slots: State["slots"], request = {}, more = {}, free = 2 ** 32) =>
       changesFor(

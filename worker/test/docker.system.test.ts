@@ -46,7 +46,7 @@ describe("the files of a migration", function () {
     }
   });
 
-  it("no link leads that to another file", async () => {
+  it("patching does not follow a link to another file", async () => {
     const other = write("outside/table", Buffer.alloc(9e6, "kept"));
     for (const name of ["from/sub/table", "from/hard", "to/x"]) write(name, Buffer.alloc(9e6));
     fs.symlinkSync(dirname(other), join(dir, "to/sub"));
@@ -55,7 +55,7 @@ describe("the files of a migration", function () {
     assert.equal(await patch("hard"), false);
   });
 
-  it("a database is found in a subfolder, and uploads or logs are none", async () => {
+  it("a database is found in a subdirectory, and uploads or logs are not mistaken for one", async () => {
     for (const name of ["uploads/Thumbs.db", "uploads/app.log", "pg/18/docker/PG_VERSION"]) write(name, "x");
     const sqlite = write("app/gitea.db", "SQLite format 3\0");
     const found = await Promise.all(["uploads", "pg", "app"].map((name) => findDatabase(join(dir, name))));

@@ -15,5 +15,5 @@ const CASES: [string, SourceChange[], number][] = [
 
 describe("the refresh of a standby copy", () => {
   for (const [title, sources, index] of CASES)
-    it(`${index < 0 ? "accepts" : "refuses"} ${title}`, () => assert.equal(findEmptied(sources), index));
+    it(`${index < 0 ? "accepts" : "rejects"} ${title}`, () => assert.equal(findEmptied(sources), index));
 });

@@ -15,7 +15,7 @@ describe("the engine's client", () => {
   const { info, events } = EngineService;
 
   before(async () => {
-    // an engine that knows two calls; the stream says nothing
+    // an engine that implements two calls; the stream sends nothing
     const old: UntypedServiceImplementation = {
       info: (_call: unknown, answer: (error: null, reply: InfoReply) => void) =>
         answer(null, InfoReply.fromPartial({ cpus: 2 })),

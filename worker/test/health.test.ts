@@ -3,7 +3,7 @@ import { HealthResult } from "@creel/shared/gen/engine/v1/container.ts";
 import { unhealthyText } from "../src/tasks/health.ts";
 
 describe("health checks of compose files", () => {
-  it("say that the image lacks their program, and only then", () => {
+  it("report a missing program only if the image lacks it", () => {
     const text = (exitCode: number, output: string) =>
       unhealthyText(HealthResult.fromPartial({ exitCode, output }));
     const lacks = /the health check's program is not in the image \(.*curl.*unlike docker compose/;

@@ -69,7 +69,7 @@ describe("after a boot without a leader", () => {
     assert.deepEqual(String(await saved(true, assignments)).match(/KEY|VALUE/g), ["KEY", "KEY", "KEY"]);
   });
 
-  it("removed tasks stay away, and the address of a primary is closed", async () => {
+  it("removed tasks are not resumed, and a service with a primary has no backends", async () => {
     const backends = [{ address: "10.0.0.2" }];
     const first = {
       full: true,

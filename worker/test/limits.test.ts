@@ -3,7 +3,7 @@ import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { checkLimits } from "../src/tasks/limits.ts";
 
-describe("a volume that is granted only to be read", () => {
+describe("a volume that is granted read-only", () => {
   const engine = { findVolume: async () => undefined };
   const taskWith = (...targets: string[]) =>
     Task.fromPartial({
@@ -20,7 +20,7 @@ describe("a volume that is granted only to be read", () => {
       })),
     });
 
-  it("gets nothing of the image", async () => {
+  it("is not populated from the image", async () => {
     const spec = container();
     await checkLimits(engine, taskWith("/own"), spec);
     assert.deepEqual(

@@ -23,7 +23,7 @@ describe("the check of a member", () => {
     return { engine, told, pass };
   }
 
-  it("tells a change within a second, and nothing while the engine restarts", async () => {
+  it("reports a change within a second, and nothing while the engine restarts", async () => {
     const { engine, told, pass } = watch();
     await pass(1_000);
     engine.away = true;
@@ -34,7 +34,7 @@ describe("the check of a member", () => {
     assert.equal(told.at(-1), 22);
   });
 
-  it("tells nothing while the container is paused, and else that it cannot be started", async () => {
+  it("reports that it cannot be started, unless the container is paused", async () => {
     const { engine, told, pass } = watch();
     engine.records.set("c", Container.fromPartial({ state: { status: "paused" } }));
     engine.exec = () => Promise.reject(new Error("refused"));
@@ -59,7 +59,7 @@ describe("the check of a member", () => {
   });
 });
 
-describe("a node that may be cut off", () => {
+describe("a node that may be partitioned", () => {
   const everything = (managers: string[]) =>
     Assignments.fromPartial({
       full: true,
@@ -105,20 +105,20 @@ describe("a node that may be cut off", () => {
   }
   const CLOSED = ["route: 0 tasks", "db: 0 backends", "reconnect"];
 
-  it("closes the primary's address and routes once, and asks for all assignments", async () => {
+  it("fences the primary's address and routes once, and requests full assignments", async () => {
     const { done, pass } = setUp(["a", "b", "c"], ["b", "c"]);
     await pass(10_000);
     assert.deepEqual(done, CLOSED);
   });
 
-  it("leaves them open while it reaches most managers, or most members", async () => {
+  it("does not fence while it reaches most managers, or most members", async () => {
     for (const { done, pass } of [setUp(["a", "m", "n"], ["b", "c"]), setUp(["c"], ["c"])]) {
       await pass(10_000);
       assert.deepEqual(done, []);
     }
   });
 
-  it("trusts a session that works although pings do not, until that ends", async () => {
+  it("trusts a working session despite failing pings, until the session ends", async () => {
     const { fence, session, done, pass } = setUp(["a", "b", "c"], ["b", "c"]);
     await pass(2_000);
     fence.assigned(everything(["a", "b", "c"]));

@@ -75,7 +75,7 @@ describe("the mirror of a volume, between backups", () => {
 
   it("gets such a change also between two passes of one backup", async () => {
     let looks = 0;
-    // an hour ahead, and so fast that one pass is not enough; the fourth look ends the first
+    // an hour ahead, and so fast that one pass is not enough; the fourth clock reading ends the first pass
     const now = () => {
       if (++looks === 4) fs.writeFileSync(join(source, "busy"), "second");
       return Date.now() + 3_600_000 + looks * 2_000;
@@ -87,7 +87,7 @@ describe("the mirror of a volume, between backups", () => {
     assert.deepEqual([looks > 4, read(mirror, "busy")], [true, "second"]);
   });
 
-  it("lacks what a restore has kept in a mount point", async () => {
+  it("excludes the directories that a restore has left in a mount point", async () => {
     await backUp(new Mirror({ dir }, source));
     for (const name of [".creel-replaced-20270101-120000", ".creel-notes"]) {
       fs.mkdirSync(join(source, name));
@@ -97,7 +97,7 @@ describe("the mirror of a volume, between backups", () => {
     assert.deepEqual(fs.readdirSync(path).sort(), [".creel-notes", "busy", "still"]);
   });
 
-  it("gives way when room is needed, also during the backup of another volume", async () => {
+  it("is evicted when disk space is needed, even during the backup of another volume", async () => {
     const idle = await backUp(new Mirror({ dir }, source));
     const keeper = new MirrorKeeper({ dir, clock: systemClock, logger: createLogger("silent") });
     await keeper.using([join(source, "still")], async (mirrors) => {

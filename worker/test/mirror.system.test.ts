@@ -36,7 +36,7 @@ describe(`the mirror of a volume (seed ${SEED})`, () => {
   });
   afterEach(() => fs.rmSync(dir, { recursive: true }));
 
-  it("equals it after changes of any kind, also those that keep size and time", async () => {
+  it("matches the volume after any change, including those that preserve size and mtime", async () => {
     let state = SEED % 2147483646 || 1;
     const random = (count: number) => {
       state = (state * 48271) % 2147483647;
@@ -80,7 +80,7 @@ describe(`the mirror of a volume (seed ${SEED})`, () => {
     }
   });
 
-  it("copies in the pause only what has changed, and sees two folders that were exchanged", async () => {
+  it("copies only changes during the pause, and detects two swapped directories", async () => {
     for (const name of ["one", "two", "still"]) {
       fs.mkdirSync(join(source, name, "deep"), { recursive: true });
       fs.writeFileSync(join(source, name, "deep/file"), name.slice(0, 3));

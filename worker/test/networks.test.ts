@@ -54,7 +54,7 @@ describe("a network that fails on a node", () => {
     );
   });
 
-  it("is refused with the cause while its endpoints cannot be applied, until it has the whole table", async () => {
+  it("rejects tasks with the cause while its endpoints cannot be applied, until it gets the full table", async () => {
     await assign("new");
     engine.fault = new CreelError("disk_full", { path: "/data" });
     await apply("new", false);

@@ -15,7 +15,7 @@ describe("a command in a paused container", () => {
     return "ran";
   });
 
-  it("waits for Creel's own pause, also if that ends before the refusal arrives", async () => {
+  it("waits for an internal pause, even if that ends before the rejection arrives", async () => {
     isPaused = true;
     const pause = asOwnPause(async () => {
       await tick();
@@ -24,7 +24,7 @@ describe("a command in a paused container", () => {
     assert.deepEqual(await Promise.all([exec(0), exec(3), pause]), ["ran", "ran", undefined]);
   });
 
-  it("is refused during a user's pause", async () => {
+  it("is rejected during a user's pause", async () => {
     isPaused = true;
     await assert.rejects(exec(0), /is paused/);
     await assert.rejects(Promise.all([asOwnPause(tick), exec(0)]), /is paused/);

@@ -10,7 +10,7 @@ import { diskOf, Places } from "../src/mod.ts";
 import type { TaskEnvironment } from "../src/tasks/environment.ts";
 import { placeProblem } from "../src/tasks/places.ts";
 
-describe("the check of a place, on real disks", () => {
+describe("the disk check of a volume or directory, on real disks", () => {
   let dir: string;
   let path: string;
   let places: Places;
@@ -41,7 +41,7 @@ describe("the check of a place, on real disks", () => {
     removeTreeSync(dir);
   });
 
-  it("refuses an absent disk after a restart, and accepts its snapshot under another device number", async () => {
+  it("rejects a missing disk after a restart, and accepts its snapshot under another device number", async () => {
     sh("umount my*; cp a snapshot; mount -o loop b other");
     await restart();
     assert.equal((await reported())?.condition, "missing");
@@ -72,19 +72,19 @@ describe("the check of a place, on real disks", () => {
     await places.require(path, "write");
   });
 
-  it("makes a new path wait for a disk that is known to be absent, until the operator gives that up", async () => {
+  it("makes a new path wait for a disk that is known to be missing, until the operator accepts its loss", async () => {
     sh("umount my*");
     await assert.rejects(places.require(`${path}-new`, "write"), /is not mounted/);
     await places.accept(path);
     await places.require(`${path}-later`, "write");
   });
 
-  it("still knows of a start on nothing after a restore", async () => {
+  it("remembers after a restore that a task started on an empty directory", async () => {
     await places.acceptDisk(path);
     assert.deepEqual(places.historyOf(path, 0), { wasAccepted: false, startedEmpty: true });
   });
 
-  it("notices a disk that covers the data, and a link whose disk is absent", async () => {
+  it("detects a disk mounted over the data, and a symlink to a missing disk", async () => {
     sh("ln -s 'my disk/db' link");
     for (const name of ["link", "other"]) await places.require(join(dir, name), "write");
     sh("umount my*; mount -o loop b other");
@@ -110,7 +110,7 @@ describe("the check of a place, on real disks", () => {
       await places.require(path, "write");
     });
 
-  it("allows a directory to be deleted on its disk, and remembers a start on nothing", async () => {
+  it("allows a directory to be deleted on its disk, and remembers that a task started on it empty", async () => {
     sh("rmdir my*/db");
     const since = Date.now();
     assert.equal(places.historyOf(path, since).startedEmpty, false);

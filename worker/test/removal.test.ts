@@ -10,7 +10,7 @@ describe("a node's removal", () => {
     assert.ok(new RemovalEvidence().isCertain({ established: true, error }, 0));
   });
 
-  it("is otherwise certain only after refusals for five seconds without a session between them", () => {
+  it("is otherwise certain only after five seconds of rejections without a session in between", () => {
     const evidence = new RemovalEvidence();
     const answers = (...times: number[]) => times.map((at) => evidence.isCertain(refused, at));
     assert.deepEqual(answers(0, 100, 4_000), [false, false, false]);

@@ -41,7 +41,7 @@ function worker(engine = new SimulatedEngine()) {
       (state >= RUNNING ? reported : reportedWhileStarting).push(listeners);
     },
   });
-  /** Assigns a task, and returns its state so much later. */
+  /** Assigns a task, and returns its state after the given time. */
   async function set(id: string, ms: number, fields: DeepPartial<Task> = {}): Promise<TaskState | undefined> {
     const attachments = [{ networkId: "app", address: "10.0.1.5" }];
     const spec = { container: { image: "app:1" }, restart: { condition: "on-failure" } } as const;
@@ -52,7 +52,7 @@ function worker(engine = new SimulatedEngine()) {
   return { engine, clock, tasks, set, pass, reported, reportedWhileStarting };
 }
 
-describe("a task that has ended while creeld was away", () => {
+describe("a task that exited while creeld was not running", () => {
   const cases: [string, Partial<ContainerState>, TaskState][] = [
     ["a shutdown", { exitCode: 0, interrupted: true }, SHUTDOWN],
     ["a power cut", { exitCode: 255, interrupted: true }, SHUTDOWN],
@@ -71,7 +71,7 @@ describe("a task that has ended while creeld was away", () => {
   });
 
   for (const [what, state, expected] of cases)
-    it(`is reported truly after ${what}`, async () => {
+    it(`is reported correctly after ${what}`, async () => {
       for (const jobIteration of [0, 1]) {
         const { engine, set } = worker();
         await set("t", 1_000, { jobIteration });
@@ -135,7 +135,7 @@ describe("a task without a health check", () => {
 });
 
 describe("a task's listeners", () => {
-  it("are reported at each change, and only a lasting port counts as stopped", async () => {
+  it("are reported at each change, and only a long-lived port counts as stopped", async () => {
     const { engine, tasks, set, pass, reported } = worker();
     engine.listening.add(80);
     await set("t", 5_000);

@@ -14,7 +14,7 @@ function containerWith(container: object): object {
 
 describe("the table of a service's options", () => {
   for (const { name, stored, type, choice, feature } of SERVICE_OPTIONS)
-    it(`has this release's workers use ${name}`, () => {
+    it(`${name} is applied by this release's workers`, () => {
       assert.ok(!feature || feature.level <= FEATURE_LEVEL, "no node has its feature level");
       assert.notDeepEqual(containerWith({ [stored]: choice?.values[0] ?? STORED[type] }), containerWith({}));
     });

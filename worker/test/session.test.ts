@@ -9,7 +9,7 @@ import { steppedClock } from "./stepped-clock.ts";
 
 const ignore = () => {};
 
-/** A leader that answers Hello with one set of assignments. */
+/** A leader that responds to Hello with one set of assignments. */
 function leaderStream(sequence: number) {
   const sent: string[] = [];
   let receive: (message: DispatcherMessage) => void = ignore;

@@ -5,7 +5,7 @@ import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import type { Engine } from "../src/mod.ts";
 
-/** The engine's port over containers that exist only as records; a test ends them by {@link exit}. */
+/** An in-memory engine whose containers are only records. A test stops them with {@link exit}. */
 export class SimulatedEngine implements Engine {
   readonly records = new Map<string, Container>();
   readonly images = new Set(["app:1"]);
@@ -27,7 +27,7 @@ export class SimulatedEngine implements Engine {
     return container;
   }
 
-  /** The container's process ends. */
+  /** Simulates the exit of the container's process. */
   exit(id: string, exitCode: number): void {
     const state = this.#get(id).state!;
     state.status = "exited";

@@ -112,7 +112,7 @@ describe("tasks", () => {
     }
   });
 
-  it("expands those in a thread, which survives an endless one", async () => {
+  it("expands costly templates in a thread, which survives an endless one", async () => {
     const { engine, tasks, reached } = setUp();
     const withEnv = (id: string, env: string[]) => task({ id, spec: { container: { image: "app:1", env } } });
     tasks.set(withEnv("t1", Array(9999).fill("A={{range 99999}}{{end}}")));
@@ -194,7 +194,7 @@ describe("tasks", () => {
     return { spec: { container: { image: "app:1", runOptions, stopGracePeriod: 1000 } } };
   };
 
-  it("runs after its hook, and is stopped although the hook for that hangs", async () => {
+  it("counts as running after post_start, and is stopped even if pre_stop hangs", async () => {
     const { engine, tasks, reached } = setUp();
     tasks.set(task(withHooks("prepare", "hang")));
     await reached(TaskState.TASK_STATE_RUNNING);
@@ -214,7 +214,7 @@ describe("tasks", () => {
   });
 
   for (const endsWithHook of [false, true])
-    it(`tells of a failed pre_stop ${endsWithHook ? "nothing if the container has ended with it" : "when it has ended"}`, async () => {
+    it(`${endsWithHook ? "ignores a failed pre_stop if the container exited with it" : "reports a failed pre_stop in its final status"}`, async () => {
       const { engine, tasks, reached } = setUp();
       tasks.set(task(withHooks("prepare", "false")));
       const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
@@ -228,14 +228,14 @@ describe("tasks", () => {
       assert.equal(err, endsWithHook ? "" : "pre_stop exited with code 1: last");
     });
 
-  it("fails with its hook, and has never run then", async () => {
+  it("fails without reaching running if post_start fails", async () => {
     const { tasks, reached, reports } = setUp();
     tasks.set(task(withHooks("false", "true")));
     assert.match((await reached(TaskState.TASK_STATE_FAILED)).err, /: post_start exited with code 1: last$/);
     assert.ok(!reports.some(({ state }) => state === TaskState.TASK_STATE_RUNNING));
   });
 
-  it("is complete when its process ends with 0", async () => {
+  it("is complete when its process exits with 0", async () => {
     const { engine, tasks, reached } = setUp();
     tasks.set(task());
     engine.exit((await reached(TaskState.TASK_STATE_RUNNING)).containerId, 0);
@@ -392,7 +392,7 @@ describe("tasks", () => {
     await until("the stop after a restart", () => status() === "exited" || undefined);
   });
 
-  it("reports its end again to managers that were restored from a backup", async () => {
+  it("reports its final status again to managers that were restored from a backup", async () => {
     const { reports, tasks, reached } = setUp();
     tasks.set(task());
     await reached(TaskState.TASK_STATE_RUNNING);
@@ -430,7 +430,7 @@ describe("tasks", () => {
     await running(3);
   });
 
-  it("is rejected if the volume with its data is gone, or is another one", async () => {
+  it("is rejected if the volume with its data is missing or was recreated", async () => {
     for (const createdAt of [undefined, 200]) {
       const { engine, tasks, reached } = setUp();
       if (createdAt) engine.volumes.set("data", createdAt);

@@ -2,7 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 const TIMEOUT_MS = 60_000;
 
-/** Waits until `reached` gives something; no test of how fast. */
+/** Polls until `reached` returns a truthy value. The timeout is generous, since this does not test speed. */
 export async function until<T>(what: string, reached: () => T | undefined | false): Promise<T> {
   const end = Date.now() + TIMEOUT_MS;
   for (;;) {

@@ -8,7 +8,7 @@ type Labels = Record<string, string>;
 
 describe("the labels of a volume that a task mounts", () => {
   const own = { [STACK_LABEL]: "shop" };
-  /** What is set on a volume with these labels. */
+  /** Returns the labels that are applied to a volume with these existing labels. */
   async function set(labels: Labels, volumeLabels: Labels): Promise<Labels[]> {
     const calls: Labels[] = [];
     const engine = {
@@ -20,13 +20,13 @@ describe("the labels of a volume that a task mounts", () => {
     return calls;
   }
 
-  it("follow the stack's file, except for those that mean something to Creel or Docker", async () => {
+  it("follow the stack's file, except for labels reserved by Creel or Docker", async () => {
     const reserved = { "com.docker.volume.anonymous": "", "creel.path": "./x" };
     assert.deepEqual(await set({ ...own, team: "a" }, { ...own, ...reserved, team: "b" }), [{ team: "b" }]);
     assert.deepEqual(await set({ ...own, team: "a" }, { ...own, ...reserved, team: "a" }), []);
   });
 
-  it("stay if the volume is not the stack's, or the mount is of no stack", async () => {
+  it("are unchanged if the volume or the mount does not belong to the stack", async () => {
     assert.deepEqual(await set({ [STACK_LABEL]: "other" }, { ...own, team: "b" }), []);
     assert.deepEqual(await set({}, { ...own, team: "b" }), []);
     assert.deepEqual(await set({}, { team: "b" }), []);

@@ -23,13 +23,13 @@ const NODES = ["source", "target", "other"] as const;
 const WORDS = "what nobody on the network may read\n";
 const CONTENT = Buffer.concat([Buffer.from(WORDS.repeat(1_000)), randomBytes(3 << 20)]);
 
-/** The processes that this one has started, and theirs, with their arguments and environments. */
+/** All descendants of this process, with their arguments and environments. */
 function descendants(parent = process.pid): { pid: number; command: string; environment: string }[] {
   const read = (pid: number, file: string) => {
     try {
       return fs.readFileSync(`/proc/${pid}/${file}`, "latin1").replaceAll("\0", " ");
     } catch {
-      // it has ended
+      // the process has exited
       return "";
     }
   };
@@ -45,7 +45,7 @@ function kill(words: string): void {
   for (const { pid, command } of descendants()) if (command.includes(words)) process.kill(pid, "SIGKILL");
 }
 
-describe("a volume's way between two nodes", () => {
+describe("a volume transfer between two nodes", () => {
   let dir: string;
   let server: ClusterServer;
   let offers: Offers;
@@ -126,27 +126,27 @@ describe("a volume's way between two nodes", () => {
     fs.rmSync(dir, { recursive: true });
   });
 
-  it("is encrypted, and does not lead through creeld", async () => {
+  it("is encrypted, and bypasses creeld", async () => {
     await pass("target");
     assert.ok(fs.readFileSync(fileOf("target")).equals(CONTENT));
     assert.ok(sentBytes() > CONTENT.length && !Buffer.concat(sent).includes(WORDS));
     assert.ok(accepted.bytesWritten < 100);
   });
 
-  it("leads through creeld if a node has an older release", async () => {
+  it("passes through creeld if a node has an older release", async () => {
     await pass("target", { relayTicket: undefined });
     assert.ok(fs.readFileSync(fileOf("target")).equals(CONTENT));
     assert.ok(!Buffer.concat(sent).includes(WORDS));
     assert.ok(accepted.bytesWritten > CONTENT.length);
   });
 
-  it("is open only to the node that has the ticket, and for which that is", async () => {
+  it("requires the ticket, and the node to which it was issued", async () => {
     await assert.rejects(pass("other"), { code: "remote_unreachable" });
     await assert.rejects(pass("target", { relayTicket: "0".repeat(32) }), { code: "remote_unreachable" });
     assert.deepEqual([fileOf("other"), fileOf("target")].filter(fs.existsSync), []);
   });
 
-  it("is closed to a relay with another secret", async () => {
+  it("rejects a relay with the wrong secret", async () => {
     onSecret = () => randomBytes(32);
     await assert.rejects(pass("target"), { code: "remote_unreachable", message: /creel-relay/ });
     assert.ok(!fs.existsSync(fileOf("target")));

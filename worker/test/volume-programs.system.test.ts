@@ -22,7 +22,7 @@ try {
 describe("a program of a backup or move", () => {
   const context = { signal: new AbortController().signal, clock: systemClock };
 
-  it("fails to start without file descriptors, and creeld lives on", () => {
+  it("fails to start without file descriptors, and does not crash creeld", () => {
     const command = ["--nofile=512", process.execPath, "--input-type=module", "-e", SCRIPT];
     const { status, stdout, stderr } = spawnSync("prlimit", command, { encoding: "utf8" });
     assert.equal(status, 0, stderr);
@@ -33,7 +33,7 @@ describe("a program of a backup or move", () => {
     assert.equal(await outputOf(context, ["cat", "/proc/self/oom_score_adj"]), "1000\n");
   });
 
-  it("says that it ran out of memory", async () => {
+  it("reports that it ran out of memory", async () => {
     const isV1 = existsSync("/sys/fs/cgroup/memory");
     const cgroup = mkdtempSync(`/sys/fs/cgroup/${isV1 ? "memory/" : ""}creel-test-`);
     try {

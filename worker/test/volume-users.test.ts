@@ -18,7 +18,7 @@ describe("a new task whose volume a stopping task uses", () => {
       id === "stopping" ? id : "wanted",
     ) !== "";
 
-  it("starts if that is of another service, beside which its own has run", () => {
+  it("starts if that task is of another service with which it has shared the volume", () => {
     assert.ok(!waits("worker", user("old", "web", 5, 20)));
     assert.ok(!waits("worker", user("old", "web", 5)));
   });

@@ -24,7 +24,7 @@ export class TestNode implements ImagePeer {
   readonly transfers = new TransferTracker(systemClock);
   /** Bytes after which each stream is cut; negative: never. */
   cutAfter = -1;
-  /** Bytes that were given out. */
+  /** Total bytes served. */
   given = 0;
   calls!: ImagePeer["calls"];
   #server = new Server();
@@ -73,7 +73,7 @@ export class TestNode implements ImagePeer {
     this.#server.forceShutdown();
   }
 
-  /** What creel-engine does of it. */
+  /** A fake of creel-engine's image calls. */
   #engine() {
     return {
       statBlobs: async ({ digests }: { digests: string[] }) => ({
@@ -102,7 +102,7 @@ export class TestNode implements ImagePeer {
   }
 }
 
-/** What one pull gets from these nodes. */
+/** Creates the downloads of one pull from these nodes. */
 export function downloadsFrom(
   nodes: ImagePeer[],
   transfers = new TransferTracker(systemClock),

@@ -6,7 +6,7 @@ import { downloadsFrom } from "./content.ts";
 const DIGEST = `sha256:${"1".repeat(64)}`;
 
 describe("a pull in a cluster of fifty nodes", () => {
-  /** Asks for a manifest and a blob that only `holder` has. `known`: what the managers say of a node. */
+  /** Requests a manifest and a blob that only `holder` has. `known`: whether the managers think that a node has the image. */
   async function pull(holder: number | undefined, known: (n: number) => boolean | undefined) {
     const asked = new Set<number>();
     const has = (n: number) => asked.add(n) && n === holder;
@@ -27,12 +27,12 @@ describe("a pull in a cluster of fifty nodes", () => {
     return { asked: asked.size, isFound: manifest !== undefined && blob !== "absent" };
   }
 
-  it("asks five of them if the managers know who has the image, or that nobody has it", async () => {
+  it("queries five nodes if the managers know who has the image, or that nobody has it", async () => {
     assert.deepEqual(await pull(30, (n) => n === 30 || undefined), { asked: 5, isFound: true });
     assert.deepEqual(await pull(undefined, () => false), { asked: 5, isFound: false });
   });
 
-  it("goes on to the others if the managers do not know, or are wrong", async () => {
+  it("queries the remaining nodes if the managers do not know, or are wrong", async () => {
     assert.ok((await pull(30, () => undefined)).isFound);
     assert.ok((await pull(30, (n) => n === 2 || undefined)).isFound);
     assert.ok((await pull(30, (n) => (n === 30 ? undefined : false))).isFound);

@@ -10,7 +10,7 @@ const DIGEST = `sha256:${"1".repeat(64)}`;
 const CHUNK = new Uint8Array(1 << 20);
 const CHUNKS = 4;
 const SIZE = CHUNKS * CHUNK.length;
-/** How often the engine asks for a blob. */
+/** How many times the engine requests a blob. */
 const ATTEMPTS = 5;
 const logger = createLogger("fatal");
 const { signal } = new AbortController();
@@ -19,7 +19,7 @@ const { signal } = new AbortController();
 interface Pace {
   transfer: number;
   store(node: number): number;
-  /** `chance` is from 0 to 1. An answer after the caller's timeout is lost. */
+  /** `chance` is from 0 to 1. A response after the caller's timeout is lost. */
   answer(node: number, chance: number): number;
 }
 const FAST: Pace = { transfer: 400, store: () => 0, answer: () => 0 };
@@ -114,7 +114,7 @@ describe("a blob that one node has", () => {
     assert.equal((await spread(6, { ...FAST, store }, 1)).holders, 4);
   });
 
-  it("is asked for half as often if the nodes are slow to answer, which polling would make worse", async () => {
+  it("is polled half as often if the nodes respond slowly", async () => {
     const queries = async (ms: number) => {
       let count = 0;
       const answer = () => {

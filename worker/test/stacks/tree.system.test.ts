@@ -49,7 +49,7 @@ describe("sent files in a volume", () => {
       .map((path) => (statSync(at(path)).isFile() ? `${path}=${readFileSync(at(path))}` : path))
       .join(" ");
 
-  it("follow the client's, and leave what tasks have written", async () => {
+  it("track the client's files, and preserve those that tasks have written", async () => {
     await write({ a: "1", b: "1", edited: "1", "d/": "", "d/x": "1", "e/": "", "e/y": "1" });
     assert.equal(statSync(at("a")).mode & 0o7777, 0o640);
     writeFileSync(at("edited"), "task");
@@ -68,7 +68,7 @@ describe("sent files in a volume", () => {
     assert.equal(found(), "a=1 b=task");
   });
 
-  it("stay unless the client says that they go, or a deployment goes back to before them", async () => {
+  it("are removed only at the client's request, or by a rollback to before they were added", async () => {
     await write({ photo: "1", code: "1" }, { id: "1" });
     await write({ code: "2" }, { id: "2" });
     await write({ code: "3", added: "3" }, { id: "3" });
@@ -78,7 +78,7 @@ describe("sent files in a volume", () => {
     assert.equal(found(), "code=2 photo=1");
   });
 
-  it("fill data only once, whoever sends more", async () => {
+  it("are written only once if they are initial data", async () => {
     await write({ a: "1", b: "1" }, { id: "1", once: true });
     rmSync(at("b"));
     await write({ a: "2", b: "2", c: "2" }, { id: "2", once: true });
@@ -95,7 +95,7 @@ describe("sent files in a volume", () => {
     assert.equal(found(), "code=2 rows=SQLite format 3\0 1 store=1 store-wal=task");
   });
 
-  it("replace what a task has changed if the client says so, but not again", async () => {
+  it("overwrite a task's changes at the client's request, but only once", async () => {
     await write({ a: "1" }, { id: "1" });
     writeFileSync(at("a"), "task");
     await write({ a: "2" }, { id: "2", overwrite: true });
@@ -105,7 +105,7 @@ describe("sent files in a volume", () => {
     assert.deepEqual(await write({ a: "2" }, { id: "2", overwrite: true }), ["content/a"]);
   });
 
-  it("stay in the volume where a task has put a link", async () => {
+  it("cannot escape the volume through a task's symlink", async () => {
     await write({ "d/": "", "d/a": "1", "d/b": "1" });
     mkdirSync(join(dir, "outside"));
     for (const name of ["a", "b"]) writeFileSync(join(dir, "outside", name), "1");
