@@ -83,8 +83,8 @@ function listText({ Receivers, Silences, Firing }: AlertList): string {
 }
 
 function silenceText({ Subject, Until }: AlertSilence): string {
-  const left = humanDuration(Date.parse(Until) - Date.now() + 1000).toLowerCase();
-  return `New alerts are silenced${Subject && ` for ${printable(Subject)}`} until ${Until.replace(/\.\d+/, "")} (${left})`;
+  const remaining = humanDuration(Date.parse(Until) - Date.now() + 1000).toLowerCase();
+  return `New alerts are silenced${Subject && ` for ${printable(Subject)}`} until ${Until.replace(/\.\d+/, "")} (${remaining})`;
 }
 
 export function rm(command: Command, bind: Bind): void {
@@ -130,8 +130,8 @@ export function silence(command: Command, bind: Bind): void {
       bind(
         async ({ client, print }: Context, name: string | undefined, o: { for?: number; end?: boolean }) => {
           const Seconds = o.end ? 0 : (o.for ?? HOUR_NANOS) / 1e9;
-          const made = await client.call("POST /creel/alerts/silences", { body: { Subject: name, Seconds } });
-          print(Seconds > 0 ? silenceText(made) : `Alerts resumed${name ? ` for ${name}` : ""}`);
+          const created = await client.call("POST /creel/alerts/silences", { body: { Subject: name, Seconds } });
+          print(Seconds > 0 ? silenceText(created) : `Alerts resumed${name ? ` for ${name}` : ""}`);
         },
       ),
     );

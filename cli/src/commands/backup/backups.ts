@@ -8,7 +8,7 @@ import { jsonOption } from "../../output/report.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataNames } from "./names.ts";
 
-const spanText = ({ From, Until }: NonNullable<BackupSnapshot["Span"]>): string =>
+const formatRecoveryWindow = ({ From, Until }: NonNullable<BackupSnapshot["Span"]>): string =>
   `from ${From.slice(0, 19)}Z to ${Until.slice(0, 19)}Z`;
 
 const view = (o: ListOptions): ListView<BackupSnapshot> => ({
@@ -20,7 +20,7 @@ const view = (o: ListOptions): ListView<BackupSnapshot> => ({
     Node: ({ Node, Own }) => (Own === false && !o.format ? `${Node} (another cluster)` : Node),
     Method: ({ Method }) => Method,
     Size: ({ Size }) => (Size === undefined ? "-" : humanSize(Size)),
-    Span: ({ Span }) => (Span ? spanText(Span) : ""),
+    Span: ({ Span }) => (Span ? formatRecoveryWindow(Span) : ""),
     Own: ({ Own }) => Own !== false,
     Cluster: ({ ClusterID }) => ClusterID,
   },
@@ -37,14 +37,14 @@ export function ls(command: Command, bind: Bind): void {
       const all = await client.call("GET /creel/backups/snapshots");
       const shown = all.filter(({ Volume }) => names.length === 0 || names.includes(Volume));
       for (const line of await formatList(shown, view(o), o)) print(line);
-      const spans = new Set(
+      const recoveryWindows = new Set(
         shown.flatMap(({ Volume, Span, Own }) =>
           Span
-            ? `${Volume}${Own === false ? " of another cluster" : ""} can be restored to any time ${spanText(Span)}`
+            ? `${Volume}${Own === false ? " of another cluster" : ""} can be restored to any time ${formatRecoveryWindow(Span)}`
             : [],
         ),
       );
-      if (spans.size > 0 && !o.format && !o.quiet) for (const line of ["", ...spans]) print(line);
+      if (recoveryWindows.size > 0 && !o.format && !o.quiet) for (const line of ["", ...recoveryWindows]) print(line);
     }),
   );
   examples(command, "creel backup ls", "creel backup ls db-data");
@@ -52,7 +52,7 @@ export function ls(command: Command, bind: Bind): void {
 
 /** `creel backup run` */
 export function run(command: Command, bind: Bind): void {
-  withNames(command)
+  volumeArguments(command)
     .option("--accept", "accept nearly empty volumes or a missing directory as correct")
     .action(
       bind(async (context: Context, Volumes: string[], o: FollowOptions & { accept?: boolean }) => {
@@ -64,8 +64,8 @@ export function run(command: Command, bind: Bind): void {
         );
         if (o.detach) return;
         const { Problems } = await context.client.call("GET /creel/backups", { query: { survey: true } });
-        const isMeant = (text: string) => Volumes.length === 0 || Volumes.some((name) => text.includes(name));
-        for (const problem of Problems.filter(isMeant)) context.warn(`WARNING: ${problem}`);
+        const isRelevant = (text: string) => Volumes.length === 0 || Volumes.some((name) => text.includes(name));
+        for (const problem of Problems.filter(isRelevant)) context.warn(`WARNING: ${problem}`);
       }),
     );
   examples(command, "creel backup run", "creel backup run db-data", "creel backup run /srv/shop/uploads");
@@ -73,7 +73,7 @@ export function run(command: Command, bind: Bind): void {
 
 /** `creel backup verify` */
 export function verify(command: Command, bind: Bind): void {
-  withNames(command).action(
+  volumeArguments(command).action(
     bind(async (context: Context, Volumes: string[], o: FollowOptions) =>
       followOperations(
         context,
@@ -95,7 +95,7 @@ export function prune(command: Command, bind: Bind): void {
   examples(command, "creel backup prune");
 }
 
-function withNames(command: Command): Command {
+function volumeArguments(command: Command): Command {
   return jsonOption(followOptions(command), "print the operations as JSON").argument(
     "[volume...]",
     "volume names or directory paths (default: all service data and the cluster state)",

@@ -24,8 +24,8 @@ interface Options extends FollowOptions {
 
 /** The description of `--accept-loss`. */
 export const ACCEPT_LOSS = "restore the latest reachable data, even if newer data is known to exist";
-/** For a node that does not answer to come back, or to count as down. */
-const SILENCE_MS = 120_000;
+/** How long to wait for an unresponsive node to reconnect or be marked down. */
+const UNRESPONSIVE_TIMEOUT_MS = 120_000;
 
 /** `creel backup restore` */
 export function restore(command: Command, bind: Bind): void {
@@ -89,7 +89,7 @@ export function undo(command: Command, bind: Bind): void {
   examples(command, "creel backup undo db-data", "creel backup undo db-data.replaced-20270302-140500");
 }
 
-/** Starts a restore, and says what it takes while it can still be cancelled. */
+/** Starts a restore, and prints its source while it can still be cancelled. */
 async function start(
   { client, print }: Context,
   request: RestoreVolumeRequest,
@@ -111,14 +111,14 @@ async function start(
   return Operations;
 }
 
-/** What services have lost, or may have. */
+/** A service's volume or directory, which may be lost. `isSilent`: its node is unresponsive but not yet marked down. */
 type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode" | "DiskFailed"> & {
   isSilent: boolean;
 };
 
 async function candidates({ client }: Context): Promise<Candidate[]> {
   const { SilentNodes = [] } = await client.call("GET /creel/backups", { query: { survey: true } });
-  // the survey may have taken a while
+  // Fetch again, because the survey may have taken a while.
   const { Places = [] } = await client.call("GET /creel/backups");
   const volumes = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
   const folders = Places.flatMap(({ Kind, State, ...place }) =>
@@ -133,17 +133,17 @@ async function candidates({ client }: Context): Promise<Candidate[]> {
 /** `creel backup restore --lost`, without the volumes and folders that are named in `except`. */
 export async function restoreLost(context: Context, o: Options, except: string[] = []): Promise<void> {
   const { clock } = context.client;
-  const end = elapsed(clock) + SILENCE_MS;
-  let said = false;
+  const deadline = elapsed(clock) + UNRESPONSIVE_TIMEOUT_MS;
+  let hasWarned = false;
   const volumes = await follow(context, {
     afterwards: "nothing was restored.",
     states: (signal) => polled(() => candidates(context), { signal, outageMs: OUTAGE_MS }),
     show(all) {
       const awaited = all.find(
-        ({ State, isSilent }) => State === "unknown" || (isSilent && elapsed(clock) < end),
+        ({ State, isSilent }) => State === "unknown" || (isSilent && elapsed(clock) < deadline),
       );
-      if (awaited && !said) context.warn(`Waiting for ${awaited.Node} to reconnect or be marked down.`);
-      said = true;
+      if (awaited && !hasWarned) context.warn(`Waiting for ${awaited.Node} to reconnect or be marked down.`);
+      hasWarned = true;
       return !awaited;
     },
   });
@@ -153,34 +153,34 @@ export async function restoreLost(context: Context, o: Options, except: string[]
       !except.includes(Name) &&
       !(PerNode && State.startsWith("node")),
   );
-  const silent = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
-  for (const node of silent)
+  const unresponsiveNodes = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
+  for (const node of unresponsiveNodes)
     context.warn(`${node} is not responding, but is not marked down yet: its volumes are not restored.`);
-  if (lost.length + silent.size === 0) context.print("No service has lost a volume.");
+  if (lost.length + unresponsiveNodes.size === 0) context.print("No service has lost a volume.");
   const operations: VolumeOperation[] = [];
   const isStateOutdated = await reportUnrestored(
     context,
     volumes.map(({ Name }) => Name),
   );
-  let refused = silent.size > 0 || (isStateOutdated && !o.acceptLoss);
-  const taken = new Set<string>();
+  let hasFailed = unresponsiveNodes.size > 0 || (isStateOutdated && !o.acceptLoss);
+  const started = new Set<string>();
   for (const { Name, Node } of lost) {
-    // with another volume of its tasks
-    if (taken.has(`${Name} ${Node}`)) continue;
+    // Already being restored together with another volume of the same tasks.
+    if (started.has(`${Name} ${Node}`)) continue;
     const hasSeveral = volumes.filter((volume) => volume.Name === Name).length > 1;
     const body = { Volume: Name, Node: o.node, From: hasSeveral ? Node : undefined, OnlyIfLost: true };
     try {
       const Operations = await start(context, body, o);
-      for (const name of Operations.flatMap(({ Volumes }) => Volumes)) taken.add(`${name} ${Node}`);
-      // a volume has one restore at a time
+      for (const name of Operations.flatMap(({ Volumes }) => Volumes)) started.add(`${name} ${Node}`);
+      // Only one restore per volume name can run at a time.
       if (hasSeveral) await followOperations(context, Operations);
       else operations.push(Operations[0]!);
     } catch (error) {
       if (error instanceof Exit && error.status !== 1) throw error;
       if (!(error instanceof Exit)) context.warn(`${Name}: ${errorText(error)}`);
-      refused = true;
+      hasFailed = true;
     }
   }
   if (operations.length > 0) await followOperations(context, operations, o);
-  if (refused) throw new Exit(1);
+  if (hasFailed) throw new Exit(1);
 }

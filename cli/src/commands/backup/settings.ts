@@ -21,7 +21,7 @@ interface SettingsOptions {
   maxPause?: number;
 }
 
-/** The options that open a repository. */
+/** The credentials for a backup repository. */
 export interface CredentialOptions {
   passwordFile: string;
   envFile?: string;
@@ -94,7 +94,7 @@ export function credentialOptions(command: Command): Command {
     .option("--ssh-known-hosts <file>", "host keys of the SFTP server, in ssh-keyscan format");
 }
 
-/** Reads their files. */
+/** Reads the files that the credential options name. */
 export function credentialsOf(
   context: Context,
   o: CredentialOptions,
@@ -105,7 +105,7 @@ export function credentialsOf(
   SSHKnownHosts: string | undefined;
 } {
   return {
-    // as restic reads such a file
+    // restic also trims password files.
     Password: readTextFile(o.passwordFile).trim(),
     Env: o.envFile === undefined ? {} : credentialsIn(o.envFile, context.warn),
     SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),

@@ -8,13 +8,13 @@ import { formatList, type ListView } from "../../output/listing.ts";
 import { type JsonOptions, jsonOption, printReport } from "../../output/report.ts";
 import { backupText } from "../volume/cluster-list.ts";
 
-const WAITS = {
+const WAL_WAIT_NOTES = {
   base: ", later commits are unprotected until a new base backup completes",
   log: ", no node is receiving the WAL",
 };
 
-function streamText({ Stream, StreamWaitsFor }: BackupResult, node: string): string {
-  if (StreamWaitsFor) return WAITS[StreamWaitsFor];
+function describeWalStream({ Stream, StreamWaitsFor }: BackupResult, node: string): string {
+  if (StreamWaitsFor) return WAL_WAIT_NOTES[StreamWaitsFor];
   if (Stream?.Receiver === node) return ", WAL only to the repository, up to a minute behind";
   return Stream ? `, WAL ${Stream.Synchronous ? "synchronously " : ""}to ${Stream.Receiver}` : "";
 }
@@ -30,7 +30,7 @@ const PLACES: ListView<BackupPlace> = {
       if (NotBackedUp || !Backup) return `not backed up: ${NotBackedUp}`;
       if (!Backup.At)
         return `not backed up: ${Backup.Error ? "the last attempt failed" : "the first backup has not run yet"}`;
-      return `${backupText(Backup)}${streamText(Backup, Node)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
+      return `${backupText(Backup)}${describeWalStream(Backup, Node)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
     },
   },
   headings: { Name: "VOLUME OR PATH", Backup: "LAST BACKUP" },
@@ -52,7 +52,7 @@ export function status(command: Command, bind: Bind): void {
   );
 }
 
-/** Returns whether all is well. */
+/** Returns true if backups are configured and have no problems. */
 export async function printStatus(context: Context, o: JsonOptions = {}): Promise<boolean> {
   const { client, print } = context;
   const found = await client.call("GET /creel/backups", { query: { survey: true } });
@@ -75,15 +75,15 @@ export async function printStatus(context: Context, o: JsonOptions = {}): Promis
     return false;
   }
   const { Last, Daily, Weekly, Monthly } = Settings.Keep;
-  const times = (pattern: string, next?: string) =>
+  const formatSchedule = (pattern: string, next?: string) =>
     next ? `${pattern} (${Settings.TimeZone}), next at ${next.slice(0, 19)}Z` : pattern;
   print(`Repository:     ${Repository}`);
   if (Rehearsal)
     print("Rehearsal:      the repository is read-only for this cluster, and schedules are disabled");
-  print(`Backups:        ${times(Settings.Schedule, NextRun)}`);
-  print(`Verification:   ${times(Settings.VerifySchedule, NextVerify)}`);
-  const kept = `the last ${Last}, plus ${Daily} daily, ${Weekly} weekly and ${Monthly} monthly`;
-  print(`Kept:           ${Settings.KeepAll ? "all (retention is off)" : kept}`);
+  print(`Backups:        ${formatSchedule(Settings.Schedule, NextRun)}`);
+  print(`Verification:   ${formatSchedule(Settings.VerifySchedule, NextVerify)}`);
+  const retention = `the last ${Last}, plus ${Daily} daily, ${Weekly} weekly and ${Monthly} monthly`;
+  print(`Kept:           ${Settings.KeepAll ? "all (retention is off)" : retention}`);
   print(`Longest pause:  ${Settings.MaxPauseMs / 1000} s`);
   print(
     `Last backup:    ${backupText(State)}${State.VerifiedAt ? `, verified ${ago(State.VerifiedAt)}` : ""}`,

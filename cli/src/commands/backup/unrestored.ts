@@ -1,9 +1,11 @@
 import type { Context } from "../../context.ts";
 
-/** For so long after a recovery, `restore --lost` counts as a part of it. */
+/** How long after a cluster recovery `restore --lost` is treated as part of it. */
 const RECOVERY_MS = 24 * 3_600_000;
 
-/** During a recovery, names the backups of volumes that no service uses. Returns whether one is newer than the recovered state. */
+/**
+ * During a recovery, warns about backed-up volumes that no service uses. Returns whether any is newer than the recovered state.
+ */
 export async function reportUnrestored({ client, warn }: Context, used: string[]): Promise<boolean> {
   const { RecoveredAt, Repository } = await client.call("GET /creel/backups");
   if (!Repository || !RecoveredAt || client.clock.now() - Date.parse(RecoveredAt) > RECOVERY_MS) return false;

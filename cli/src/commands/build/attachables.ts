@@ -5,10 +5,10 @@ import { fileErrorText } from "../../error.ts";
 /** As in BuildKit. */
 const MAX_SECRET_BYTES = 500 << 10;
 
-/** What a build's `RUN --mount` can ask the client for, by id. */
+/** The secrets and SSH agents that `RUN --mount` can request from the client, by ID. */
 export interface Attachables {
   secrets: Map<string, Buffer>;
-  /** The paths of their sockets. */
+  /** The socket path of each SSH agent. */
   agents: Map<string, string>;
 }
 
@@ -20,12 +20,12 @@ export function readSecret(option: string): [id: string, data: Buffer] {
     throw invalid(`invalid secret "${option}": use id=ID,src=FILE or id=ID,env=NAME`);
   const isVariable = env !== undefined || type === "env" || (!type && !src && id in process.env);
   const name = env ?? src ?? id;
-  const data = isVariable ? variable(id, name) : file(id, name);
+  const data = isVariable ? readVariableSecret(id, name) : file(id, name);
   if (data.length > MAX_SECRET_BYTES) throw invalid(`the secret ${id} is larger than 500 KiB`);
   return [id, data];
 }
 
-function variable(id: string, name: string): Buffer {
+function readVariableSecret(id: string, name: string): Buffer {
   const value = process.env[name];
   if (value === undefined) throw invalid(`the secret ${id} needs the variable ${name}, which is not set`);
   return Buffer.from(value);
@@ -39,7 +39,7 @@ function file(id: string, path: string): Buffer {
   }
 }
 
-/** Finds the agent of `ID[=SOCKET]`; by default the user's own. */
+/** Parses `--ssh ID[=SOCKET]`. The socket defaults to `SSH_AUTH_SOCK`. */
 export function findAgent(option: string): [id: string, socket: string] {
   const [id = "", given] = option.split(/=(.*)/s);
   const socket = given || process.env.SSH_AUTH_SOCK;

@@ -6,12 +6,12 @@ const PLANNED = { create: "is created", update: "is updated", replace: "is repla
 const detailsOf = ({ Details, Keys = Details }: StackChange) =>
   Keys.length > 0 ? `: ${Keys.join(", ")}` : "";
 
-/** A change as it is being made. */
+/** Formats a change for the output of a running deployment. */
 export function changeLine(change: StackChange): string {
   return `${VERBS[change.Action]} ${change.Kind} ${change.Name}${change.ID ? ` (id: ${change.ID})` : ""}${detailsOf(change)}`;
 }
 
-/** A change in a plan or in the history. */
+/** Formats a change for a plan or the history. */
 export function plannedLine(change: StackChange): string {
   return `${change.Kind} ${change.Name} ${PLANNED[change.Action]}${detailsOf(change)}`;
 }

@@ -102,7 +102,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
   }
   const body: RemoveStackBody = {
     Target: targetOf(context, o),
-    ...(o.volumes && volumeChoice(context, name, files)),
+    ...(o.volumes && volumeRemovalFields(context, name, files)),
     AllVolumes: o.allVolumes,
   };
   if (o.dryRun)
@@ -127,8 +127,8 @@ async function planPreviewDown(context: Context, stack: string, o: DryRunOptions
   showRemoval(context, [preview, ...(await removedWith(context, stack))], o);
 }
 
-/** What the files add to the managers' records of the stack's volumes. */
-function volumeChoice(context: Context, stack: string, files: LoadedStack | undefined): RemoveStackBody {
+/** Lists the volumes that the compose files declare or need to retain, to supplement the managers' records. */
+function volumeRemovalFields(context: Context, stack: string, files: LoadedStack | undefined): RemoveStackBody {
   const volumes = Object.entries(files?.model.volumes ?? {});
   return {
     Volumes: true,
@@ -141,7 +141,7 @@ function volumeChoice(context: Context, stack: string, files: LoadedStack | unde
   };
 }
 
-/** The stack may be that of another project, in a folder of the same name. */
+/** Warns and asks for confirmation if the stack may belong to another project with the same directory name. */
 async function checkProject(
   { client, warn }: Context,
   name: string,

@@ -15,7 +15,7 @@ export interface Removed {
   Node?: string;
 }
 
-/** The stack's objects, and the volumes of the managers' plan. */
+/** Lists the objects that would be removed with a stack, including the volumes in `plan`. */
 export async function removedWith(context: Context, Stack: string, plan?: RemovalPlan): Promise<Removed[]> {
   const { services, networks, secrets, configs } = await fetchStackObjects(context.client, Stack);
   for (const warning of plan?.Warnings ?? []) context.warn(warning);

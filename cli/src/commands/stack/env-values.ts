@@ -1,4 +1,4 @@
-// Reads a stack's files with placeholders for the values that its cluster keeps.
+// Loads a stack's files with placeholders for the variables stored in the cluster (`creel env`).
 
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import type { LoadedStack, LoadOptions } from "../../compose/load.ts";
@@ -6,26 +6,26 @@ import type { Context } from "../../context.ts";
 import { type FileOptions, loadFiles, refuseUnnamedEnvironment, uncheckedProjectOf } from "./files.ts";
 import { explainNoManager } from "./no-manager.ts";
 
-/** The stacks whose values a stack takes: its own, and for a preview then those of all previews. */
-export function stacksWithValues({ environment }: Context, own: string): string[] {
-  return [own, environment?.sharedValuesStack ?? []].flat();
+/** The stacks whose variables apply: the stack itself and, for a preview, the stack of variables shared by all previews. */
+export function stacksWithValues({ environment }: Context, projectName: string): string[] {
+  return [projectName, environment?.sharedValuesStack ?? []].flat();
 }
 
-/** As {@link loadFiles}, for a command that deploys or runs what it reads. `mayBeOffline`: for one that only shows it. */
+/** Like {@link loadFiles}, with the cluster's variables. With `mayBeOffline`, failing to fetch them is only a warning. */
 export async function loadWithEnv(
   context: Context,
   o: FileOptions,
   more: LoadOptions,
   { mayBeOffline = false, onName }: { mayBeOffline?: boolean; onName?: (stack: string) => void } = {},
 ): Promise<LoadedStack> {
-  // whoever deploys asks for the name again, and is warned then
-  const own = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
-  const ask = async (stack: string) => await context.client.call("GET /creel/env", { query: { stack } });
-  const asking = Promise.all(stacksWithValues(context, own).map(ask));
-  onName?.(own);
+  // Suppress warnings here: a deployment resolves the name again and prints them then.
+  const projectName = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
+  const fetchVariables = async (stack: string) => await context.client.call("GET /creel/env", { query: { stack } });
+  const requests = Promise.all(stacksWithValues(context, projectName).map(fetchVariables));
+  onName?.(projectName);
   const [found = []] = await Promise.all([
-    asking,
-    mayBeOffline || refuseUnnamedEnvironment(context, own, o),
+    requests,
+    mayBeOffline || refuseUnnamedEnvironment(context, projectName, o),
   ]).catch((error: Error) => {
     if (!mayBeOffline) return explainNoManager(context, error);
     context.warn(`WARNING: this is without the values of creel env: ${error.message}`);
@@ -36,12 +36,14 @@ export async function loadWithEnv(
   const inFile = Object.keys(context.environment?.variables ?? {});
   const names = new Set(variables.map(({ Name }) => Name).filter((name) => !inFile.includes(name)));
   const stack = loadFiles(context, o, { ...more, clusterValues: names });
-  if (!more.namesOnly) warnOfOwnValues(context, stack, names);
+  if (!more.namesOnly) warnOfShadowedVariables(context, stack, names);
   return { ...stack, valuesFrom: [...new Set(variables.map(({ Stack }) => Stack))] };
 }
 
-/** As with the shell's variables, a value does not replace what a service's `env_file` says. Two services then disagree. */
-function warnOfOwnValues({ warn }: Context, { model }: LoadedStack, names: ReadonlySet<string>): void {
+/**
+ * Like shell variables, cluster variables do not override a service's `env_file`, so services can end up with different values.
+ */
+function warnOfShadowedVariables({ warn }: Context, { model }: LoadedStack, names: ReadonlySet<string>): void {
   for (const name of names) {
     const others = Object.entries(model.services).flatMap(([key, { environment }]) => {
       const value = environment?.[name];

@@ -1,4 +1,4 @@
-// What `-e` and `--preview` do to a command.
+// Applies `-e` and `--preview` to a command's context.
 
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
@@ -16,8 +16,8 @@ import type { GlobalOptions } from "../../global-options.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import type { FileOptions } from "./files.ts";
 
-/** The options that an environment stands for. */
-const REPLACED = {
+/** Options that cannot be combined with an environment, which defines them itself. */
+const CONFLICTING_OPTIONS = {
   file: "--file",
   composeFile: "--compose-file",
   project: "--project",
@@ -25,19 +25,19 @@ const REPLACED = {
   envFile: "--env-file",
 } as const;
 
-const DEPLOYING = ["creel up", "creel stack deploy", "creel stack rollback"];
+const DEPLOY_COMMANDS = ["creel up", "creel stack deploy", "creel stack rollback"];
 
-/** The context of a command that names an environment or a preview, before or after its own name. */
+/** Returns the context for the environment or preview selected before or after the command name. */
 export async function enterEnvironment(context: Context, command: Command): Promise<Context> {
   try {
-    return enter(context, command);
+    return resolveContext(context, command);
   } catch (error) {
     const { json, preview, environment } = {
       ...context.globalOptions,
       ...command.opts<GlobalOptions & { json?: boolean }>(),
     };
     const name = fullName(command).replace(" compose ", " ");
-    const hasResult = DEPLOYING.includes(name) || (name === "creel down" && preview !== undefined);
+    const hasResult = DEPLOY_COMMANDS.includes(name) || (name === "creel down" && preview !== undefined);
     if (json && hasResult)
       context.print(
         JSON.stringify({ Name: preview ?? environment, Result: "failed", Error: errorText(error) }),
@@ -46,22 +46,22 @@ export async function enterEnvironment(context: Context, command: Command): Prom
   }
 }
 
-function enter(context: Context, command: Command): Context {
+function resolveContext(context: Context, command: Command): Context {
   const own = command.opts<FileOptions & { composeFile?: string[] } & GlobalOptions>();
   const { host, context: chosen } = context.globalOptions;
-  const environment = namedBy(command, context.globalOptions);
-  const what = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
-  const isAboutFiles = command.options.some(({ long }) => long === "--project" || long === "--compose-file");
+  const environment = selectedEnvironment(command, context.globalOptions);
+  const subject = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
+  const usesComposeFiles = command.options.some(({ long }) => long === "--project" || long === "--compose-file");
   const [, replaced] =
-    Object.entries(REPLACED).find(([key]) => own[key as keyof typeof REPLACED] !== undefined) ?? [];
-  if (isAboutFiles && replaced) throw invalid(`${what} defines its own stack and files: omit ${replaced}`);
+    Object.entries(CONFLICTING_OPTIONS).find(([key]) => own[key as keyof typeof CONFLICTING_OPTIONS] !== undefined) ?? [];
+  if (usesComposeFiles && replaced) throw invalid(`${subject} defines its own stack and files: omit ${replaced}`);
   const wanted = environment.context;
   if (wanted !== undefined && (host !== undefined || (chosen ?? wanted) !== wanted))
-    throw invalid(`${what} uses the context ${wanted}: omit ${host === undefined ? "--context" : "--host"}`);
+    throw invalid(`${subject} uses the context ${wanted}: omit ${host === undefined ? "--context" : "--host"}`);
   return contextOf(environment, context);
 }
 
-function namedBy(command: Command, before: GlobalOptions): StackEnvironment {
+function selectedEnvironment(command: Command, before: GlobalOptions): StackEnvironment {
   const own = command.opts<GlobalOptions>();
   const [name, preview] = (["environment", "preview"] as const).map((key) => {
     const [first, second] = [before[key], own[key]];
@@ -73,8 +73,8 @@ function namedBy(command: Command, before: GlobalOptions): StackEnvironment {
   if (preview !== undefined && name !== undefined)
     throw invalid(`previews have their own section in ${ENVIRONMENTS_FILE}: omit --environment ${name}`);
   if (preview !== undefined) return previewNamed(preview, folder);
-  const isAboutAll = name === ALL_PREVIEWS && ["env", "preview"].includes(command.parent?.name() ?? "");
-  return (isAboutAll ? allPreviews(folder) : undefined) ?? environmentNamed(name ?? "", folder);
+  const selectsAllPreviews = name === ALL_PREVIEWS && ["env", "preview"].includes(command.parent?.name() ?? "");
+  return (selectsAllPreviews ? allPreviews(folder) : undefined) ?? environmentNamed(name ?? "", folder);
 }
 
 /** A context whose client talks to the cluster of this environment. */

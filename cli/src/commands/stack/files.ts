@@ -1,3 +1,5 @@
+// Determines which stack a command targets, and loads its compose files.
+
 import { join } from "node:path";
 import type { StackTarget } from "@creel/shared/api/stack-records";
 import { CreelError, invalid } from "@creel/shared/errors";
@@ -22,9 +24,9 @@ export interface FileOptions {
   envFile?: string[];
   project?: string;
   projectDirectory?: string;
-  /** In place of this machine's files and variables. */
+  /** Overrides access to local files and environment variables. */
   machine?: Partial<Environment>;
-  /** Of `creel up`. */
+  /** Only for `creel up`. */
   resetEnvironment?: boolean;
 }
 
@@ -82,20 +84,20 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
   return { ...stack, isNameFromFurtherFile };
 }
 
-/** The name of the stack that a command means: that of its environment, of --project, or of the files. */
+/** Resolves the stack name from the selected environment, `--project` or the compose files. */
 export async function projectOf(context: Context, o: FileOptions): Promise<string> {
   const stack = await uncheckedProjectOf(context, o);
   await refuseUnnamedEnvironment(context, stack, o);
   return stack;
 }
 
-/** How the command has chosen its stack, for the managers to check. */
+/** Describes how the stack was selected, so that the managers can validate the choice. */
 export function targetOf({ environment }: Context, { project }: FileOptions): StackTarget {
   if (environment) return environment.preview ? {} : { Environment: environment.name };
   return { Inferred: project === undefined && !process.env.COMPOSE_PROJECT_NAME };
 }
 
-/** Throws if a folder's name leads to a stack that the cluster knows as an environment, as on a branch without creel.yaml. */
+/** Throws if an inferred stack name belongs to an environment in the cluster, as can happen on a branch without creel.yaml. */
 export async function refuseUnnamedEnvironment(
   context: Context,
   stack: string,
@@ -108,7 +110,7 @@ export async function refuseUnnamedEnvironment(
     throw new UnnamedEnvironment(new CreelError("environment_not_named", { stack, environment }).message);
 }
 
-/** {@link projectOf}, for a command that only reads the files. */
+/** {@link projectOf} without the check for an unnamed environment. */
 export async function uncheckedProjectOf(context: Context, o: FileOptions): Promise<string> {
   const { environment } = context;
   if (environment && (o.project ?? environment.stack) !== environment.stack)
@@ -120,8 +122,8 @@ export async function uncheckedProjectOf(context: Context, o: FileOptions): Prom
 }
 
 /**
- * The stack's name, from the command line, the environment, `.env`, the file or its folder. A stack of an earlier release, which
- * did not take the name from `.env`, keeps its own: under another one it would not find its volumes.
+ * Takes the stack name from the command line, the environment, `.env`, the compose file or its directory. Earlier releases
+ * ignored the name in `.env`. A stack deployed by one keeps its name, because renaming would disconnect it from its volumes.
  */
 export async function stackName(
   { client, warn, environment }: Context,
@@ -131,17 +133,17 @@ export async function stackName(
   if (environment) return environment.stack;
   if (given === undefined) refuseToGuess(stack.folder);
   const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
-  const [own, wanted] = [projectName(stack), stack.nameInEnvFile];
-  if (chosen !== undefined || wanted === undefined || wanted === own || own === "")
-    return validStackName(chosen ?? wanted ?? own);
+  const [defaultName, envFileName] = [projectName(stack), stack.nameInEnvFile];
+  if (chosen !== undefined || envFileName === undefined || envFileName === defaultName || defaultName === "")
+    return validStackName(chosen ?? envFileName ?? defaultName);
   const servicesOf = (name: string) => client.call("GET /services", { query: stackFilter(name) });
-  const services = await servicesOf(own);
-  if (services.length === 0 || (await servicesOf(wanted)).length > 0) return validStackName(wanted);
-  const history = await client.call("GET /creel/deployments", { query: { stack: own } });
-  const hasKeptName = services.some(({ Spec }) => factsIn(Spec.Labels).project === wanted);
-  if (history.length > 0 && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(wanted);
+  const services = await servicesOf(defaultName);
+  if (services.length === 0 || (await servicesOf(envFileName)).length > 0) return validStackName(envFileName);
+  const history = await client.call("GET /creel/deployments", { query: { stack: defaultName } });
+  const hasKeptName = services.some(({ Spec }) => factsIn(Spec.Labels).project === envFileName);
+  if (history.length > 0 && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(envFileName);
   warn(
-    `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
+    `.env names the stack ${envFileName}, but it was deployed as ${defaultName} and keeps that name: for a second stack, use --project ${envFileName}`,
   );
-  return own;
+  return defaultName;
 }

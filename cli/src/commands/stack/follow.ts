@@ -14,11 +14,11 @@ import { DeploymentPrinter, type Snapshot } from "./report/printer.ts";
 
 const ROLLBACK_CHECK = { pauseMs: 200, timeoutMs: 60_000 };
 
-const hasEnded = ({ State }: Deployment) => State === "completed" || State === "failed";
+const hasFinished = ({ State }: Deployment) => State === "completed" || State === "failed";
 
 /**
- * Shows a deployment until it has ended; with `detach`, until the services that wait for nothing have their specs. If it fails,
- * prints why and sets the exit status to 1. An interrupt ends the waiting, not the deployment.
+ * Shows a deployment's progress until it finishes or, with `detach`, until the services without dependencies have their new
+ * specs. On failure, prints the cause and exits with code 1. Ctrl-C stops the waiting but not the deployment.
  */
 export async function followDeployment(context: Context, first: Deployment, o: ReportOptions): Promise<void> {
   const isDetached = o.detach && !o.wait;
@@ -28,11 +28,11 @@ export async function followDeployment(context: Context, first: Deployment, o: R
   const cancel = onSameCluster(context, `creel stack cancel ${first.Stack} ${first.Number}`);
   const { deployment } = await follow(context, {
     afterwards: `the deployment continues.\nTo check it: ${check}\nTo cancel it: ${cancel}`,
-    states: (signal) => statesOf(context, first, signal),
+    states: (signal) => watchDeployment(context, first, signal),
     show(snapshot) {
       outcome.deployment = snapshot.deployment;
       printer.show(snapshot);
-      return hasEnded(snapshot.deployment) || Boolean(isDetached && hasBegun(snapshot.deployment));
+      return hasFinished(snapshot.deployment) || Boolean(isDetached && hasStarted(snapshot.deployment));
     },
   });
   if (isDetached && deployment.Behind && !deployment.Waiting)
@@ -47,7 +47,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
   outcome.hasLogs = logs.length > 0;
   context.warn(`Deployment ${deployment.Number} of stack ${deployment.Stack} failed:`);
   for (const line of causeLines(deployment, logs, "Rolling back")) context.warn(line);
-  if (!isDetached) await waitForUndone(context, deployment, o);
+  if (!isDetached) await waitForRollback(context, deployment, o);
   throw new Exit(1);
 }
 
@@ -55,25 +55,25 @@ export async function followDeployment(context: Context, first: Deployment, o: R
 export async function followCancellation(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
   const { deployment } = await follow(context, {
     afterwards: `the cancellation continues: see creel why stack ${first.Stack}`,
-    states: (signal) => statesOf(context, first, signal),
-    show: (state) => hasEnded(state.deployment),
+    states: (signal) => watchDeployment(context, first, signal),
+    show: (state) => hasFinished(state.deployment),
   });
   context.print(`Deployment ${first.Number} of stack ${first.Stack} is cancelled`);
   for (const line of notesOf(deployment)) context.warn(line);
-  await waitForUndone(context, deployment, o);
+  await waitForRollback(context, deployment, o);
 }
 
 function progressOf(context: Context, o: WaitOptions): ProgressLog {
   return o.progress ?? new ProgressLog(context, context.client.clock, o);
 }
 
-function hasBegun({ State, Behind, Steps }: Deployment): boolean {
+function hasStarted({ State, Behind, Steps }: Deployment): boolean {
   const isAboutToStart = ({ State, DependsOn }: DeploymentStep) =>
     State === "due" || (State === "waiting" && DependsOn.length === 0);
   return Behind !== undefined || (State === "running" && !Steps.some(isAboutToStart));
 }
 
-async function* statesOf(
+async function* watchDeployment(
   { client }: Context,
   first: Deployment,
   signal: AbortSignal,
@@ -104,8 +104,8 @@ export async function failedLogs(context: Context, { Steps }: Deployment): Promi
   return (await Promise.all(logs)).flat();
 }
 
-/** Why a deployment has failed, and what became of the other services. */
-export function causeLines(deployment: Deployment, logs: string[], undoneText: string): string[] {
+/** Describes why a deployment failed, and which services were skipped or rolled back. */
+export function causeLines(deployment: Deployment, logs: string[], rollbackLabel: string): string[] {
   const { Steps } = deployment;
   const list = (text: string, state: DeploymentStep["State"]) => {
     const names = Steps.filter(({ State, Changes }) => State === state && Changes).map(
@@ -117,13 +117,13 @@ export function causeLines(deployment: Deployment, logs: string[], undoneText: s
     deployment.Error ?? "",
     ...logs,
     ...list("Not deployed", "skipped"),
-    ...list(undoneText, "undone"),
+    ...list(rollbackLabel, "undone"),
     ...notesOf(deployment),
   ];
 }
 
-/** Says "Rolled back" only once the old version serves. */
-async function waitForUndone(context: Context, deployment: Deployment, o: ReportOptions): Promise<void> {
+/** Waits for the rolled-back services. Prints "Rolled back" only once the previous version is serving. */
+async function waitForRollback(context: Context, deployment: Deployment, o: ReportOptions): Promise<void> {
   const { Stack, Steps } = deployment;
   const names = Steps.filter(({ State }) => State === "undone").map(({ Service }) => Service);
   if (names.length === 0 || (o.detach && !o.wait)) return;
@@ -137,10 +137,10 @@ async function waitForUndone(context: Context, deployment: Deployment, o: Report
   const latest = await pollWhile(context, deployment, (each) =>
     failure ? each.Steps.some(({ MayReturn }) => MayReturn) : each.SitesAfterRollback === "checking",
   );
-  const returned = latest.Steps.filter(({ Service, State }) => names.includes(Service) && State !== "undone");
-  if (returned.length > 0) {
+  const rolledForward = latest.Steps.filter(({ Service, State }) => names.includes(Service) && State !== "undone");
+  if (rolledForward.length > 0) {
     if (o.outcome) o.outcome.deployment = latest;
-    for (const line of notesOf({ ...latest, Steps: returned })) context.warn(line);
+    for (const line of notesOf({ ...latest, Steps: rolledForward })) context.warn(line);
     await waitFor(context, ids, waiting);
     throw new Exit(1);
   }
@@ -153,16 +153,16 @@ async function waitForUndone(context: Context, deployment: Deployment, o: Report
   throw new Exit(1, reason);
 }
 
-/** Reads the deployment again until the managers have checked its rollback. */
+/** Polls the deployment while `isPending` holds, up to a timeout, and returns its latest state. */
 async function pollWhile(
   { client }: Context,
   deployment: Deployment,
-  isOpen: (deployment: Deployment) => boolean,
+  isPending: (deployment: Deployment) => boolean,
 ): Promise<Deployment> {
   const params = { name: deployment.Stack, number: String(deployment.Number) };
-  const end = client.clock.now() + ROLLBACK_CHECK.timeoutMs;
+  const deadline = client.clock.now() + ROLLBACK_CHECK.timeoutMs;
   let latest = deployment;
-  while (isOpen(latest) && client.clock.now() < end) {
+  while (isPending(latest) && client.clock.now() < deadline) {
     await sleep(client.clock, ROLLBACK_CHECK.pauseMs);
     latest = await client.call("GET /creel/stacks/:name/deployments/:number", { params });
   }

@@ -1,3 +1,5 @@
+// Commands on a stack's deployments: `history`, `cancel`, `rollback` and `why stack`.
+
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { invalid } from "@creel/shared/errors";
@@ -18,14 +20,14 @@ import { probationOption } from "./probation-option.ts";
 import { type Outcome, type ReportOptions, reportOptions } from "./report/outcome.ts";
 import { withReport } from "./report/report.ts";
 
-const STACK = "stack name (default: the project in the current directory)";
-/** Of so many changes, the list has the details. */
-const MAX_LISTED = 3;
+const STACK_HELP = "stack name (default: the project in the current directory)";
+/** Further changes of a deployment are only counted. */
+const MAX_LISTED_CHANGES = 3;
 const MAX_SUBJECT = 50;
 
 /** `creel stack history` */
 export function history(command: Command, bind: Bind): void {
-  listOptions(projectOptions(command.argument("[stack]", STACK)), {
+  listOptions(projectOptions(command.argument("[stack]", STACK_HELP)), {
     quiet: "only print deployment numbers",
   }).action(
     bind(async (context: Context, given: string | undefined, o: FileOptions & ListOptions) => {
@@ -62,8 +64,8 @@ export function history(command: Command, bind: Bind): void {
 
 function commitCell(commit: Commit, isShort: boolean): string {
   const letters = [...commit.Subject];
-  const isCut = isShort && letters.length > MAX_SUBJECT;
-  return `${shortCommit(commit)} ${isCut ? `${letters.slice(0, MAX_SUBJECT - 1).join("")}…` : commit.Subject}`;
+  const isTruncated = isShort && letters.length > MAX_SUBJECT;
+  return `${shortCommit(commit)} ${isTruncated ? `${letters.slice(0, MAX_SUBJECT - 1).join("")}…` : commit.Subject}`;
 }
 
 function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean): string {
@@ -76,8 +78,8 @@ function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean)
     ({ Name, Action, Details, Keys = Details }) =>
       `${short(Name)} (${Action === "update" ? Keys.map(short).join(", ") : `${Action}d`})`,
   );
-  const more = texts.length > MAX_LISTED ? [`${texts.length - MAX_LISTED} more`] : [];
-  return [...start, ...texts.slice(0, MAX_LISTED), ...more].join(", ") || "none";
+  const more = texts.length > MAX_LISTED_CHANGES ? [`${texts.length - MAX_LISTED_CHANGES} more`] : [];
+  return [...start, ...texts.slice(0, MAX_LISTED_CHANGES), ...more].join(", ") || "none";
 }
 
 /** Reads the arguments `[stack] [number]`. */
@@ -95,7 +97,7 @@ async function stackAndNumber(
   return { name, number: number ? Number(number) : undefined };
 }
 
-/** An unknown deployment has status 404 too, so this goes by Docker's fixed text for an unknown route. */
+/** An unknown deployment also returns 404, so an older manager is recognized by Docker's message for an unknown route. */
 function explainOlderManager(error: unknown): never {
   if (!(error instanceof DaemonError && error.message.startsWith("page not found"))) throw error;
   throw invalid("this manager's release cannot cancel deployments: run creel cluster upgrade");
@@ -104,7 +106,7 @@ function explainOlderManager(error: unknown): never {
 /** `creel stack cancel` */
 export function cancel(command: Command, bind: Bind): void {
   waitOptions(projectOptions(command))
-    .argument("[stack]", STACK)
+    .argument("[stack]", STACK_HELP)
     .argument("[number]", "deployment to cancel (default: all running and queued ones)")
     .option("--kill-jobs", "also stop its running jobs; a migration may be left half done")
     .action(
@@ -135,7 +137,7 @@ type RollbackOptions = FileOptions & ReportOptions & { skipJobs?: boolean; proba
 /** `creel stack rollback` */
 export function rollback(command: Command, bind: Bind): void {
   reportOptions(waitOptions(projectOptions(command), "fail after this long without progress (default: 5m)"))
-    .argument("[stack]", STACK)
+    .argument("[stack]", STACK_HELP)
     .argument("[number]", "deployment to roll back to (default: the previous successful one)")
     .addOption(probationOption())
     .option("--skip-jobs", "do not rerun jobs, such as an old migration that would fail on newer data")
@@ -191,7 +193,7 @@ async function rollBack(
 
 /** `creel why stack` */
 export function whyStack(command: Command, bind: Bind): void {
-  projectOptions(command.argument("[stack]", STACK))
+  projectOptions(command.argument("[stack]", STACK_HELP))
     .option("--json", "print its last deployment as JSON")
     .action(
       bind(async (context: Context, given: string | undefined, o: FileOptions & { json?: boolean }) => {
@@ -225,11 +227,11 @@ async function explain(context: Context, deployment: Deployment): Promise<string
     return [`${head}, is complete`, ...deployment.Changes.map((change) => `  ${plannedLine(change)}`)];
   if (deployment.Waiting) return [`${head}, is queued: ${deployment.Waiting}`];
   if (Behind) return [`${head}, is queued behind deployment ${Behind}`];
-  const open = Steps.filter((step) => step.State !== "done");
-  const isOpen = (name: string) => open.some(({ Service }) => Service === name);
-  const lines = open.map(({ Service, State, DependsOn, Error: error }) =>
+  const unfinished = Steps.filter((step) => step.State !== "done");
+  const isUnfinished = (name: string) => unfinished.some(({ Service }) => Service === name);
+  const lines = unfinished.map(({ Service, State, DependsOn, Error: error }) =>
     State === "waiting"
-      ? `${Service} is waiting for ${DependsOn.filter(isOpen).join(", ")}`
+      ? `${Service} is waiting for ${DependsOn.filter(isUnfinished).join(", ")}`
       : `${Service} ${error ?? `is being deployed: see creel why service ${Service}`}`,
   );
   return [`${head}, is in progress`, ...lines.map((line) => `  ${line}`)];

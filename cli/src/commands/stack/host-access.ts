@@ -10,7 +10,7 @@ export async function dropHostAccess({ client, warn }: Context, services: Deploy
   const removeFrom = ({ Spec }: DeployedService): string[] =>
     removeHostAccess(Spec.TaskTemplate.ContainerSpec);
   if (structuredClone(services).flatMap(removeFrom).length === 0) return;
-  // those who may not read the setting may not use these options, and are told so
+  // A user who cannot read this setting cannot use these options either, and gets an error from the manager.
   const swarm = await client
     .call("GET /swarm")
     .catch((error: DaemonError) => (error.status === 403 ? undefined : Promise.reject(error)));

@@ -31,24 +31,27 @@ export interface ImageOptions {
   resolveImage?: "always" | "changed" | "never";
   pull?: PullPolicy | "policy" | undefined;
   withRegistryAuth?: boolean;
-  /** No image gets a tag, so that none changes its meaning. */
+  /** A dry run, which must not create or move tags. */
   isPlan?: boolean;
-  /** The images of another environment, which come first. */
+  /** Images promoted from another environment. They take precedence over lookups. */
   promotion?: Promotion | undefined;
 }
 
-/** What a tag means now. `taggedAt`: when it got the tag on a node, in seconds; 0 if it has none there. `identical`: other digests of the image. */
+/**
+ * The result of resolving a tag. `taggedAt` is when a node tagged the image, in Unix seconds, or 0 if none did. `identical`
+ * lists other digests of the same image.
+ */
 export type Resolved =
   | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number; identical: string[] }
   | { error: string };
 
-/** Looks up what tags mean, each once. */
+/** Resolves image tags to digests, and caches the results for one command. */
 export class ImageLookups {
   readonly #context: Context;
-  readonly #o: ImageOptions;
-  readonly #current: StackObjects["services"];
-  readonly #known = new Map<string, Promise<Resolved>>();
-  /** By image with its digest, the line that says where it is from. */
+  readonly #options: ImageOptions;
+  readonly #deployedServices: StackObjects["services"];
+  readonly #cache = new Map<string, Promise<Resolved>>();
+  /** Messages that describe where each pinned image came from. */
   readonly #sources = new Map<string, string>();
   readonly #volumes = new Map<string, string[]>();
   readonly #cancel = new AbortController();
@@ -56,37 +59,37 @@ export class ImageLookups {
 
   constructor(context: Context, current: StackObjects["services"], o: ImageOptions) {
     this.#context = context;
-    this.#current = current;
-    this.#o = o;
+    this.#deployedServices = current;
+    this.#options = o;
     this.#warn = context.warn;
     setMaxListeners(0, this.#cancel.signal);
   }
 
-  /** Whether the service was deployed with this name of an image. */
+  /** Whether the service is deployed with this image reference. */
   isDeployed(service: string, image: string): boolean {
-    return this.#current.some(({ Spec }) => Spec.Name === service && Spec.Labels?.[IMAGE] === image);
+    return this.#deployedServices.some(({ Spec }) => Spec.Name === service && Spec.Labels?.[IMAGE] === image);
   }
 
-  /** Whether that name has also led to an image. */
+  /** Whether the service is deployed with this image reference, resolved to a digest. */
   isPinned(service: string, image: string): boolean {
-    const current = this.#current.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
+    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
       .Image;
     return this.isDeployed(service, image) && current?.includes("@") === true;
   }
 
-  /** The image that the service runs, with its digest, if that is from this tag. */
+  /** The service's current pinned image, if it was resolved from this tag. */
   deployedImage(service: string, tag: string): string | undefined {
     const image =
-      this.#current.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
+      this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
     return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
   }
 
-  /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */
+  /** Returns the image reference with its digest, or the plain tag if resolution is disabled or fails. */
   async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
-    const { resolveImage = "always" } = this.#o;
-    const promoted = this.#o.promotion?.pinned(service, withDefaultTag(image));
+    const { resolveImage = "always" } = this.#options;
+    const promoted = this.#options.promotion?.pinned(service, withDefaultTag(image));
     if (promoted) {
-      // for its volumes and platforms
+      // Fetches the image's volumes and platform warnings.
       await this.resolve(promoted, "missing");
       return promoted;
     }
@@ -101,7 +104,7 @@ export class ImageLookups {
     const found = await this.resolve(tag, pullPolicy);
     if ("error" in found && policy === "never")
       throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
-    if ("pinned" in found) return unlessIdentical(found, this.deployedImage(service, tag));
+    if ("pinned" in found) return preferDeployedDigest(found, this.deployedImage(service, tag));
     if (!tag.includes("@") && !this.#sources.has(tag))
       this.#warn(
         `image ${tag} could not be resolved, so existing services keep their version and each node resolves it for new ones: ${found.error}`,
@@ -110,10 +113,12 @@ export class ImageLookups {
     return tag;
   }
 
-  /** Awaits a build. Warnings wait for the end of its output, and its failure cancels the open lookups. */
+  /**
+   * Awaits a build, deferring warnings so that they do not interleave with its output. A failed build cancels pending lookups.
+   */
   async during<T>(build: Promise<T>): Promise<T> {
-    const held: string[] = [];
-    this.#warn = (line) => held.push(line);
+    const deferred: string[] = [];
+    this.#warn = (line) => deferred.push(line);
     try {
       const result = await build;
       this.#warn = this.#context.warn;
@@ -122,25 +127,25 @@ export class ImageLookups {
       this.#cancel.abort();
       throw error;
     } finally {
-      for (const line of held) this.#context.warn(line);
+      for (const line of deferred) this.#context.warn(line);
     }
   }
 
-  /** An image that has just got this tag from a build, with its digest. */
+  /** Pins a tag that a build has just assigned, bypassing the cache. */
   async pinBuilt(image: string): Promise<string> {
-    const found = await this.#ask(withDefaultTag(image), "never");
+    const found = await this.#fetch(withDefaultTag(image), "never");
     return "pinned" in found ? found.pinned : withDefaultTag(image);
   }
 
   resolve(image: string, pullPolicy?: string): Promise<Resolved> {
     const policy = this.#policyOf(pullPolicy);
-    const resolved = this.#known.get(`${policy} ${image}`) ?? this.#ask(image, policy);
-    this.#known.set(`${policy} ${image}`, resolved);
+    const resolved = this.#cache.get(`${policy} ${image}`) ?? this.#fetch(image, policy);
+    this.#cache.set(`${policy} ${image}`, resolved);
     return resolved;
   }
 
   #policyOf(pullPolicy = ""): PullPolicy {
-    const { pull = "policy" } = this.#o;
+    const { pull = "policy" } = this.#options;
     if (pull !== "policy") return pull;
     return pullPolicy === "never"
       ? "never"
@@ -149,26 +154,26 @@ export class ImageLookups {
         : "always";
   }
 
-  /** The image that the service runs under this tag, unless somebody has given the tag to another one since its last update. */
+  /** The service's current image for this tag, unless the tag was moved to another image since the service's last update. */
   async #keptImage(service: string, tag: string): Promise<string | undefined> {
-    const current = this.#current.find(({ Spec }) => Spec.Name === service);
+    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service);
     const image = this.deployedImage(service, tag);
     if (!image) return undefined;
-    const found = await this.#ask(tag, "never");
+    const found = await this.#fetch(tag, "never");
     const updatedAt = Math.floor(Date.parse(current?.UpdatedAt ?? "") / 1000);
-    return "pinned" in found && found.taggedAt >= updatedAt ? unlessIdentical(found, image) : image;
+    return "pinned" in found && found.taggedAt >= updatedAt ? preferDeployedDigest(found, image) : image;
   }
 
-  /** Nodes fetch images from each other by name and digest, so an image that is named by its id gets a tag of the service. */
+  /** Nodes fetch images from each other by name and digest, so an image referenced by ID is tagged with the service's name. */
   async #pinId(service: string, image: string): Promise<string | undefined> {
     const id = IMAGE_ID.exec(image)?.[1];
     if (id === undefined) return undefined;
     const { client } = this.#context;
     const query = { repo: service.toLowerCase().replace(/[_-]{2,}/g, "_"), tag: id.slice(0, 12) };
     const local = await imageOnManager(client, image);
-    if (local?.Id.startsWith(`sha256:${id}`) && !this.#o.isPlan)
+    if (local?.Id.startsWith(`sha256:${id}`) && !this.#options.isPlan)
       await client.call("POST /images/*name/tag", { params: { name: local.Id }, query });
-    const found = await this.#ask(`${query.repo}:${query.tag}`, "never");
+    const found = await this.#fetch(`${query.repo}:${query.tag}`, "never");
     if ("pinned" in found) return found.pinned;
     if (!local && isImageId(image))
       this.#warn(`image ${image} is not on this manager, so only nodes that have it can run ${service}`);
@@ -198,16 +203,16 @@ export class ImageLookups {
     return volumes;
   }
 
-  /** Says where an image is from, once. */
+  /** Prints where an image came from, at most once. */
   tellSource(pinned: string): void {
     const source = this.#sources.get(pinned);
     if (source) this.#context.warn(source);
     this.#sources.set(pinned, "");
   }
 
-  async #ask(name: string, pull: PullPolicy): Promise<Resolved> {
+  async #fetch(name: string, pull: PullPolicy): Promise<Resolved> {
     const context = this.#context;
-    const client = this.#o.withRegistryAuth ? clientWithAuth(context, name) : context.client;
+    const client = this.#options.withRegistryAuth ? clientWithAuth(context, name) : context.client;
     try {
       const found = await client.call("GET /distribution/*name/json", {
         params: { name },
@@ -233,8 +238,8 @@ export class ImageLookups {
   }
 }
 
-/** The image that was found, or the deployed one if only its digest differs. */
-function unlessIdentical(
+/** Keeps the deployed reference if the resolved image is the same one under another digest. */
+function preferDeployedDigest(
   found: { pinned: string; identical: string[] },
   deployed: string | undefined,
 ): string {
@@ -251,7 +256,7 @@ export async function imageOnManager(client: Client, name: string): Promise<{ Id
   }
 }
 
-/** Gives an image a tag that is removed once it has left the stack's history. */
+/** Tags an image. The tag is removed once the stack's history no longer refers to it. */
 export async function tagForStack(client: Client, id: string, name: string, stack: string): Promise<void> {
   const { repository: repo, tag } = splitReference(name);
   await client.call("POST /images/*name/tag", { params: { name: id }, query: { repo, tag, stack } });

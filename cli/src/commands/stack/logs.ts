@@ -55,13 +55,13 @@ async function run(context: Context, names: string[], o: StackLogOptions): Promi
     return { key, name, selector: slot === undefined ? name : `${name}.${slot}` };
   });
   const query = { ...logQuery({ ...o, details: true, timestamps: true }), grep: o.grep };
-  // A name that is neither deployed nor in a kept log is a mistake, also beside others.
-  const doubtful = wanted.length > 1 ? wanted.filter(({ selector }) => !deployed.includes(selector)) : [];
-  for (const { key, selector } of doubtful) {
-    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [selector] }).catch(
+  // Reject a name that matches neither a deployed service nor a retained log, even if other names match.
+  const unverified = wanted.length > 1 ? wanted.filter(({ selector }) => !deployed.includes(selector)) : [];
+  for (const { key, selector } of unverified) {
+    const probe = await searchLogs(client, { stdout: true, tail: "0", stack, service: [selector] }).catch(
       (error: unknown) => explainMissing(client, stack, [key], error),
     );
-    kept.destroy();
+    probe.destroy();
   }
   const service = wanted.map(({ selector }) => selector);
   const shown = wanted.length > 0 ? wanted.map(({ name }) => name) : deployed;
@@ -91,7 +91,7 @@ function splitLine(line: string): Line {
   return { time, details, text };
 }
 
-/** Gives each service a colour, also those that only the logs know. */
+/** Returns a line formatter that assigns a colour to each service, including removed ones. */
 function lineFormat(stack: string, services: string[], o: StackLogOptions): Format {
   const known = [...services];
   let width = Math.max(0, ...known.map((name) => shortName(stack, name).length + 2));
@@ -110,7 +110,7 @@ function lineFormat(stack: string, services: string[], o: StackLogOptions): Form
   };
 }
 
-/** Throws a search's error again, with the names of the Compose file if a service is missing. */
+/** Rethrows a search error. A missing service is reported by its name in the Compose file. */
 async function explainMissing(client: Client, stack: string, keys: string[], error: unknown): Promise<never> {
   const isMissing = error instanceof DaemonError && error.status === 404;
   if (isMissing && (await findServices(client, stack, keys)).length === 0)

@@ -1,4 +1,4 @@
-// Keeps an environment or preview from the data, secrets, networks and hosts of the project's other environments.
+// Prevents an environment or preview from using the data, secrets, networks and hosts of the project's other environments.
 
 import { relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
@@ -21,11 +21,11 @@ import { stackFilter } from "./objects.ts";
 
 const ADVICE = `Give each its own, for example with a variable in the name, or mount it with :ro. To share one on purpose, list its name under shared in ${ENVIRONMENTS_FILE}`;
 
-function neighboursOf({ stack }: StackEnvironment): StackEnvironment[] {
+function otherEnvironments({ stack }: StackEnvironment): StackEnvironment[] {
   return [...(findEnvironments(process.cwd())?.values() ?? [])].filter((each) => each.stack !== stack);
 }
 
-/** Refuses a deployment that begins to use what another environment has. What the stack uses already gets a warning. */
+/** Rejects a deployment that would start sharing a resource with another environment. Existing sharing only causes a warning. */
 export async function checkNeighbours(
   { environment, client, warn }: Context,
   { folder, model }: LoadedStack,
@@ -38,17 +38,17 @@ export async function checkNeighbours(
       all.map(({ Spec }) => Spec as UsingSpec),
       networks,
     );
-  // on a node, a folder that is sent may be the one that another environment writes to
+  // If the client runs on a node, an uploaded directory may be one that another environment writes to.
   const sent = places
     .filter(({ kind }) => kind === "sent")
     .map(({ shown }): Use => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
-  // all else of a preview is its own, or an admin has allowed it
+  // A preview's other resources are either private to it or were allowed by an admin.
   const wanted = [...usedBy(services), ...sent].filter(({ kind }) => !environment.preview || kind === "path");
   const present = usedBy(objects.services);
-  const what = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
-  const refusals: string[] = [];
+  const subject = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
+  const conflicts: string[] = [];
   const neighbours = await Promise.all(
-    neighboursOf(environment).map(async (other) => ({
+    otherEnvironments(environment).map(async (other) => ({
       other,
       running: await client.call("GET /services", { query: stackFilter(other.stack) }),
     })),
@@ -62,20 +62,20 @@ export async function checkNeighbours(
     for (const file of commonSecretFiles(model.secrets, other, process.cwd()))
       if (!shared.includes(file))
         warn(
-          `WARNING: ${what} has the same secret as ${other.name}, from ./${relative(folder, file)}: give each its own with creel env set, or list the path under shared in ${ENVIRONMENTS_FILE}`,
+          `WARNING: ${subject} has the same secret as ${other.name}, from ./${relative(folder, file)}: give each its own with creel env set, or list the path under shared in ${ENVIRONMENTS_FILE}`,
         );
     const [all = [], old = []] = [wanted, present].map((uses) => overlap(uses, theirs, shared));
     if (all.some((each) => !old.includes(each)))
-      refusals.push(`${what} would use what ${other.name} has: ${all.join(", ")}`);
+      conflicts.push(`${subject} would use what ${other.name} has: ${all.join(", ")}`);
     else if (all.length > 0)
-      warn(`WARNING: ${what} uses what ${other.name} has: ${all.join(", ")}. ${ADVICE}`);
+      warn(`WARNING: ${subject} uses what ${other.name} has: ${all.join(", ")}. ${ADVICE}`);
   }
-  if (refusals.length > 0) throw invalid([...refusals, ADVICE].join("\n"));
+  if (conflicts.length > 0) throw invalid([...conflicts, ADVICE].join("\n"));
 }
 
-/** The volumes in the files of other environments that may be on the same cluster, each with that environment's name. */
+/** Maps volume names to the other environments that declare them and may run on the same cluster. */
 export function volumesOfNeighbours({ environment }: Context): Map<string, string> {
-  const others = environment ? neighboursOf(environment).filter((each) => mayMeet(environment, each)) : [];
+  const others = environment ? otherEnvironments(environment).filter((each) => mayMeet(environment, each)) : [];
   return new Map(
     others.flatMap((other) =>
       writtenUses(other, process.cwd())

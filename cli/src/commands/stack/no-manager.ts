@@ -2,13 +2,12 @@ import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 
-/** Throws the error of a request again, or {@link notAManager} if that is its cause. */
+/** Rethrows a request's error, with a clearer message if the daemon is not a manager. */
 export async function explainNoManager({ client }: Context, error: unknown): Promise<never> {
   const isUnavailable = error instanceof DaemonError && error.status === 503;
   throw isUnavailable && !(await client.call("GET /info")).Swarm.ControlAvailable ? notAManager() : error;
 }
 
-/** The error for a daemon that cannot deploy. */
 const notAManager = () =>
   invalid(
     "this node is not a manager: create a cluster with creel swarm init, or connect to a manager with -H",

@@ -39,12 +39,12 @@ export async function fetchStackObjects(client: Client, name: string): Promise<S
   };
 }
 
-/** A service's name as its compose file has it. */
+/** A service's name without the stack prefix, as written in the compose file. */
 export function shortName(stack: string, service: string): string {
   return service.startsWith(`${stack}_`) ? service.slice(stack.length + 1) : service;
 }
 
-/** Services of a stack by their short or full names; without names, all. */
+/** Finds services of a stack by short or full name, or all if `names` is empty. Excludes the one-off services of `stack run`. */
 export async function findServices(
   client: Client,
   stack: string,
@@ -75,7 +75,10 @@ export function splitSlot(name: string): { key: string; slot: number | undefined
   return { key, slot: slot === undefined ? undefined : Number(slot) };
 }
 
-/** The container of a service's first running task, or of the task `web.2`, with a client for requests about it. `orOneOff`: also that of a one-off task, if the service is not deployed. */
+/**
+ * Returns the container of a service's first running task, or of a replica such as `web.2`, and a client routed to its node.
+ * With `orOneOff`, falls back to a one-off task if the service is not deployed.
+ */
 export async function runningTask(
   client: Client,
   stack: string,
@@ -89,7 +92,7 @@ export async function runningTask(
   const oneOffs = isDeployed ? [] : all.filter(({ Spec }) => factsIn(Spec.Labels).runOf === key);
   const services = oneOffs.length > 0 ? oneOffs : await findServices(client, stack, [key]);
   for (const service of services) await keepAwake(client, service);
-  // a job's task runs in order to complete
+  // A job's task has the desired state "complete", not "running".
   const desired = oneOffs.length > 0 ? {} : { "desired-state": ["running"] };
   const filters = JSON.stringify({ service: services.map(({ ID }) => ID), ...desired });
   const task = firstStarted(await client.call("GET /tasks", { query: { filters } }), slot);

@@ -31,7 +31,7 @@ async function run(
   const stack = await projectOf(context, o).catch((error: unknown) =>
     o.project || o.file || context.environment ? Promise.reject(error) : undefined,
   );
-  /** For each connection anew, since tasks are replaced. */
+  /** Called for every connection, because tasks can be replaced. */
   const locate = async (): Promise<Target> => {
     const anywhere = () => locateContainer(context, name);
     if (stack === undefined) return await anywhere();
@@ -84,7 +84,7 @@ async function forward(local: Socket, locate: () => Promise<Target>, port: numbe
   local.write(head);
   local.pipe(remote).pipe(local);
   remote.on("error", () => local.destroy());
-  // what the task has sent is still delivered
+  // end() flushes the data already received from the task.
   remote.once("close", () => local.end());
   local.once("close", () => remote.destroy());
 }

@@ -6,7 +6,7 @@ import type { StackObjects } from "../../compose/existing.ts";
 import type { Place } from "../../compose/paths/places.ts";
 import type { ImageLookups } from "./images.ts";
 
-/** A deployment before it is sent. */
+/** A deployment request that has not been sent yet, with the inputs it was built from. */
 export interface Prepared {
   body: DeployBody;
   services: DeployedService[];

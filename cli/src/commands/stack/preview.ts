@@ -1,4 +1,4 @@
-// What `creel up` and `creel down` do for a preview.
+// Preview handling for `creel up` and `creel down`.
 import type { OpenPreviewBody, Preview } from "@creel/shared/api/previews";
 import { invalid } from "@creel/shared/errors";
 import { imageName } from "../../compose/convert/names.ts";
@@ -9,9 +9,12 @@ import { DaemonError, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 
 /** How long the nodes may take to remove a preview, before the command stops waiting. */
-const REMOVAL_MS = 10 * 60_000;
+const REMOVAL_TIMEOUT_MS = 10 * 60_000;
 
-/** What makes a deployment that of a preview; undefined if the command names none. `expires`: in place of the file's. `isOpen`: after {@link openPreview}. */
+/**
+ * The preview fields of a request, or undefined if no preview is selected. `expires` overrides the configured lifetime.
+ * `isOpen` means that {@link openPreview} has been called, so the preview must exist.
+ */
 export function previewBody(
   { environment }: Context,
   { expires, isOpen }: { expires?: number; isOpen?: boolean } = {},
@@ -27,7 +30,7 @@ export function previewBody(
   };
 }
 
-/** Has the cluster record the preview before its images are built, so that they go with it whatever happens next. */
+/** Registers the preview before its images are built, so that they are removed with it even if the deployment fails. */
 export async function openPreview(context: Context, name: string, { model }: LoadedStack): Promise<void> {
   const preview = previewBody(context);
   if (!preview) return;
@@ -37,13 +40,12 @@ export async function openPreview(context: Context, name: string, { model }: Loa
   await context.client.call("POST /creel/previews/:name", { params: { name }, body });
 }
 
-/** The preview that has this stack. */
 export async function findPreview({ client }: Context, stack: string): Promise<Preview | undefined> {
   const all = await client.call("GET /creel/previews");
   return all.find(({ Stack }) => Stack === stack);
 }
 
-/** `pending`: the nodes have yet to remove something. */
+/** `pending`: some nodes have not finished cleaning up. */
 export type Removal = "removed" | "pending" | "absent";
 
 /** Removes a preview with its volumes and images. */
@@ -52,30 +54,30 @@ export async function removePreview(
   name: string,
   { detach }: { detach?: boolean },
 ): Promise<Removal> {
-  const isThere = await context.client.call("DELETE /creel/previews/:name", { params: { name } }).then(
+  const existed = await context.client.call("DELETE /creel/previews/:name", { params: { name } }).then(
     () => true,
     (error: unknown) =>
       error instanceof DaemonError && error.status === 404 ? false : Promise.reject(error),
   );
-  if (!isThere) return "absent";
+  if (!existed) return "absent";
   return detach || !(await awaitRemoval(context, name)) ? "pending" : "removed";
 }
 
-/** Returns false, with a warning, if nodes that are down may still have something of it. */
+/** Returns false, with a warning, if the removal is waiting only for nodes that are down. */
 async function awaitRemoval(context: Context, name: string): Promise<boolean> {
-  const end = Date.now() + REMOVAL_MS;
+  const deadline = Date.now() + REMOVAL_TIMEOUT_MS;
   const isStuck = ({ Remains }: Preview) => Remains.length > 0 && Remains.every(({ Down }) => Down);
-  const left = await follow<Preview | undefined>(context, {
+  const latest = await follow<Preview | undefined>(context, {
     afterwards: "the removal continues: see creel preview ls",
     states: (signal) => polled(() => findPreview(context, name), { signal, outageMs: OUTAGE_MS }),
-    show: (preview) => preview?.State !== "removing" || isStuck(preview) || Date.now() > end,
+    show: (preview) => preview?.State !== "removing" || isStuck(preview) || Date.now() > deadline,
   });
-  if (left?.State !== "removing") return true;
-  for (const { Node, Down, Obstacle = "it has not finished" } of left.Remains)
+  if (latest?.State !== "removing") return true;
+  for (const { Node, Down, Obstacle = "it has not finished" } of latest.Remains)
     context.warn(
       Down ? `${Node} is down, and removes its part of ${name} when it is back` : `${Node}: ${Obstacle}`,
     );
-  if (isStuck(left)) return false;
+  if (isStuck(latest)) return false;
   throw invalid(
     `timed out waiting for the removal of ${name}; it continues on the cluster: see creel preview ls`,
   );
@@ -98,26 +100,29 @@ export async function previewDown(
       context.print(JSON.stringify({ Name, Stack: stack, Result: "failed", Error: errorText(error) }));
     throw error;
   });
-  if (Result === "absent") await warnOfValues(context, stack);
+  if (Result === "absent") await warnOfLeftoverVariables(context, stack);
   const texts = { removed: "is removed", pending: "is being removed", absent: "does not exist" };
   context.print(o.json ? JSON.stringify({ Name, Stack: stack, Result }) : `Preview ${Name} ${texts[Result]}`);
 }
 
-/** For a preview that does not exist: throws if its name is from the URL of one that does. That may be another branch's, so it stays. */
+/**
+ * Call when the selected preview does not exist. Throws if the name comes from the URL of an existing preview, which is not
+ * removed because it may belong to another branch.
+ */
 export async function refuseAlias({ client, environment }: Context): Promise<void> {
   if (!environment?.preview) return;
   const { name, preview } = environment;
-  const meant = (await client.call("GET /creel/previews")).find(
+  const match = (await client.call("GET /creel/previews")).find(
     (each) => each.Prefix === preview.prefix && isAliasOf(name, each, preview.hostTemplate),
   );
-  if (meant)
+  if (match)
     throw invalid(
-      `${name} refers to the preview named "${meant.Name}": use that name, or run creel preview rm ${meant.Stack}`,
+      `${name} refers to the preview named "${match.Name}": use that name, or run creel preview rm ${match.Stack}`,
     );
 }
 
-/** Values may have been set for a preview that was never deployed. Nothing records that they are a preview's, so they stay. */
-async function warnOfValues({ client, warn }: Context, stack: string): Promise<void> {
+/** Variables may have been set for a preview that was never deployed. Nothing marks them as a preview's, so they are retained. */
+async function warnOfLeftoverVariables({ client, warn }: Context, stack: string): Promise<void> {
   const values = await client.call("GET /creel/env", { query: { stack } });
   const names = values.map(({ Name }) => Name).join(" ");
   if (names) warn(`the cluster has values for it: remove them with creel env rm --project ${stack} ${names}`);

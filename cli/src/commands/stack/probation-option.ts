@@ -1,7 +1,7 @@
 import { Option } from "commander";
 import { parseDuration } from "../../options/values.ts";
 
-/** The option of commands that start a deployment. */
+/** `--probation`, for commands that start a deployment. */
 export function probationOption(): Option {
   return new Option(
     "--probation <duration>",

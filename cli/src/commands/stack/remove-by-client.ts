@@ -1,4 +1,4 @@
-// While a manager has release 0.4.0, the client removes a stack.
+// Client-side stack removal: the fallback while any manager still runs release 0.4.0.
 
 import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
@@ -11,10 +11,10 @@ import { fetchStackObjects, findServices } from "./objects.ts";
 import { waitForTasks } from "./remove-services.ts";
 import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 
-/** How long the nodes may take to remove the containers that have a volume. */
-const IN_USE_MS = 60_000;
+/** How long to retry removing a volume that containers still use. */
+const IN_USE_TIMEOUT_MS = 60_000;
 
-/** The volumes that the files, the services or the stack's record declare as its own, unless another stack uses them. */
+/** Plans the removal of the volumes that belong to the stack according to its files, services or record, except shared ones. */
 export async function planByClient(
   { client }: Context,
   stack: string,
@@ -50,7 +50,10 @@ export async function planByClient(
   return plan;
 }
 
-/** Returns false if a `pre_stop` hook has failed. The volumes then stay, as it may have been meant to save their data. */
+/**
+ * Returns false if a `pre_stop` hook failed. Volumes are then retained, because the hook may have been meant to save their
+ * data.
+ */
 export async function removeByClient(
   context: Context,
   name: string,
@@ -77,29 +80,29 @@ export async function removeByClient(
 }
 
 async function removeObjects(context: Context, name: string, detach: boolean): Promise<boolean> {
-  // first, so that no deployment creates anything any more
+  // Delete the stack's record first, so that no running deployment creates further objects.
   await context.client.call("DELETE /creel/stacks/:name", { params: { name } });
   const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
-  const parts = [
+  const objects = [
     ...services.map(({ ID, Spec }) => ({ kind: "service" as const, id: ID, name: Spec.Name })),
     ...secrets.map(({ ID, Spec }) => ({ kind: "secret" as const, id: ID, name: Spec.Name })),
     ...configs.map(({ ID, Spec }) => ({ kind: "config" as const, id: ID, name: Spec.Name })),
     ...networks.map(({ Id, Name }) => ({ kind: "network" as const, id: Id, name: Name })),
   ].sort((a, b) => order(a.kind) - order(b.kind) || a.name.localeCompare(b.name));
-  if (parts.length === 0) {
+  if (objects.length === 0) {
     context.warn(`Nothing found in stack: ${name}`);
     return true;
   }
   const hooked = detach ? [] : await tasksWithHooks(context, name);
   let failed = false;
-  for (const part of parts) {
-    context.print(`Removing ${part.kind} ${part.name}`);
+  for (const object of objects) {
+    context.print(`Removing ${object.kind} ${object.name}`);
     try {
-      await context.client.call(`DELETE /${part.kind}s/:id`, { params: { id: part.id } });
+      await context.client.call(`DELETE /${object.kind}s/:id`, { params: { id: object.id } });
     } catch (error) {
       if (error instanceof DaemonError && error.status === 404) continue;
       failed = true;
-      context.warn(`failed to remove ${part.kind} ${part.name}: ${(error as Error).message}`);
+      context.warn(`failed to remove ${object.kind} ${object.name}: ${(error as Error).message}`);
     }
   }
   if (failed) throw new Exit(1);
@@ -113,13 +116,13 @@ async function removeVolume(
   { client }: Context,
   { Name, NodeID }: RemovalPlan["Volumes"][number],
 ): Promise<void> {
-  const end = Date.now() + IN_USE_MS;
+  const deadline = Date.now() + IN_USE_TIMEOUT_MS;
   const remove = () =>
     client.call("DELETE /creel/volumes/:name", { params: { name: Name }, query: { node: NodeID } }).then(
       () => true,
       (error: unknown) => {
         const status = error instanceof DaemonError ? error.status : 0;
-        if (status !== 404 && (status !== 409 || Date.now() > end)) throw error;
+        if (status !== 404 && (status !== 409 || Date.now() > deadline)) throw error;
         return status === 404;
       },
     );

@@ -7,10 +7,10 @@ import { findServices, stackFilter } from "./objects.ts";
 import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 
 const POLL_MS = 100;
-const GIVE_UP_MS = 120_000;
+const STOP_TIMEOUT_MS = 120_000;
 const TERMINAL_STATES = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
 
-/** These services of a stack, and the jobs of their hooks. */
+/** Finds the named services of a stack and their `pre_start` jobs. */
 export async function servicesToRemove(context: Context, stack: string, keys: string[]): Promise<Service[]> {
   const names = (await findServices(context.client, stack, keys)).map(({ Spec }) => Spec.Name);
   return (await findServices(context.client, stack, [])).filter(
@@ -18,7 +18,10 @@ export async function servicesToRemove(context: Context, stack: string, keys: st
   );
 }
 
-/** Removes these services of a stack, with the jobs of their hooks. The next deployment of them brings them back. Returns false if a `pre_stop` has failed. */
+/**
+ * Removes the named services and their `pre_start` jobs; a later deployment recreates them. Returns false if a `pre_stop` hook
+ * failed.
+ */
 export async function removeServices(
   context: Context,
   stack: string,
@@ -36,19 +39,19 @@ export async function removeServices(
   return await reportHooks(context, hooked);
 }
 
-/** `only`: the ids of the services whose tasks count; by default all do. */
-export async function waitForTasks(context: Context, name: string, only?: string[]): Promise<void> {
-  const end = Date.now() + GIVE_UP_MS;
+/** Waits until the stack's tasks have stopped, optionally only those of `serviceIds`. */
+export async function waitForTasks(context: Context, name: string, serviceIds?: string[]): Promise<void> {
+  const deadline = Date.now() + STOP_TIMEOUT_MS;
   const count = async () => {
     const tasks = await context.client.call("GET /tasks", { query: stackFilter(name) });
     return tasks
-      .filter(({ ServiceID }) => only?.includes(ServiceID) ?? true)
+      .filter(({ ServiceID }) => serviceIds?.includes(ServiceID) ?? true)
       .filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
   };
-  const left = await until(polled(count, { everyMs: POLL_MS }), (left) => left === 0 || Date.now() > end);
-  if (left === 0) return;
+  const remaining = await until(polled(count, { everyMs: POLL_MS }), (remaining) => remaining === 0 || Date.now() > deadline);
+  if (remaining === 0) return;
   context.warn(
-    `${left} tasks of stack ${name} are still running after ${GIVE_UP_MS / 1000} s: see creel stack ps`,
+    `${remaining} tasks of stack ${name} are still running after ${STOP_TIMEOUT_MS / 1000} s: see creel stack ps`,
   );
   throw new Exit(1);
 }

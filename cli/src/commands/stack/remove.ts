@@ -57,7 +57,10 @@ export async function planRemoval(
   return { Volumes, Orphans, Warnings: [...plan.Warnings, ...Orphans.map(orphanWarning)] };
 }
 
-/** Has the leader remove a stack. With `detach`, waits only for its objects. Returns false if a `pre_stop` hook has failed. */
+/**
+ * Starts a stack's removal on the leader and follows it; with `detach`, only until its objects are deleted. Returns false if a
+ * `pre_stop` hook failed.
+ */
 export async function removeStack(
   context: Context,
   name: string,

@@ -32,7 +32,7 @@ export async function restartStack(
   const isJob = ({ Spec: { Mode } }: Service) => Mode.ReplicatedJob || Mode.GlobalJob;
   const services = names.length > 0 ? found : found.filter((each) => !isJob(each));
   if (services.length === 0) throw invalid(`stack ${stack} has only jobs: use creel job run`);
-  const dependents = o.deps && names.length > 0 ? await restartedWith(context, names, o) : [];
+  const dependents = o.deps && names.length > 0 ? await dependentsToRestart(context, names, o) : [];
   await warnOfChangedFiles(context, stack, services, o);
   await restartServices(context, services, o);
   const others = (await findServices(context.client, stack, [])).filter((each) => !isJob(each));
@@ -42,8 +42,8 @@ export async function restartStack(
   }
 }
 
-/** The services that depend on these with `restart: true`, and those that so depend on them. `--project` alone has no files to say that. */
-async function restartedWith(context: Context, names: string[], o: FileOptions): Promise<string[]> {
+/** The services that depend on `names` with `restart: true`, transitively. Empty with `--project` alone, which loads no files. */
+async function dependentsToRestart(context: Context, names: string[], o: FileOptions): Promise<string[]> {
   const services = Object.entries((await filesInUse(context, names[0] ?? "", o))?.model.services ?? {});
   const found = new Set(names);
   for (const name of found)

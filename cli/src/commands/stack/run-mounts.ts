@@ -1,4 +1,5 @@
-// The mounts of `creel stack run -v`. They show a task the stack's data, or a copy of the client's files, and change neither.
+// Mounts for `creel stack run -v`: existing data of the stack, or a read-only copy of local files. Neither the stack's record
+// nor the local files change.
 
 import { existsSync } from "node:fs";
 import { relative, sep } from "node:path";
@@ -23,14 +24,14 @@ import { clusterPaths } from "./up/cluster-paths.ts";
 import { askForPaths } from "./up/inspect.ts";
 import { sendValues } from "./up/values.ts";
 
-/** The spec with these further mounts, each in place of one with the same target. `files`: those of the project, if they are at hand. */
+/** Adds the `given` mounts to a spec, replacing mounts with the same target. `files` is the loaded project, if available. */
 export async function withMounts(
   context: Context,
   { stack, key, files }: { stack: string; key: string; files: LoadedStack | undefined },
   spec: ServiceSpec,
   given: string[],
 ): Promise<ServiceSpec> {
-  const project = readMounts(key, given, files?.folder);
+  const project = parseMounts(key, given, files?.folder);
   const volumes = { ...files?.model.volumes };
   const mounts = project.model.services[key]?.volumes ?? [];
   const paths = await askForPaths(context, stack, project);
@@ -42,7 +43,7 @@ export async function withMounts(
       context.environment && (await mountedVolume(context.client, context.environment, source, isReadOnly));
     volumes[source] = { external: true, name: scoped ?? (paths.Volumes.includes(own) ? own : source) };
   }
-  // no deployment records these paths, so the task needs constraints to find them
+  // No deployment records these paths, so placement constraints must put the task on the node that has them.
   const Memory = { ...paths.Memory, Recording: false };
   const cluster = clusterPaths(
     stack,
@@ -56,7 +57,7 @@ export async function withMounts(
     const place = mount.type === "bind" ? places.get(mount.source ?? "") : undefined;
     if (!place) return mount;
     const isCopy = !place.record.Volume && !place.record.NodePath;
-    context.warn(`${place.shown} ${place.note}${isCopy && !mount.read_only ? READ_ONLY : ""}`);
+    context.warn(`${place.shown} ${place.note}${isCopy && !mount.read_only ? READ_ONLY_NOTE : ""}`);
     return isCopy ? { ...mount, read_only: true } : mount;
   });
   const added = {
@@ -73,9 +74,9 @@ export async function withMounts(
   await sendValues(context, values, 0);
 
   const { Mounts = [], SentFiles = [] } = added.TaskTemplate.ContainerSpec;
-  const targets = [...Mounts, ...SentFiles].map(({ Target }) => cleaned(Target));
-  const stays = ({ Target }: { Target?: string | null }) => !targets.includes(cleaned(Target ?? ""));
-  const sent = [...(container.SentFiles ?? []).filter(stays), ...SentFiles];
+  const targets = [...Mounts, ...SentFiles].map(({ Target }) => trimTrailingSlash(Target));
+  const isNotReplaced = ({ Target }: { Target?: string | null }) => !targets.includes(trimTrailingSlash(Target ?? ""));
+  const sent = [...(container.SentFiles ?? []).filter(isNotReplaced), ...SentFiles];
   return {
     ...spec,
     TaskTemplate: {
@@ -84,7 +85,7 @@ export async function withMounts(
       ContainerSpec: {
         ...container,
         Mounts: [
-          ...(container.Mounts ?? []).filter(stays),
+          ...(container.Mounts ?? []).filter(isNotReplaced),
           ...(Mounts as NonNullable<typeof container.Mounts>),
         ],
         SentFiles: sent.length > 0 ? sent : undefined,
@@ -93,13 +94,13 @@ export async function withMounts(
   };
 }
 
-const READ_ONLY =
+const READ_ONLY_NOTE =
   ", and is read-only because changes are not copied back: for output use a pipe, or a volume and creel volume cp";
 
-const cleaned = (target: string): string => target.replace(/(?<=.)\/$/, "");
+const trimTrailingSlash = (target: string): string => target.replace(/(?<=.)\/$/, "");
 
-/** The given mounts, as those of the service. Relative paths begin at the current folder. */
-function readMounts(key: string, given: string[], folder = process.cwd()): Mounting {
+/** Parses `-v` values into a model with one service. Relative paths are resolved against the working directory. */
+function parseMounts(key: string, given: string[], folder = process.cwd()): Mounting {
   const localPaths = new Map<string, string>();
   const home = process.env.HOME ?? process.env.USERPROFILE;
   const scope = new Scope(new Problems(), { folder: process.cwd(), home, localPaths });
@@ -108,21 +109,21 @@ function readMounts(key: string, given: string[], folder = process.cwd()): Mount
     if (typeof mount === "string") throw invalid(`--volume ${text}: ${mount}`);
     if (mount.type !== "bind" || !mount.source) return mount;
     const source = scope.resolveSource(mount.source);
-    // the stack's record has them from the project's folder
+    // The stack's record stores paths relative to the project directory.
     if (mount.source.startsWith(".")) localPaths.set(source, relative(folder, source).split(sep).join("/"));
     return { ...mount, source };
   });
   return { model: { services: { [key]: { volumes } } }, folder, localPaths, positions: new Map() };
 }
 
-/** Where the paths are. Data is mounted as it is, and none is created: a volume that no stack records would be lost from sight. */
+/** Locates each bind mount. Existing data is mounted unchanged. No volume is created, because no stack would track it. */
 function placesOf(stack: string, project: Mounting, key: string, cluster: ClusterPaths): Map<string, Place> {
   const isOnNode = (path: string) => cluster.Nodes.some(({ Paths }) => Paths?.includes(path));
   const volumes = (project.model.services[key]?.volumes ?? []).map((mount) => {
     const { type, source = "" } = mount;
     if (type !== "bind" || isOnNode(source)) return mount;
     if (!project.localPaths.has(source) && existsSync(source)) project.localPaths.set(source, source);
-    // what is only read is sent as a copy, unless the stack has it as data
+    // A read-only path is uploaded as a copy, unless the stack already stores it as data.
     return { ...mount, read_only: true };
   });
   const places = placePaths(stack, { ...project, model: { services: { [key]: { volumes } } } }, cluster);

@@ -1,4 +1,4 @@
-// What `creel stack run` runs: the service as it is deployed, or as the files describe it.
+// Chooses the spec for `creel stack run`: the deployed one, or one built from the compose files.
 
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
@@ -31,7 +31,10 @@ import { sendValues } from "./up/values.ts";
 /** The options that choose the spec. */
 export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
 
-/** The files of the project, unless `--project` alone names a stack, which may be another than this folder's. */
+/**
+ * Loads the compose files if they define service `key`. Returns undefined with `--project` alone, which may name a stack
+ * unrelated to this directory.
+ */
 export async function filesInUse(
   context: Context,
   key: string,
@@ -42,40 +45,43 @@ export async function filesInUse(
   return Object.hasOwn(files.model.services, key) ? files : undefined;
 }
 
-/** The service as it is deployed. If it is not, or the files name another image for it, as they describe it. */
+/**
+ * Returns the deployed spec. Builds one from the files if the service is not deployed, if its image differs, or with `--build`
+ * or `--pull`.
+ */
 export async function specToRun(
   context: Context,
   key: string,
-  described: Service | undefined,
+  declared: Service | undefined,
   o: RunSpecOptions,
 ): Promise<ServiceSpec> {
   const stack = await projectOf(context, o);
   const services = await context.client.call("GET /services", { query: stackFilter(stack) });
   const deployed = services.find(({ Spec }) => [clusterName(stack, key), key].includes(Spec.Name))?.Spec;
   const image = deployed?.Labels?.[IMAGE];
-  if (deployed && described?.image && image && described.image !== image)
+  if (deployed && declared?.image && image && declared.image !== image)
     context.warn(
-      `Running image ${described.image} from the Compose file; service ${deployed.Name} runs ${image}`,
+      `Running image ${declared.image} from the Compose file; service ${deployed.Name} runs ${image}`,
     );
   else if (deployed && !o.build && !o.pull) {
-    warnOfVariables(context, deployed, described);
+    warnOfVariables(context, deployed, declared);
     return deployed;
   }
   const existing = services.map(({ Spec }) => Spec.Name);
   return await specOfFiles(context, stack, key, existing, o);
 }
 
-/** Those of another computer's `.env` are not taken unasked: they may name another database. */
-function warnOfVariables({ warn }: Context, { Name, TaskTemplate }: ServiceSpec, described?: Service): void {
-  const others = Object.entries(described?.environment ?? {}).filter(
+/** Local values are not applied implicitly: this machine's `.env` may point to a different database. */
+function warnOfVariables({ warn }: Context, { Name, TaskTemplate }: ServiceSpec, declared?: Service): void {
+  const differing = Object.entries(declared?.environment ?? {}).filter(
     ([name, value]) =>
       value !== null &&
       placeholdersIn(value).length === 0 &&
       !TaskTemplate.ContainerSpec.Env?.includes(keepAsText(`${name}=${value}`)),
   );
-  if (others.length > 0)
+  if (differing.length > 0)
     warn(
-      `Running with the deployed variables of service ${Name}; the Compose file differs in ${others.map(([name]) => name).join(", ")}: to use its values, add --build`,
+      `Running with the deployed variables of service ${Name}; the Compose file differs in ${differing.map(([name]) => name).join(", ")}: to use its values, add --build`,
     );
 }
 
@@ -109,7 +115,7 @@ async function specOfFiles(
   return withIds(own.Spec, await fetchObjects(context.client, stack)) as unknown as ServiceSpec;
 }
 
-/** Deploys what the task needs and the stack lacks: dependencies, networks, secrets and configs. What exists stays as it is. */
+/** Deploys the task's missing dependencies, networks, secrets and configs. Existing objects are not updated. */
 async function deployMissing(
   context: Context,
   stack: string,
@@ -151,7 +157,7 @@ async function deployMissing(
       Preview: previewBody(context, { isOpen: true }),
     },
   });
-  // standard output is the command's
+  // Stdout is reserved for the task's output.
   for (const warning of Warnings) context.warn(warning);
   for (const { Kind, Name } of Deployment.Changes) context.warn(`Creating ${Kind} ${Name}`);
   await followDeployment({ ...context, print: context.warn }, Deployment, { quiet: true });

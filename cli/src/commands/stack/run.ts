@@ -33,10 +33,11 @@ import { openedPorts } from "./summary.ts";
 
 const POLL_MS = 50;
 const READING_POLL_MS = 3_000;
-/** How long a task may be without a node, and how long its end may take to reach the managers. */
-const UNPLACED_MS = 5_000;
-const END_MS = 60_000;
-const ENDED = ["complete", "failed", "rejected", "shutdown", "orphaned"];
+/** How long a task may remain unschedulable. */
+const SCHEDULING_TIMEOUT_MS = 5_000;
+/** How long a task's start or exit may take to reach the managers. */
+const STATUS_TIMEOUT_MS = 60_000;
+const TERMINAL_STATES = ["complete", "failed", "rejected", "shutdown", "orphaned"];
 const MAX_NAME = 63;
 
 type RunOptions = CommandOptions &
@@ -93,18 +94,18 @@ export function run(command: Command, bind: Bind): void {
 async function runOnce(context: Context, key: string, words: string[], o: RunOptions): Promise<void> {
   const { client } = context;
   const files = await filesInUse(context, key, o);
-  // a name alone can also have its value in .env
+  // A variable given without a value can take it from .env.
   const env = [
     ...(o.envFromFile ?? []).flatMap((path) => variablesIn(context, path, files)),
     ...(o.env ?? []),
   ].map((each) => (files?.lookup(each) === undefined ? each : `${each}=${files.lookup(each)}`));
   const service = await specToRun(context, key, files?.model.services[key], o);
-  const mounting = o.volume
+  const specWithMounts = o.volume
     ? await withMounts(context, { stack: service.Labels?.[STACK_LABEL] ?? "", key, files }, service, o.volume)
     : service;
-  const spec = oneOff(mounting, key, words, { ...o, env });
-  const takesValues = placeholdersIn(JSON.stringify(spec)).length > 0;
-  const valuesFrom = takesValues
+  const spec = oneOffSpec(specWithMounts, key, words, { ...o, env });
+  const usesClusterVariables = placeholdersIn(JSON.stringify(spec)).length > 0;
+  const valuesFrom = usesClusterVariables
     ? stacksWithValues(context, spec.Labels?.[STACK_LABEL] ?? "").join()
     : undefined;
   const query = { resolveImage: "never", valuesFrom } as const;
@@ -115,7 +116,7 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
   let staysRunning = false;
   try {
     process.once("SIGINT", stop);
-    const task = await waitForTask(context, ID, ["starting", ...ENDED], { signal: interrupt.signal }).finally(
+    const task = await waitForTask(context, ID, ["starting", ...TERMINAL_STATES], { signal: interrupt.signal }).finally(
       () => process.off("SIGINT", stop),
     );
     if (task.Status.State !== "starting")
@@ -126,22 +127,22 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
         .ofTask(task.ID)
         .call("POST /containers/:id/start", { params })
         .catch((error: unknown) => exitForFailure(context, error));
-      await waitForTask(context, ID, ["running", ...ENDED], { signal: AbortSignal.timeout(END_MS) });
+      await waitForTask(context, ID, ["running", ...TERMINAL_STATES], { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
       staysRunning = true;
       return context.print(spec.Name);
     }
-    const { Status } = await endedTask(context, ID, attachAndStart(context, task, hasTerminal(o)));
+    const { Status } = await waitForExit(context, ID, attachAndStart(context, task, hasTerminal(o)));
     const status = Status.ContainerStatus?.ExitCode ?? 0;
     const hasOnlyExited = status > 0 && Status.Exited;
     if (Status.State !== "complete" && !hasOnlyExited) context.warn(Status.Err ?? Status.Message);
     if (Status.State !== "complete") throw new Exit(status > 0 ? status : 1);
   } finally {
-    // else the managers remove it, a minute after its end
+    // If this fails, the managers remove the service a minute after its task exits.
     if (!staysRunning) await client.call("DELETE /services/:id", { params: { id: ID } }).catch(() => {});
   }
 }
 
-/** The lines of a file as `env_file` reads them: `NAME=value`, or a name alone. */
+/** Parses a file in `env_file` syntax into `NAME=value` or bare `NAME` entries. */
 function variablesIn({ warn }: Context, path: string, files: LoadedStack | undefined): string[] {
   const problems = new Problems();
   const found = parseEnvFile(
@@ -155,8 +156,11 @@ function variablesIn({ warn }: Context, path: string, files: LoadedStack | undef
   return [...found].map(([name, value]) => (value === null ? name : `${name}=${value}`));
 }
 
-/** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets none of its requests. */
-function oneOff(
+/**
+ * Builds a job with the service's image, files, volumes and networks. It omits the aliases, ports and labels, so that the job
+ * receives none of the service's traffic.
+ */
+function oneOffSpec(
   { Name, Labels, EndpointSpec, TaskTemplate: task }: ServiceSpec,
   key: string,
   words: string[],
@@ -210,15 +214,18 @@ function oneOff(
   };
 }
 
-/** Looks for the task's end also while its output is read: a reader such as a pager may wait until the task is removed. */
-async function endedTask(context: Context, service: string, output: Promise<void>): Promise<Task> {
+/**
+ * Waits for the output to end and the task to exit. Polls while the output is still being read, because a slow reader such as a
+ * pager can outlast the task's removal.
+ */
+async function waitForExit(context: Context, service: string, output: Promise<void>): Promise<Task> {
   const reading = new AbortController();
-  const polling = { signal: reading.signal, everyMs: READING_POLL_MS, outageMs: END_MS };
-  // after an error, it is asked for again below
-  const seen = waitForTask(context, service, ENDED, polling).catch(() => undefined);
+  const polling = { signal: reading.signal, everyMs: READING_POLL_MS, outageMs: STATUS_TIMEOUT_MS };
+  // After an error, polling is retried below.
+  const seen = waitForTask(context, service, TERMINAL_STATES, polling).catch(() => undefined);
   await output.finally(() => reading.abort());
   return (
-    (await seen) ?? (await waitForTask(context, service, ENDED, { signal: AbortSignal.timeout(END_MS) }))
+    (await seen) ?? (await waitForTask(context, service, TERMINAL_STATES, { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) }))
   );
 }
 
@@ -229,12 +236,12 @@ async function waitForTask(
   polling: Polling,
 ): Promise<Task> {
   const start = Date.now();
-  const ask = () => client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
-  for await (const tasks of polled(ask, { everyMs: POLL_MS, ...polling })) {
+  const fetchTasks = () => client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
+  for await (const tasks of polled(fetchTasks, { everyMs: POLL_MS, ...polling })) {
     const task = tasks.find(({ Status }) => states.includes(Status.State));
     if (task) return task;
     const unplaced = tasks.find(({ Status }) => Status.State === "pending" && Status.Err);
-    if (unplaced && Date.now() - start > UNPLACED_MS) throw invalid(unplaced.Status.Err!);
+    if (unplaced && Date.now() - start > SCHEDULING_TIMEOUT_MS) throw invalid(unplaced.Status.Err!);
   }
   throw polling.signal?.reason;
 }
@@ -247,7 +254,7 @@ async function attachAndStart(context: Context, task: Task, tty: boolean): Promi
   const stream = await client.upgrade("POST /containers/:id/attach", { params, query });
   const input = forwardInput(stream.socket, tty);
   const output = copyOutput(stream, tty).catch(ignoreDisconnect);
-  // its error is thrown where it is awaited
+  // Avoids an unhandled rejection; the promise is awaited below.
   output.catch(() => {});
   const stop = tty ? followSize(client, "containers", params.id) : forwardSignals(client, params.id);
   try {

@@ -11,12 +11,12 @@ import { serviceView } from "../service/list.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { projectOf } from "./files.ts";
 
-interface StackChoice {
+interface StackOptions {
   project?: string;
 }
 
 /** Docker's client takes the stack as an argument, and docker compose as an option. */
-function stackChoice(command: Command): Command {
+function stackOptions(command: Command): Command {
   return environmentOption(command)
     .argument("[stack]", "stack name (default: the current Compose project)")
     .option("-p, --project <name>", "stack name, instead of the argument; also --project-name");
@@ -25,7 +25,7 @@ function stackChoice(command: Command): Command {
 function chosenStack(
   context: Context,
   stack: string | undefined,
-  { project = stack }: StackChoice,
+  { project = stack }: StackOptions,
 ): Promise<string> {
   if (stack !== undefined && stack !== project)
     throw invalid(`specify only one stack: ${project} or ${stack}`);
@@ -60,12 +60,12 @@ export function ls(command: Command, bind: Bind): void {
 }
 
 export function services(command: Command, bind: Bind): void {
-  listOptions(filterOption(stackChoice(command), "id, label, mode, name")).action(
+  listOptions(filterOption(stackOptions(command), "id, label, mode, name")).action(
     bind(
       async (
         context: Context,
         stack: string | undefined,
-        o: ListOptions & StackChoice & { filter?: string[] },
+        o: ListOptions & StackOptions & { filter?: string[] },
       ) => {
         const { client, print, warn } = context;
         const name = await chosenStack(context, stack, o);
@@ -86,8 +86,8 @@ export function services(command: Command, bind: Bind): void {
 }
 
 export function ps(command: Command, bind: Bind): void {
-  taskListOptions(stackChoice(command)).action(
-    bind(async (context: Context, stack: string | undefined, o: TaskListOptions & StackChoice) => {
+  taskListOptions(stackOptions(command)).action(
+    bind(async (context: Context, stack: string | undefined, o: TaskListOptions & StackOptions) => {
       const name = await chosenStack(context, stack, o);
       const count = await printTasks(context, {}, { ...o, filter: inStack(name, o.filter) });
       if (count === 0) context.warn(`Nothing found in stack: ${name}`);

@@ -1,4 +1,4 @@
-// What `creel up` and `creel plan up` say before anything changes, and when they ask.
+// The summary that `creel up` and `creel plan up` print before changing anything, and the rules for when it needs confirmation.
 
 import { hostname } from "node:os";
 import { relative, resolve, sep } from "node:path";
@@ -19,18 +19,18 @@ import type { StackEnvironment } from "../../stack-environment.ts";
 import { confirm } from "../prune.ts";
 import type { Prepared } from "./prepared.ts";
 
-/** What a deployment does that its user may not expect. */
+/** Effects of a deployment that the user may not expect. */
 export interface Summary {
-  /** How its files or its project differ from those of the last one. */
+  /** How the files or the project differ from the previous deployment. */
   Differences: string[];
-  /** The ports that it opens. */
+  /** Newly published ports. */
   Ports: string[];
   Data: DataNotice[];
-  /** Whether `up` asks before it goes on. */
+  /** Whether `up` asks for confirmation. */
   NeedsConsent: boolean;
 }
 
-/** The parts of a service's spec that a summary is made of. */
+/** The fields of a service spec that the summary reads. */
 interface Spec {
   Name: string;
   Labels?: Record<string, string> | null;
@@ -70,7 +70,10 @@ export async function describeCluster(client: Client): Promise<string> {
   return `${cluster} (${addressOf(client.host)})`;
 }
 
-/** A sentence if the stack was last deployed from what may be another project. Checkouts of one repository are the same. */
+/**
+ * Returns a warning if the stack may have been last deployed from another project. Checkouts of one repository count as one
+ * project.
+ */
 export function otherProject(
   stack: string,
   last: StackSource | undefined,
@@ -83,7 +86,10 @@ export function otherProject(
     : `stack ${stack} was last deployed from ${last[key]}, and this is ${own[key]}: if it is another project, give it its own stack with --project NAME`;
 }
 
-/** Compares a deployment with what the stack has. `removed`: the names of the services that it removes. `warnings` are asked about too. */
+/**
+ * Compares a deployment with the deployed stack. `removed` names the services it removes. Any `warnings` also require
+ * confirmation.
+ */
 export function summaryOf(
   stack: string,
   prepared: Prepared,
@@ -92,13 +98,13 @@ export function summaryOf(
   warnings: string[] = [],
 ): Summary {
   const last = prepared.memory.Source;
-  const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
+  const desired = prepared.services.map(({ Spec: spec }) => spec as Spec);
   const current = prepared.objects.services
     .map(({ Spec: spec }) => spec as Spec)
     .filter(({ Labels }) => factsIn(Labels).runOf === undefined);
-  const staying = current.filter(({ Name }) => !coming.some((each) => each.Name === Name));
+  const untouched = current.filter(({ Name }) => !desired.some((each) => each.Name === Name));
   const isUnrelated =
-    !last && !prepared.body.Partial && current.length > 0 && staying.length === current.length;
+    !last && !prepared.body.Partial && current.length > 0 && untouched.length === current.length;
   const Differences = [
     otherProject(stack, last, source),
     isUnrelated &&
@@ -108,18 +114,18 @@ export function summaryOf(
       `the last deployment was from ${last.Files.join(", ")}, and this one is from ${source.Files.join(", ")}`,
     ...warnings,
   ].filter((line) => typeof line === "string");
-  const Ports = openedPorts(current, coming);
+  const Ports = openedPorts(current, desired);
   const Data = [
     ...prepared.places.flatMap(({ notices }) => notices),
-    ...leftBehind(current, [...coming, ...staying.filter(({ Name }) => !removed.includes(Name))], prepared),
+    ...unmountedData(current, [...desired, ...untouched.filter(({ Name }) => !removed.includes(Name))], prepared),
   ];
   const isHardToUndo =
     Data.some(({ Kind }) => Kind !== "not sent") || (current.length > 0 && Ports.length > 0);
   return { Differences, Ports, Data, NeedsConsent: Differences.length > 0 || isHardToUndo };
 }
 
-/** A line for each port that the coming specs publish, and the current ones do not. */
-export function openedPorts(current: Spec[], coming: Spec[]): string[] {
+/** Describes each port that is published in `desired` but not in `current`. */
+export function openedPorts(current: Spec[], desired: Spec[]): string[] {
   const textsOf = ({ Name, EndpointSpec }: Spec) =>
     (EndpointSpec?.Ports ?? []).map(({ PublishedPort, TargetPort, Protocol, PublishMode, HostIP }) => {
       const port = PublishedPort
@@ -129,11 +135,11 @@ export function openedPorts(current: Spec[], coming: Spec[]): string[] {
       return `${port} opens on ${HostIP ? `${HostIP} of ` : ""}${nodes}, for port ${TargetPort} of ${Name}`;
     });
   const open = new Set(current.flatMap(textsOf));
-  return coming.flatMap(textsOf).filter((text) => !open.has(text));
+  return desired.flatMap(textsOf).filter((text) => !open.has(text));
 }
 
-/** The volumes and the stack's folders that services write to now, and that none will mount. */
-function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared): DataNotice[] {
+/** Finds the volumes and data directories that are in use now, but that no service will mount after the deployment. */
+function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepared): DataNotice[] {
   const mountsOf = ({ TaskTemplate }: Spec) => TaskTemplate.ContainerSpec.Mounts ?? [];
   const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
   const isMounted = (source: string) =>
@@ -143,8 +149,8 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
     mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
       if (!Source || isMounted(Source) || (!path && (Type !== "volume" || ReadOnly))) return [];
-      const what = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
-      return `${what} is left behind with its data: ${spec.Name} does not mount it any more`;
+      const subject = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
+      return `${subject} is left behind with its data: ${spec.Name} does not mount it any more`;
     }),
   );
   const forgotten = places
@@ -156,7 +162,7 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
   return [...new Set([...texts, ...forgotten])].map((Text) => ({ Kind: "left behind", Text }));
 }
 
-/** What a deployment adds to its stack's record. */
+/** The fields that a deployment adds to its stack's record. */
 export function recordOf(
   { places }: Prepared,
   Source: StackSource,
@@ -177,7 +183,10 @@ export function summaryLines({ Differences, Ports, Data }: Summary): string[] {
   );
 }
 
-/** Says what a deployment does, and asks if it has to. `heading`: if that was left out, as then is all that needs no consent. */
+/**
+ * Prints the summary and asks for confirmation if needed. `heading` is set if it was suppressed earlier; the summary is then
+ * also suppressed, unless it needs confirmation or concerns data.
+ */
 export async function announce(
   { warn }: Context,
   heading: string | undefined,
@@ -189,7 +198,7 @@ export async function announce(
   if (summary.NeedsConsent && !yes) await askOnTerminal("Nothing has changed yet.");
 }
 
-/** Asks on a terminal, and ends the command unless the user agrees. Elsewhere it goes on. */
+/** Asks for confirmation and exits with code 1 if the user declines. Does nothing without a terminal. */
 export async function askOnTerminal(question: string): Promise<void> {
   if (process.stdin.isTTY && process.stderr.isTTY && !(await confirm(question, "--yes"))) throw new Exit(1);
 }

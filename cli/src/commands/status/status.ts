@@ -10,7 +10,7 @@ import { paint } from "../../output/style.ts";
 /** Further problems are only counted, unless `--all` is given. */
 const MAX_SHOWN = 10;
 
-/** The sign and the colour of a problem. */
+/** The symbol and colour for each severity. */
 export const MARKS: Record<Severity, [string, "red" | "yellow" | "dim"]> = {
   critical: ["✗", "red"],
   warning: ["!", "yellow"],
@@ -37,12 +37,12 @@ export function status(command: Command, bind: Bind): void {
   examples(command, "creel status", "creel status --json");
 }
 
-function statusLines(found: ClusterStatus, most: number): string[] {
+function statusLines(found: ClusterStatus, limit: number): string[] {
   const { Problems, Risks = [] } = found;
-  const more = Problems.length > most ? [`and ${Problems.length - most} more: see creel status --all`] : [];
+  const more = Problems.length > limit ? [`and ${Problems.length - limit} more: see creel status --all`] : [];
   return [
     `${paint(found.Healthy ? "green" : "red", verdict(found))}: ${tallies(found)}`,
-    ...Problems.slice(0, most).flatMap(problemLines),
+    ...Problems.slice(0, limit).flatMap(problemLines),
     ...more,
     ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines)] : []),
   ];

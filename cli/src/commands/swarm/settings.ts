@@ -92,7 +92,7 @@ export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSet
   const spec: SwarmSpec = { ...before, ...(o.name && { Name: o.name }) };
   merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit, SpreadAfter: o.spreadAfter });
   merge(spec, "Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat });
-  // the daemon refuses external authorities, and says why
+  // Passed on so that the daemon rejects external CAs with an explanation.
   const external: object = { ExternalCAs: o.externalCa?.map((URL) => ({ URL })) };
   merge(spec, "CAConfig", { NodeCertExpiry: o.certExpiry, ...external });
   merge(spec, "Raft", { SnapshotInterval: o.snapshotInterval, KeepOldSnapshots: o.maxSnapshots });
@@ -106,7 +106,7 @@ export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSet
   return spec as Spec;
 }
 
-/** Throws unless the cluster has these settings: an older manager ignores them. */
+/** Verifies that the settings were applied, because an older manager ignores them. */
 export async function requireNetworkSettings(client: Client, o: NetworkSettings): Promise<void> {
   const wanted = [o.encryptTraffic, o.defaultAddrPool?.join(), o.defaultAddrPoolMaskLength || undefined];
   if (wanted.every((value) => value === undefined)) return;
@@ -118,7 +118,7 @@ export async function requireNetworkSettings(client: Client, o: NetworkSettings)
     );
 }
 
-/** A pool that is larger than a /16 has room beside the nodes' network. */
+/** Warns if a node's address is in the pool. A pool larger than a /16 has enough subnets outside the nodes' network. */
 async function warnOfNodesIn({ client, warn }: Context, pool: string): Promise<void> {
   const node = (await client.call("GET /nodes")).find(({ Status }) => parseSubnet(pool).check(Status.Addr));
   if (node && Number(pool.split("/")[1]) >= 16)

@@ -1,4 +1,5 @@
-// `creel up --from-docker` and `creel down --to-docker`. The leader does the work, so a repeated command only follows it.
+// `creel up --from-docker` and `creel down --to-docker`. The leader runs the migration, so repeating the command only resumes
+// the progress output.
 
 import type { MigratedStackBody, MigrationResponse } from "@creel/shared/api/docker";
 import type { Procedure } from "@creel/shared/api/procedures";
@@ -29,7 +30,7 @@ export interface PreparedProject {
   body: DeployBody;
 }
 
-type Send = (flags: { DryRun?: true; AcceptRisks?: boolean }) => Promise<MigrationResponse>;
+type SendMigrationRequest = (flags: { DryRun?: true; AcceptRisks?: boolean }) => Promise<MigrationResponse>;
 
 const commonFields = ({ dockerProject, dockerNode, siteCheck }: Options) => ({
   Project: dockerProject,
@@ -38,7 +39,10 @@ const commonFields = ({ dockerProject, dockerNode, siteCheck }: Options) => ({
 });
 const stacksOf = ({ Subject, Connected = [] }: Procedure): string[] => [Subject, ...Connected];
 
-/** What to take over; undefined if the migration was under way or complete, and nothing is left to do. */
+/**
+ * Finds the images and bind mounts to take over from Docker. Returns undefined if the stack is already migrated, or after
+ * following a migration that was in progress.
+ */
 export async function inspectDocker(
   context: Context,
   name: string,
@@ -69,7 +73,7 @@ function requestFor({ name, takeover, prepared, body }: PreparedProject): Migrat
   return { Stack: name, Services, Deployment: body };
 }
 
-/** Shows the plan, and starts the migration. `prepare` reads a connected project. */
+/** Shows the plan, asks for confirmation and runs the migration. `prepare` loads a connected project. */
 export async function fromDocker(
   context: Context,
   first: PreparedProject,
@@ -79,51 +83,53 @@ export async function fromDocker(
   const { Stack: name, ...own } = requestFor(first);
   const projects = [first];
   const Connected: MigratedStackBody[] = [];
-  const send: Send = (flags) =>
+  const send: SendMigrationRequest = (flags) =>
     context.client.call("POST /creel/stacks/:name/from-docker", {
       params: { name },
       body: { ...commonFields(o), ...flags, ...own, ...(Connected.length > 0 && { Connected }) },
     });
-  const alone = await send({ DryRun: true });
-  for (const other of await chooseConnected(context, alone, o)) {
+  const singleProjectPlan = await send({ DryRun: true });
+  for (const other of await chooseConnected(context, singleProjectPlan, o)) {
     const project = await prepare(other);
     projects.push(project);
     Connected.push(requestFor(project));
   }
-  const plan = Connected.length > 0 ? await send({ DryRun: true }) : alone;
+  const plan = Connected.length > 0 ? await send({ DryRun: true }) : singleProjectPlan;
   const sent = first.prepared.places
     .filter(({ kind }) => kind === "sent")
     .map(({ shown }) => `upload ${shown} from this machine`);
   const risks = projects.flatMap((each) =>
     each.takeover.risks.map((text) => (Connected.length > 0 ? `${each.name}: ${text}` : text)),
   );
-  const whole = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...risks, ...plan.Risks] };
-  show(context, "Migration from Docker:", whole, o);
+  const fullPlan = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...risks, ...plan.Risks] };
+  printPlan(context, "Migration from Docker:", fullPlan, o);
   if (o.isPlan) return;
-  await consent(whole, o);
+  await confirmPlan(fullPlan, o);
   const { Procedure = "" } = await send({ AcceptRisks: plan.Risks.length > 0 });
   await followMigration(context, name, Procedure, o);
 }
 
-/** The way back. */
+/** Migrates a stack back to Docker. */
 export async function toDocker(context: Context, name: string, o: Options): Promise<void> {
   if (await resume(context, name, "to-docker", o)) return;
   let WithConnected: true | undefined;
-  const send: Send = (flags) =>
+  const send: SendMigrationRequest = (flags) =>
     context.client.call("POST /creel/stacks/:name/to-docker", {
       params: { name },
       body: { ...commonFields(o), ...flags, WithConnected },
     });
-  const alone = await send({ DryRun: true });
-  if ((await chooseConnected(context, alone, o)).length > 0) WithConnected = true;
-  const plan = WithConnected ? await send({ DryRun: true }) : alone;
-  show(context, `Migration of stack ${name} to Docker:`, plan, o);
-  await consent(plan, o);
+  const singleProjectPlan = await send({ DryRun: true });
+  if ((await chooseConnected(context, singleProjectPlan, o)).length > 0) WithConnected = true;
+  const plan = WithConnected ? await send({ DryRun: true }) : singleProjectPlan;
+  printPlan(context, `Migration of stack ${name} to Docker:`, plan, o);
+  await confirmPlan(plan, o);
   const { Procedure = "" } = await send({ AcceptRisks: plan.Risks.length > 0 });
   await followMigration(context, name, Procedure, o);
 }
 
-/** The projects to take along. That stops them, so neither `--yes` nor `--accept-risks` implies it. */
+/**
+ * Returns the connected projects to migrate as well. Migrating stops them, so neither `--yes` nor `--accept-risks` implies it.
+ */
 async function chooseConnected(
   { warn }: Context,
   { Connected }: MigrationResponse,
@@ -141,7 +147,10 @@ async function chooseConnected(
   return [];
 }
 
-/** Follows the stack's last procedure if that is this migration. A way back also counts if it has ended, and left no service. */
+/**
+ * Follows the stack's latest migration if it has this direction, and returns whether it did. A finished migration to Docker
+ * counts only if it succeeded and the stack has no services left.
+ */
 async function resume(context: Context, name: string, kind: Procedure["Kind"], o: Options): Promise<boolean> {
   const all = await context.client.call("GET /creel/procedures");
   const last = all.find((each) => stacksOf(each).includes(name) && each.Kind.endsWith("-docker"));
@@ -155,7 +164,7 @@ async function resume(context: Context, name: string, kind: Procedure["Kind"], o
   return true;
 }
 
-function show({ print }: Context, heading: string, plan: MigrationResponse, { json }: Options): void {
+function printPlan({ print }: Context, heading: string, plan: MigrationResponse, { json }: Options): void {
   const section = (title: string, lines: string[]): string[] =>
     lines.length > 0 ? [title, ...lines.map((line) => `  ${line}`)] : [];
   for (const line of json
@@ -166,7 +175,7 @@ function show({ print }: Context, heading: string, plan: MigrationResponse, { js
     throw invalid(section("the migration cannot start, and nothing has changed:", plan.Blockers).join("\n"));
 }
 
-async function consent({ Risks }: MigrationResponse, { yes, acceptRisks }: Options): Promise<void> {
+async function confirmPlan({ Risks }: MigrationResponse, { yes, acceptRisks }: Options): Promise<void> {
   const text = "Nothing has changed yet.";
   if (Risks.length > 0 && !acceptRisks) {
     if (!(await confirm(`The plan has risks. ${text}`, "--accept-risks"))) throw new Exit(1);
@@ -182,13 +191,13 @@ async function followMigration(context: Context, name: string, id: string, o: Op
   const stacks = stacksOf(procedure);
   if (procedure.State === "running") {
     try {
-      // the command's report is about the last one
+      // The named stack goes last, because the final report describes the last deployment followed.
       for (const stack of [...stacks.filter((each) => each !== name), name]) {
         const [deployment] = await client.call("GET /creel/deployments", { query: { stack } });
         if (deployment) await followDeployment(context, deployment, o);
       }
     } catch (error) {
-      // the procedure has the outcome
+      // The procedure reports the failure below.
       if (!(error instanceof DaemonError || (error instanceof Exit && error.status === 1))) throw error;
     }
     procedure = await followProcedure(context, procedure, { printed: Notes.length });
@@ -203,7 +212,10 @@ async function followMigration(context: Context, name: string, id: string, o: Op
   );
 }
 
-/** On a terminal, a plain `up` asks before it starts without data that Docker has. Returns what it has printed. */
+/**
+ * On a terminal, a plain `up` asks for confirmation before creating empty volumes whose data is still in Docker. Returns the
+ * warnings it printed.
+ */
 export async function askAboutDocker(
   { client, warn }: Context,
   name: string,

@@ -5,7 +5,7 @@ import type { Command } from "commander";
 export interface MigrationOptions {
   dockerProject?: string;
   dockerNode?: string;
-  /** Reads all files of `project` from its node, whatever this machine has. */
+  /** Read all project files from the node, ignoring local copies. */
   filesOnNode?: boolean;
   withConnected?: boolean;
   siteCheck?: boolean;
@@ -15,7 +15,7 @@ export interface MigrationOptions {
   json?: boolean;
 }
 
-/** Adds them. `flag`: the option that asks for the migration. */
+/** Adds `flag`, which requests the migration, and the options that depend on it. */
 export function migrationOptions(command: Command, flag: string, description: string): Command {
   return command
     .option(flag, description)
@@ -32,7 +32,7 @@ export function migrationOptions(command: Command, flag: string, description: st
     .option("--accept-risks", "continue despite migration risks, or with outdated data after a migration");
 }
 
-/** Refuses them without that flag. */
+/** Throws if a migration option is set. Called when `flag` is absent. */
 export function refuseMigrationOptions(
   { dockerProject, dockerNode, withConnected, siteCheck }: MigrationOptions,
   flag: string,

@@ -20,7 +20,9 @@ const DEFAULT_FILE = /^(docker-)?compose(\.override)?\.ya?ml$/;
 type Options = FileOptions & MigrationOptions;
 type Fetch = (path?: string) => Promise<DockerFiles | undefined>;
 
-/** What the user names takes precedence over Compose's labels. Files that this machine lacks are read from the node. */
+/**
+ * Command-line options take precedence over Compose's container labels. Files that are missing locally are read from the node.
+ */
 export async function loadAsStarted(context: Context, o: Options): Promise<LoadedStack> {
   if (context.environment) return await loadWithEnv(context, o, {});
   if (!o.file && !o.filesOnNode) refuseToGuess(o.projectDirectory);
@@ -59,7 +61,7 @@ export async function loadAsStarted(context: Context, o: Options): Promise<Loade
 }
 
 function defaultName(context: Context, o: Options): Promise<string> {
-  // the folder may only have files with other names; otherwise the error is reported when the stack is loaded
+  // The directory may have only non-default file names. Any other error is reported when the stack is loaded.
   return uncheckedProjectOf({ ...context, warn: () => {} }, o).catch(
     () => normalName(basename(resolve(o.projectDirectory ?? "."))) || "default",
   );
@@ -69,12 +71,12 @@ function defaultFiles({ projectDirectory }: FileOptions): string[] {
   try {
     return findFiles({ projectDirectory }, { env: process.env, folder: process.cwd() }).paths;
   } catch {
-    // there are none
+    // No default compose file exists.
     return [];
   }
 }
 
-/** The options without which `creel up` would read other files. */
+/** The flags that a later `creel up` needs in order to read the same files. */
 function flagsFor(o: Options, folder: string): string {
   const { file = [], envFile = [] } = o;
   const isDefaultEnv = envFile.every((path) => resolve(path) === resolve(folder, ".env"));
@@ -98,13 +100,13 @@ function localFolder({ Folder, ComposeFiles: [first = ""] }: DockerFiles, o: Opt
   return found ?? resolve(dirname(defaultFiles(o)[0] ?? ""));
 }
 
-/** A project's files by their paths on this machine, with the node's copy of the project behind them. */
+/** Reads a project's files by local path, falling back to the node's copy of the project. */
 class ProjectFiles {
   readonly folder: string;
   readonly #nodeFolder: string;
   readonly #fetch: Fetch;
   readonly #usesLocal: boolean;
-  /** Undefined: the node lacks it too. */
+  /** An undefined value means that the file is missing on the node too. */
   readonly #fetched = new Map<string, Buffer | undefined>();
   readonly #missing = new Set<string>();
 
@@ -123,7 +125,7 @@ class ProjectFiles {
     throw Object.assign(new Error("no such file or directory"), { code: "ENOENT" });
   };
 
-  /** The names of these files of the node for the command line; undefined unless all can be read. */
+  /** Maps paths on the node to paths for the command line. Returns undefined unless all files are readable. */
   async find({ warn }: Context, nodePaths: string[]): Promise<string[] | undefined> {
     const paths = nodePaths.map((path) => resolve(this.folder, posix.relative(this.#nodeFolder, path)));
     for (const [i, path] of paths.entries()) {
@@ -137,7 +139,10 @@ class ProjectFiles {
     return this.#usesLocal ? paths.map((path) => relative(".", path)) : paths;
   }
 
-  /** Files are read synchronously and name further files, so `load` is repeated until the node has nothing more for it. */
+  /**
+   * Runs `load`, downloads the files it could not find, and repeats until no new file arrives. Downloading on demand is not
+   * possible, because the loader reads synchronously.
+   */
   async complete<T>(context: Context, load: (context: Context) => Promise<T>): Promise<T> {
     const warnings = new Set<string>();
     const result = load({ ...context, warn: (line) => void warnings.add(line) });
@@ -146,10 +151,10 @@ class ProjectFiles {
     for (const path of this.#missing) if (await this.#download(path)) hasMore = true;
     if (hasMore) return await this.complete(context, load);
     for (const line of warnings) context.warn(line);
-    const borrowed = [...this.#fetched].flatMap(([path, data]) => (data ? relative(".", path) : []));
-    if (this.#usesLocal && borrowed.length > 0)
+    const downloaded = [...this.#fetched].flatMap(([path, data]) => (data ? relative(".", path) : []));
+    if (this.#usesLocal && downloaded.length > 0)
       context.warn(
-        `WARNING: using the server's ${borrowed.join(", ")}. For later deployments, copy from ${this.#nodeFolder} to this machine`,
+        `WARNING: using the server's ${downloaded.join(", ")}. For later deployments, copy from ${this.#nodeFolder} to this machine`,
       );
     return await result;
   }

@@ -14,19 +14,19 @@ import { boundPaths, MountedPath } from "../../../compose/paths/mounted.ts";
 import type { Place } from "../../../compose/paths/places.ts";
 import { applyScale } from "../../../compose/scale.ts";
 
-/** A bind mount of Docker, with the path that the compose file has for it. */
+/** A Docker bind mount, with the corresponding path in the compose file. */
 type Bind = DockerReplica["Binds"][number] &
   Pick<MountedPath, "path" | "shown" | "isLocal"> & { NodeIDs: string[] };
 
-/** What a deployment takes over. */
+/** The images and bind mounts that a migration inherits from Docker. */
 export interface Takeover {
-  /** By the keys of the services that keep Docker's image: its `VOLUME` paths. */
+  /** The image's `VOLUME` paths, by service key, for each service that keeps Docker's image. */
   images: Map<string, string[]>;
   binds: Bind[];
   risks: string[];
 }
 
-/** Matches the user's files with Docker's containers, and scales the model's services like them. */
+/** Matches the compose files with Docker's containers, and copies Docker's replica counts into the model. */
 export function takeoverOf(stack: LoadedStack, replicas: DockerReplica[]): Takeover {
   const images = new Map<string, string[]>();
   for (const [key, { image }] of Object.entries(stack.model.services)) {
@@ -40,13 +40,13 @@ export function takeoverOf(stack: LoadedStack, replicas: DockerReplica[]): Takeo
   return { images, binds, risks: [] };
 }
 
-/** Swarm adds the digest that it has resolved. */
+/** Ignores the digest that Swarm appends, unless `wanted` has a digest too. */
 function isSameImage(wanted: string, running: string): boolean {
   if (digestOf(wanted)) return digestOf(wanted) === digestOf(running);
   return fullName(withDefaultTag(wanted)) === fullName(withDefaultTag(withoutDigest(running)));
 }
 
-/** Gives the services as many replicas as Docker runs. A project that is stopped as a whole is started. */
+/** Scales each service to its number of running containers. A fully stopped project keeps the counts of its compose file. */
 function keepScale(model: Model, replicas: DockerReplica[]): void {
   if (!replicas.some(({ Running }) => Running)) return;
   for (const [key, own] of Map.groupBy(replicas, ({ Service }) => Service)) {
@@ -56,7 +56,7 @@ function keepScale(model: Model, replicas: DockerReplica[]): void {
   }
 }
 
-/** What Docker mounts in place of a path of the compose file. */
+/** Finds the Docker bind mount that corresponds to a path in the compose file. */
 function bindOf({ path, shown, uses, isLocal }: MountedPath, replicas: DockerReplica[]): Bind | undefined {
   const binds = uses.flatMap(({ service, mount }) =>
     replicas
@@ -74,7 +74,10 @@ function bindOf({ path, shown, uses, isLocal }: MountedPath, replicas: DockerRep
   );
 }
 
-/** Places the paths as if Docker's containers were the stack's last deployment, and adds a risk for each whose content changes. */
+/**
+ * Places the bind mounts as if Docker's containers were the stack's last deployment. Adds a risk for each mount whose content
+ * may change.
+ */
 export function placeLikeDocker(
   { binds, risks }: Takeover,
   cluster: ClusterPaths,
@@ -85,7 +88,7 @@ export function placeLikeDocker(
   );
   const Paths: RecordedPath[] = [
     ...cluster.Memory.Paths.filter(({ Path }) => !kept.some(({ shown }) => shown === Path)),
-    // a record of configuration says only where a path is, and leaves open what it is
+    // The kind "configuration" records a path's location without fixing its classification.
     ...kept.map(({ shown, Source, NodeIDs }) => ({
       Path: shown,
       Kind: "configuration" as const,
@@ -95,7 +98,7 @@ export function placeLikeDocker(
   ];
   const places = place({
     ...cluster,
-    // those of an earlier trial do not have Docker's data
+    // Volumes left by an earlier trial deployment do not contain Docker's data.
     Volumes: [],
     Memory: { ...cluster.Memory, Paths },
     mountsOf: (service) => (service ? [] : kept.map(({ Source }) => ({ Type: "bind", Source }))),

@@ -5,7 +5,7 @@ import type { Context } from "../../../context.ts";
 const quoted = (word: string): string =>
   /^[\w@:/.+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
-/** Adds the options with which a suggested command reaches the same cluster as this one. */
+/** Adds the current connection options to a suggested command, so that it targets the same cluster. */
 export function onSameCluster({ globalOptions }: Pick<Context, "globalOptions">, command: string): string {
   const options = (
     ["context", "host", "tlsverify", "tls", "tlscacert", "tlscert", "tlskey"] as const
@@ -16,7 +16,7 @@ export function onSameCluster({ globalOptions }: Pick<Context, "globalOptions">,
   return command.replace(/^\w+/, (program) => [program, ...options].join(" "));
 }
 
-/** The most useful command after a failure. `hasLogs`: the failed task has written something. */
+/** Suggests a command to run after a failed deployment. `hasLogs`: the failed task produced log output. */
 export function nextCommand(
   { Stack, Steps, RollbackTo, Cancelled }: Deployment,
   verdicts: ServiceVerdict[],

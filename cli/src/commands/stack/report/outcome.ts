@@ -4,20 +4,20 @@ import type { ProgressOptions } from "../../../live/progress-log.ts";
 import type { WaitOptions } from "../../service/wait.ts";
 import type { StackState } from "./sites.ts";
 
-/** What a command has learned so far. Its stages fill it in, so that a failure at any point can be reported. */
+/** The input of the final report. Each stage fills in its part, so that a failure at any point can be reported. */
 export interface Outcome {
   stack?: string | undefined;
-  /** In its last known state. */
+  /** The last known state. */
   deployment?: Deployment;
   /** Nothing had to change, and `deployment` is an earlier one. */
   isUnchanged?: boolean;
   /** A failed task has written to its log. */
   hasLogs?: boolean;
-  /** The final state, if a stage has read it anyway. */
+  /** The final state, if a stage has already fetched it. */
   state?: StackState | undefined;
   /** The settings that cannot take effect. */
   ineffective?: string[] | undefined;
-  /** Of a preview. */
+  /** Only for a preview. */
   expiresAt?: string | undefined;
 }
 

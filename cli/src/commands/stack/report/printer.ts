@@ -5,15 +5,15 @@ import { elapsedText, type ProgressLog, type Wait } from "../../../live/progress
 import { convergedText, serviceWait } from "../../service/progress.ts";
 import type { ReportOptions } from "./outcome.ts";
 
-/** A deployment and its services at one moment. */
+/** The state of a deployment and its services at one point in time. */
 export interface Snapshot {
   deployment: Deployment;
   verdicts: ServiceVerdict[];
-  /** By the manager's clock. */
+  /** The manager's time. */
   now: Millis;
 }
 
-/** Turns the states of a deployment into warnings, milestones and waits. */
+/** Prints a deployment's progress: each warning and milestone once, and what it is currently waiting for. */
 export class DeploymentPrinter {
   readonly #log: ProgressLog;
   readonly #isLikeDocker: boolean;
@@ -23,7 +23,7 @@ export class DeploymentPrinter {
     log: ProgressLog,
     { isLikeDocker = false, outcome }: Pick<ReportOptions, "isLikeDocker" | "outcome"> = {},
   ) {
-    // the report lists these at the end
+    // Skip these warnings: the final report lists them.
     this.#printed = new Set(outcome?.ineffective);
     this.#log = log;
     this.#isLikeDocker = isLikeDocker;
@@ -39,12 +39,12 @@ export class DeploymentPrinter {
       const line = step.Changes && this.#milestone(step, byName.get(step.Service));
       if (line && this.#isNew(`service ${step.Service}`)) this.#log.milestone(line);
     }
-    const left = ProbationUntil ? Date.parse(ProbationUntil) - now : 0;
-    if (left >= 1000 && this.#isNew("probation"))
+    const probationLeft = ProbationUntil ? Date.parse(ProbationUntil) - now : 0;
+    if (probationLeft >= 1000 && this.#isNew("probation"))
       this.#log.milestone(
-        `The new version is on probation for ${elapsedText(left)}: watching for crashes and errors`,
+        `The new version is on probation for ${elapsedText(probationLeft)}: watching for crashes and errors`,
       );
-    this.#log.waiting(waitsOf(deployment, byName, left));
+    this.#log.waiting(waitsOf(deployment, byName, probationLeft));
   }
 
   #milestone(
@@ -76,14 +76,14 @@ function waitsOf(
 ): Wait[] {
   const { State, Steps, Behind, Number: number } = deployment;
   if (State === "completed" || State === "failed") return [];
-  const whole = (reason: string): Wait[] => [
+  const deploymentWait = (reason: string): Wait[] => [
     { subject: "", reason, text: `Deployment ${number}: ${reason}` },
   ];
-  if (Behind) return whole(`waiting for deployment ${Behind} to finish`);
-  if (State === "queued") return whole("waiting to start");
+  if (Behind) return deploymentWait(`waiting for deployment ${Behind} to finish`);
+  if (State === "queued") return deploymentWait("waiting to start");
   const running = Steps.filter((step) => step.State === "running");
   if (running.length === 0)
-    return whole(
+    return deploymentWait(
       Steps.some((step) => step.State === "waiting" || step.State === "due") ? "preparing" : "finishing",
     );
 

@@ -1,4 +1,4 @@
-// How `up`, `stack deploy` and `stack rollback` end: with their last lines, and with one document for `--json`.
+// The final report of `up`, `stack deploy` and `stack rollback`, as text or as one JSON document.
 
 import type { StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
@@ -14,9 +14,9 @@ import { type PublishedPort, portsOf, readStackState, type StackState, sitesOf }
 
 const MAX_PORTS = 8;
 
-/** What `--json` prints. */
+/** The output of `--json`. */
 export interface DeployResult {
-  /** Of the environment or preview. */
+  /** The name of the environment or preview. */
   Name?: string | undefined;
   Stack?: string | undefined;
   /** `started`: with `--detach`. */
@@ -30,9 +30,9 @@ export interface DeployResult {
   /** The settings that cannot take effect, if there are any. */
   Ineffective?: string[] | undefined;
   Error?: string;
-  /** Only the command has failed: a deployment that has started continues. */
+  /** The command was interrupted. A deployment that has started continues. */
   Interrupted?: true;
-  /** After a failure: what runs now. */
+  /** After a failure: the current state of each service. */
   Services?: RunningService[];
   /** After a failure: the command to run next. */
   Next?: string;
@@ -41,7 +41,7 @@ export interface DeployResult {
 
 type Options = ReportOptions & { fromDocker?: boolean };
 
-/** Runs a command that deploys, and reports how it has ended. */
+/** Runs `deploy` and reports its outcome. */
 export async function withReport<O extends Options>(
   given: Context,
   o: O,
@@ -55,7 +55,7 @@ export async function withReport<O extends Options>(
   const progress = new ProgressLog(context, clock, { ...o, quiet: o.quiet || isDetached });
   const outcome: Outcome = { stack: given.environment?.stack };
 
-  let isDue = o.json;
+  let isJsonPending = o.json;
   const printResult = (more: DeployResult): void => {
     const { stack, deployment, isUnchanged, expiresAt, ineffective } = outcome;
     const result: DeployResult = {
@@ -68,8 +68,8 @@ export async function withReport<O extends Options>(
       Changes: isUnchanged ? [] : deployment?.Changes,
       Seconds: (clock.now() - start) / 1000,
     };
-    if (isDue) given.print(JSON.stringify(result));
-    isDue = false;
+    if (isJsonPending) given.print(JSON.stringify(result));
+    isJsonPending = false;
   };
   const interrupt = (): void => {
     printResult({
@@ -99,23 +99,26 @@ export async function withReport<O extends Options>(
     printResult({ Result: isDetached ? "started" : "deployed", ...(state && endpointsOf(state)) });
   } catch (error) {
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
-    // after a failed migration it is Docker that serves, and the migration says so
+    // After a failed migration Docker is serving again, which the migration reports itself.
     const hasFailed = error instanceof Exit && error.status === 1 && !o.fromDocker;
-    const ending = hasFailed ? await endFailure(context, outcome) : {};
-    printResult({ Result: "failed", Error: causeOf(error, outcome), ...ending });
+    const failureDetails = hasFailed ? await reportFailure(context, outcome) : {};
+    printResult({ Result: "failed", Error: causeOf(error, outcome), ...failureDetails });
     throw error;
   } finally {
     process.off("SIGINT", interrupt);
   }
 }
 
-/** Keeps standard output for a script. The client stays lazy, since a wrong context is a failure to report too. */
+/**
+ * Redirects `print` to stderr, reserving stdout for scripts. Copies property descriptors to keep the `client` getter lazy, so
+ * that an invalid context is reported like any other failure.
+ */
 function onStandardError(context: Context): Context {
   const copy = Object.defineProperties({} as Context, Object.getOwnPropertyDescriptors(context));
   return Object.assign(copy, { print: context.warn });
 }
 
-/** A deployment that has succeeded does not fail for lack of its URLs. */
+/** Fetches the stack's state to list its URLs. An error is only a warning, because the deployment has succeeded. */
 async function finalState(
   { client, warn }: Context,
   { stack, state }: Outcome,
@@ -149,8 +152,8 @@ function causeOf(error: unknown, { deployment }: Outcome): string {
   );
 }
 
-/** Follows the cause, which has been printed, with what runs now and the next command. */
-async function endFailure(context: Context, outcome: Outcome): Promise<Partial<DeployResult>> {
+/** Prints the running services and a suggested next command. The cause has already been printed. */
+async function reportFailure(context: Context, outcome: Outcome): Promise<Partial<DeployResult>> {
   if (!outcome.deployment) return {};
   const deployment = outcome.isUnchanged ? { ...outcome.deployment, Steps: [] } : outcome.deployment;
   const found = await readAftermath(context.client, deployment).catch((error: Error) => {

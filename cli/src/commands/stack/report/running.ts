@@ -1,4 +1,5 @@
-// What runs after a deployment has failed. A spec does not tell: a paused update keeps its old tasks, and a rollback can fail too.
+// Reports which versions are running after a failed deployment. The specs are not enough to tell: a paused update keeps its old
+// tasks, and a rollback can fail too.
 import type { Service } from "@creel/shared/api/services";
 import type { Deployment } from "@creel/shared/api/stacks";
 import type { Task } from "@creel/shared/api/tasks";
@@ -8,7 +9,6 @@ import { currentVerdicts } from "../../../live/verdicts.ts";
 import type { Client } from "../../../rest/client.ts";
 import { readStackState, type StackState, sitesOf } from "./sites.ts";
 
-/** A stack with its tasks. */
 export interface Aftermath extends StackState {
   verdicts: ServiceVerdict[];
   tasks: Task[];
@@ -21,7 +21,7 @@ export interface Aftermath extends StackState {
 /** One service after a failure. */
 export interface RunningService
   extends Pick<ServiceVerdict, "Name" | "Kind" | "Ready" | "Desired" | "Completed"> {
-  /** Of its running tasks. Absent if there are none, or a later deployment may have replaced them. */
+  /** The version of the running tasks. Undefined if there are none, or if a later deployment may have replaced them. */
   Version: "previous" | "new" | "mixed" | "unchanged" | undefined;
 }
 
@@ -32,10 +32,10 @@ const VERSIONS = {
   unchanged: "unchanged",
 };
 
-/** Takes one round trip. */
+/** Sends all requests in parallel, to take one round trip. */
 export async function readAftermath(
   client: Client,
-  { Stack: stack, Number: own }: Deployment,
+  { Stack: stack, Number: failedNumber }: Deployment,
 ): Promise<Aftermath> {
   const wanted = { label: [`${STACK_LABEL}=${stack}`], "desired-state": ["running"] };
   const list = (filters: object) =>
@@ -48,7 +48,7 @@ export async function readAftermath(
     client.call("GET /creel/deployments", { query: { stack } }),
   ]);
   const later = history.find(
-    (each) => each.Number > own && each.Steps.some(({ State }) => State !== "skipped" && State !== "waiting"),
+    (each) => each.Number > failedNumber && each.Steps.some(({ State }) => State !== "skipped" && State !== "waiting"),
   );
   return {
     ...state,
@@ -59,7 +59,7 @@ export async function readAftermath(
   };
 }
 
-/** All services of the stack, by name. */
+/** All services of the stack, sorted by name. */
 export function runningServices(deployment: Deployment, found: Aftermath): RunningService[] {
   return found.verdicts
     .map(({ ID, Name, Kind, Ready, Desired, Completed }) => {
@@ -93,10 +93,10 @@ function versionOf(
   return new Set(versions).size > 1 ? "mixed" : versions[0];
 }
 
-/** A line for each service, except the jobs that did not run. The healthy, unchanged ones without a URL share one. */
+/** Formats one line per service, omitting jobs that did not run. Healthy, unchanged services without a URL share a line. */
 export function runningLines(deployment: Deployment, found: Aftermath): string[] {
   const lines: string[] = [];
-  const others: string[] = [];
+  const unchanged: string[] = [];
   for (const { Name, Kind, Ready, Desired, Completed, Version } of runningServices(deployment, found)) {
     if (Kind !== "service") {
       if (Kind === "scheduled" || !wasChanged(deployment, Name)) continue;
@@ -109,11 +109,11 @@ export function runningLines(deployment: Deployment, found: Aftermath): string[]
       problem ? `${url} (${problem})` : url,
     );
     const state = Ready === 0 ? "not running" : Version && VERSIONS[Version];
-    if (Version === "unchanged" && Ready === Desired && urls.length === 0) others.push(Name);
+    if (Version === "unchanged" && Ready === Desired && urls.length === 0) unchanged.push(Name);
     else
       lines.push(`${Name}: ${[state, `${Ready}/${Desired} replicas`, ...urls].filter(Boolean).join(", ")}`);
   }
-  if (others.length > 0) lines.unshift(`${others.join(", ")}: unchanged`);
+  if (unchanged.length > 0) lines.unshift(`${unchanged.join(", ")}: unchanged`);
   const heading = found.successor
     ? `Running now (deployment ${found.successor} has taken over):`
     : "Running now:";

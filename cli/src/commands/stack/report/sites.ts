@@ -5,7 +5,7 @@ import { policyOfSpec } from "../../../policy.ts";
 import type { Client } from "../../../rest/client.ts";
 import { stackFilter } from "../objects.ts";
 
-/** A stack as the cluster has it, which may differ from its files. */
+/** A stack's deployed state, which may differ from its files. */
 export interface StackState {
   services: Service[];
   routes: HttpRoute[];
@@ -14,18 +14,17 @@ export interface StackState {
 /** A URL of a stack. */
 export interface Site {
   url: string;
-  /** Why visitors do not get the service's pages there. */
+  /** Why the URL does not currently serve the service. */
   problem: string | undefined;
 }
 
-/** A published port. */
 export interface PublishedPort {
   Service: string;
   Port: number;
   Protocol: string;
 }
 
-/** Takes one round trip. */
+/** Sends both requests in parallel, to take one round trip. */
 export async function readStackState(client: Client, stack: string): Promise<StackState> {
   const [services, routes] = await Promise.all([
     client.call("GET /services", { query: { ...stackFilter(stack), status: true } }),
@@ -51,7 +50,7 @@ function problemOf({ Error: error, Maintenance, Tasks, Asleep, Certificate }: Ht
   return Certificate?.Failure && `the certificate request failed: ${Certificate.Failure.Message}`;
 }
 
-/** Includes the ports that the cluster has chosen. */
+/** Includes dynamically assigned ports. */
 export function portsOf({ services }: StackState): PublishedPort[] {
   return services.flatMap(({ Spec, Endpoint }) =>
     (Endpoint?.Ports ?? []).flatMap(({ PublishedPort: Port, Protocol }) =>

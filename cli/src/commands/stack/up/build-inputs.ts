@@ -5,8 +5,8 @@ const FROM_STEP = /^Step \d+\/\d+ : FROM (?:--\S+ )*(\S+)/i;
 const RESULT = /^ ---> ([0-9a-f]*)\n$/;
 
 /**
- * A digest of all that goes into a build. By it a manager whose cache does not have the build, as another one has made it, knows
- * that the code is unchanged.
+ * Computes a digest of all inputs of a build. It lets a manager recognize unchanged code even without a cache hit, as when
+ * another manager ran the previous build.
  */
 export class BuildInputs {
   readonly #source: BuildContext;
@@ -22,13 +22,13 @@ export class BuildInputs {
     );
   }
 
-  /** Before the build: a further context with the digest of what it is made of. It counts as a stage, not as an image. */
+  /** Registers a named context and its content digest, before the build. Its name is treated as a stage, not as an image. */
   readonly addContext = (name: string, digest: string): void => {
     this.#stages.push(name.toLowerCase());
     this.#contexts.push(`${name}=${digest}`);
   };
 
-  /** Takes the ids of the base images from the build's output. */
+  /** Extracts the IDs of the base images from the build output. */
   readonly observe = (text: string): void => {
     const [base, id] = [FROM_STEP.exec(text)?.[1], RESULT.exec(text)?.[1]];
     if (base !== undefined) this.#awaitsBase = !this.#stages.includes(base.toLowerCase());
@@ -37,7 +37,7 @@ export class BuildInputs {
     this.#awaitsBase = false;
   };
 
-  /** After the build. Undefined if it may take anything from elsewhere: from a URL, or from an image that is not its base. */
+  /** Call after the build. Returns undefined if the build may have untracked inputs: a URL, or an image other than its bases. */
   digest(options: object): string | undefined {
     const { source, digest } = this.#source;
     if (

@@ -3,7 +3,7 @@ import { BUILD_NODE_HEADER } from "@creel/shared/api/system";
 import { messageOf } from "@creel/shared/errors";
 import type { Context } from "../../../context.ts";
 
-/** The error `build_node_unavailable`. In a build's output, errors have no code. */
+/** Matches `build_node_unavailable` by its message, because errors in build output have no code. */
 const UNAVAILABLE = /build node \S+ is unavailable: .*/;
 
 /** Sends the builds of one command to the first build node that works, or else to the connected manager. */
@@ -16,7 +16,7 @@ export class BuildNodes {
     this.#remaining = [...nodes];
   }
 
-  /** Calls `build` again if its node fails. `node` is the build node's name. */
+  /** Runs `build`, retrying on the next node if one is unavailable. `node` is the build node's hostname. */
   async run<T>(build: (context: Context, node?: string) => Promise<T>): Promise<T> {
     const context = this.#context;
     for (const { ID, Hostname, Problem } of [...this.#remaining]) {

@@ -13,17 +13,17 @@ import { promote } from "./promote.ts";
 
 /** The images of a deployment. */
 export interface Images {
-  /** By the key of each deployed service: the image for its spec, and its `VOLUME` paths if they are known. */
+  /** By service key: the image for the spec, and its `VOLUME` paths if known. */
   ofServices: Map<string, { image: string; volumes: string[] | undefined }>;
-  /** By key. */
+  /** By service key. */
   built: Map<string, Built>;
   lookups: ImageLookups;
 }
 
-/** Images, and the commit that they are from. */
+/** Images and the commit they were built from. */
 export type Release = Images & { commit: Commit | undefined };
 
-/** Builds the images, takes them from another environment, or looks them up. */
+/** The build stage of `up`: builds, promotes or resolves each service's image. */
 export async function build(
   context: Context,
   project: Project,
@@ -46,7 +46,10 @@ export async function build(
   return { ...images, commit };
 }
 
-/** Finds an image for each selected service. Those in `keeping` keep the one that they run, unless it is built or their tag is new. */
+/**
+ * Finds an image for each selected service. Services in `keeping` retain their deployed image, unless it is rebuilt or their
+ * tag changed.
+ */
 export async function resolveImages(
   context: Context,
   { name, stack, keys }: Selection,
@@ -72,12 +75,12 @@ export async function resolveImages(
       if (!needed.includes(key))
         return ofServices.set(key, { image: tag, volumes: takeover?.images.get(key) });
       if (services[key]?.build && !o.promotion) lookups.prefetchBuilt(tag);
-      // Registries answer while the images are built. Only a name that a build may take waits for it.
-      const own =
+      // Registry lookups run concurrently with the builds. Only images that a build may produce wait for them.
+      const builtImage =
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
-      if (own) return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(own.id) });
+      if (builtImage) return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(builtImage.id) });
       const kept = keeping.includes(key) ? lookups.deployedImage(clusterName(name, key), tag) : undefined;
-      // for its volumes
+      // Caches the image's volumes for `volumesOf` below.
       if (kept) await lookups.resolve(kept, "never");
       const image =
         kept ?? (await lookups.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy));

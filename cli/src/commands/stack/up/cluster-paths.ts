@@ -3,7 +3,7 @@ import { clusterName } from "../../../compose/convert/names.ts";
 import type { StackObjects } from "../../../compose/existing.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 
-/** The answer of the managers, with what the stack's services have. */
+/** Combines the managers' path information with the mounts and uploaded files of the deployed services. */
 export function clusterPaths(
   stack: string,
   paths: StackPaths,

@@ -112,7 +112,7 @@ async function upAction(context: Context, services: string[], given: UpOptions):
     if (given.expires !== undefined) throw invalid("--expires requires --preview");
     return await runUp(context, services, given);
   }
-  // A preview follows its branch, and has no visitors to keep from a bad version.
+  // A preview mirrors its branch, so it prunes by default. It has no visitors to protect, so it skips the probation.
   const o = { prune: services.length === 0, probation: 0, ...given };
   await runUp(context, services, o);
   if (o.json && o.outcome) o.outcome.expiresAt = (await findPreview(context, environment.stack))?.ExpiresAt;

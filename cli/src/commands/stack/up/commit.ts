@@ -9,7 +9,7 @@ import { debug } from "../../../debug.ts";
 const TIMEOUT_MS = 10_000;
 const MAX_SUBJECT = 200;
 
-/** The git commit that a folder has; undefined without git, a repository or a commit. */
+/** The commit checked out in a directory; undefined without git, a repository or a commit. */
 export async function commitOf(folder: string): Promise<Commit | undefined> {
   const git = async (...args: string[]): Promise<string> => {
     const options = { cwd: folder, timeout: TIMEOUT_MS, maxBuffer: 64 << 20 };
@@ -23,13 +23,16 @@ export async function commitOf(folder: string): Promise<Commit | undefined> {
     const [ID = "", subject = ""] = log.split("\n");
     return { ID, Subject: subject.slice(0, MAX_SUBJECT).toWellFormed(), Dirty: status !== "" };
   } catch (error) {
-    // a deployment needs no commit
+    // The commit is optional metadata.
     debug(`no git commit: ${(error as Error).message}`);
     return undefined;
   }
 }
 
-/** The commit for the history: none if a service with `build` gets an existing image, unless that is tagged with the commit. */
+/**
+ * The commit to record in the history. Undefined if a service with `build` reuses an existing image that is not tagged with the
+ * commit.
+ */
 export function creditedCommit(
   { warn }: Pick<Context, "warn">,
   commit: Commit | undefined,
@@ -37,7 +40,7 @@ export function creditedCommit(
 ): Commit | undefined {
   if (!commit) return undefined;
   const id = commit.ID.slice(0, 7);
-  // a hook follows its service, and may have an image of its own
+  // Check only the first entry of each key: later ones are hook jobs, which may use other images.
   const unbuilt = services
     .filter((each) => each === services.find(({ key }) => key === each.key))
     .filter(

@@ -19,29 +19,28 @@ import { BuildInputs } from "./build-inputs.ts";
 import { BuildNodes } from "./build-node.ts";
 import type { ReadAhead } from "./read-ahead.ts";
 
-/** When a stack's images are built. */
 export interface BuildOptions extends ImageOptions {
-  /** Undefined: those that have no other source. */
+  /** If undefined, only images that are not otherwise available are built. */
   build?: boolean;
   quiet?: boolean;
   readAhead?: ReadAhead;
   buildNodes?: StackPaths["BuildNodes"];
 }
 
-/** An image that was built: its id, and the digest of what went into it, if that is known. */
+/** A built image's ID, and the digest of its build inputs if known. */
 export interface Built {
   id: string;
   inputs: string | undefined;
 }
 
-/** An entry of `additional_contexts`; one of a service has what went into that one's build. */
+/** An entry of `additional_contexts`. For `service:NAME`, `inputs` is the digest of that service's build inputs. */
 interface NamedContext {
   name: string;
   where: string;
   inputs: string | undefined;
 }
 
-/** Builds the images of those of these services that need it, on the daemon. Returns each by the service's key. */
+/** Builds the images that the services in `keys` need, on the daemon. Returns them by service key. */
 export async function buildImages(
   context: Context,
   name: string,
@@ -54,17 +53,17 @@ export async function buildImages(
   const needed = await Promise.all(
     keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
   );
-  /** Services with the same build share it. */
+  /** Services with identical build settings share one build. */
   const groups = Map.groupBy(
     keys.filter((_, i) => needed[i]),
     (key) => JSON.stringify([services[key]?.build, services[key]?.platform]),
   );
-  const ids = new Map<string, Built>();
+  const builtByKey = new Map<string, Built>();
   const nodes = new BuildNodes(context, o.buildNodes);
   const pending = new Set<string>();
-  /** Builds the service with those of its group, after the services that it has as contexts. */
+  /** Builds the image of a service's group, after building the services it uses as contexts. */
   const buildService = async (key: string): Promise<Built> => {
-    const known = ids.get(key);
+    const known = builtByKey.get(key);
     if (known) return known;
     const { build, platform } = services[key] ?? {};
     if (!build) throw invalid(`service:${key} is not an active service with a build`);
@@ -99,7 +98,7 @@ export async function buildImages(
       });
       const named = o.isPlan ? [] : group.flatMap((each) => services[each]?.image || []);
       for (const tag of new Set(named)) await tagForStack(context.client, built.id, tag, name);
-      for (const each of group) ids.set(each, built);
+      for (const each of group) builtByKey.set(each, built);
       return built;
     } catch (error) {
       const path = `services.${group[0]}.build`;
@@ -109,13 +108,13 @@ export async function buildImages(
   for (const [key] of groups.values()) await buildService(key);
   for (const key of keys) {
     const { image } = services[key]!;
-    const built = image && builtAs(image, ids, name, stack.model);
-    if (built && !ids.has(key)) ids.set(key, built);
+    const built = image && builtAs(image, builtByKey, name, stack.model);
+    if (built && !builtByKey.has(key)) builtByKey.set(key, built);
   }
-  return ids;
+  return builtByKey;
 }
 
-/** The build of the service that has this name for its image. */
+/** Finds the build that produced the image with this name. */
 export function builtAs(
   image: string,
   built: Map<string, Built>,
@@ -134,7 +133,7 @@ async function needsBuild(
 ): Promise<boolean> {
   if (!build || o.build === false) return false;
   if (!image || o.build || pull_policy === "build") return true;
-  // A registry that does not answer is no reason to replace its image.
+  // An unreachable registry must not cause a deployed image to be replaced by a local build.
   if (o.resolveImage === "never" || image.includes("@") || lookups.isPinned(service, image)) return false;
   return "error" in (await lookups.resolve(withDefaultTag(image), pull_policy));
 }
@@ -143,7 +142,7 @@ function attachablesOf({ secrets = [], ssh = {} }: Build, { contents, model }: L
   const read = ({ source, target = source }: FileUse): [string, Buffer][] => {
     if (!Object.hasOwn(model.secrets, source) || model.secrets[source]?.external)
       throw invalid(`the secret ${source} needs a file or a variable under the top-level secrets`);
-    // without a value it has had its warning, and the Dockerfile says whether it is required
+    // A missing value has already caused a warning, and the Dockerfile decides whether the secret is required.
     const data = contents.secrets.get(source);
     return data ? [[target, data]] : [];
   };
@@ -190,7 +189,7 @@ async function buildOne(
       network: build.network,
       addHost: build.extra_hosts,
       shmSize: build.shm_size,
-      // standard output is for the plan, or for the command that is run
+      // Stdout is reserved for the plan, or for the output of `stack run`.
       quiet: o.quiet || o.isPlan,
       progress: "auto",
     } as const;

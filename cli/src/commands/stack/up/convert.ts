@@ -35,15 +35,15 @@ export async function convert(
   await shareImageVolumes(selection, cluster, images);
   if (o.withRegistryAuth) shareCredentials(context, stack);
 
-  const handOn = (spec: StackServiceSpec, key: string): void => {
+  const preserveAnonymousVolumes = (spec: StackServiceSpec, key: string): void => {
     const deployed = paths.mountsOf(key);
-    const hasBegun = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
-    if (hasBegun || !o.isLikeDocker)
+    const alreadyPreserves = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
+    if (alreadyPreserves || !o.isLikeDocker)
       handOnVolumes(spec, { stack: name, key }, images.ofServices.get(key)?.volumes, deployed);
   };
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
-  const declared = deployedServices(specs, stack, keys, places, values, foreign, handOn);
+  const declared = deployedServices(specs, stack, keys, places, values, foreign, preserveAnonymousVolumes);
   const services = await withImagesAndHooks(selection, declared, images, o);
   await pinMountedImages(selection, services, images);
   await dropHostAccess(context, services);
@@ -51,7 +51,7 @@ export async function convert(
     ...deployBody(specs, services, values, keys.length < specs.services.length),
     ValuesFrom: stack.valuesFrom,
   };
-  // the managers have the chunks of the deployed files
+  // Do not upload chunks that the managers already have.
   for (const id of paths.Memory.Sent.flatMap(({ Parts }) => Parts)) values.delete(id);
   const used = { services, places: [...places.values()], objects };
   await checkNeighbours(context, stack, used);
@@ -67,8 +67,8 @@ async function shareImageVolumes(
   const services = Object.entries(model.services);
   if (!services.some(([, { volumes_from, pre_start }]) => volumes_from?.length || pre_start?.length)) return;
   const volumesOf = async (key: string, image: string | undefined): Promise<string[]> => {
-    const own = built.get(key);
-    if (own) return await lookups.volumesOfBuilt(own.id);
+    const builtImage = built.get(key);
+    if (builtImage) return await lookups.volumesOfBuilt(builtImage.id);
     const found = await lookups.resolve(withDefaultTag(imageName(name, key, image)));
     return "volumes" in found ? found.volumes : [];
   };
@@ -112,9 +112,9 @@ async function withImagesAndHooks(
   for (const { ownImage, ...job } of declared.flatMap((each) => takePreStartJobs(each, model, name))) {
     services.push(job);
     if (!ownImage) continue;
-    const own = builtAs(ownImage, built, name, model);
+    const builtImage = builtAs(ownImage, built, name, model);
     const policy = model.services[job.key]?.pull_policy;
-    setImage(job, own ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy), own);
+    setImage(job, builtImage ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy), builtImage);
   }
   return services;
 }
@@ -133,7 +133,7 @@ async function pinMountedImages(
     }
 }
 
-/** Gives the services with `use_api_socket` the user's credentials for registries, where docker compose puts them. */
+/** Mounts the user's registry credentials into services with `use_api_socket`, at the same path as docker compose. */
 function shareCredentials({ warn }: Context, { model, contents }: LoadedStack): void {
   const users = Object.values(model.services).filter(({ use_api_socket }) => use_api_socket);
   if (users.length === 0) return;

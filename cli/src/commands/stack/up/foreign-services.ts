@@ -5,7 +5,7 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import { originOf } from "../../../compose/problems.ts";
 import type { Context } from "../../../context.ts";
 
-/** For each `container:NAME` that is not of this stack, the service that has this name, or has it as its `container_name`. */
+/** Resolves each `container:NAME` that points outside this stack to the service with that name or `container_name`. */
 export async function foreignServices(
   { client, warn }: Context,
   stack: string,
@@ -24,7 +24,7 @@ export async function foreignServices(
   const found = new Map<string, string>();
   for (const [path, mode] of wanted) {
     const name = mode.slice("container:".length);
-    // a container_name stays with the stack that had it first
+    // A container_name belongs to the first stack that used it.
     const owner = owners.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
     const named = others.filter(({ Name, Labels }) =>
       owner

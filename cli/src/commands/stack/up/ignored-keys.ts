@@ -1,5 +1,5 @@
-// Released versions accepted wrong values for some keys, so these are only ignored. That must not take from a running service what
-// it relies on: a typo would let new code run without its migration, or outside of its VPN.
+// Earlier releases accepted invalid values for some compose keys, so such values are ignored instead of rejected. That is
+// unsafe if a running service relies on the key: a typo would let new code run without its migration, or outside its VPN.
 
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { invalid } from "@creel/shared/errors";
@@ -10,7 +10,7 @@ import type { StackObjects } from "../../../compose/existing.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
 
-const OPTIONS: Record<string, (keyof RunOptions)[]> = {
+const RUN_OPTIONS_BY_KEY: Record<string, (keyof RunOptions)[]> = {
   post_start: ["PostStart"],
   pre_stop: ["PreStop"],
   network_mode: ["NetworkOf", "NoNetwork"],
@@ -18,7 +18,7 @@ const OPTIONS: Record<string, (keyof RunOptions)[]> = {
   ipc: ["IpcOf"],
 };
 
-/** Refuses to ignore a key of one of these services if the service has its order, hooks or namespaces now. */
+/** Throws if ignoring a key would remove a dependency, hook or shared namespace from a deployed service. */
 export async function checkIgnoredKeys(
   { client }: Context,
   stack: string,
@@ -29,17 +29,17 @@ export async function checkIgnoredKeys(
   if (ignored.size === 0) return;
   const history = await client.call("GET /creel/deployments", { query: { stack } });
   const steps = history.filter(({ State }) => State !== "failed").flatMap(({ Steps }) => Steps);
-  const inUse = (key: string): string[] => {
+  const keysInUse = (key: string): string[] => {
     const name = clusterName(stack, key);
     const options = services.find(({ Spec }) => Spec.Name === name)?.Spec.TaskTemplate.ContainerSpec
       .RunOptions;
-    const awaited = steps.find(({ Service }) => Service === name)?.DependsOn ?? [];
+    const deployedDependencies = steps.find(({ Service }) => Service === name)?.DependsOn ?? [];
     const service = model.services[key]!;
     const { depends_on = {}, pre_start } = service;
     const hooks = services
       .filter(({ Spec }) => factsIn(Spec.Labels).preStartOf === name)
       .map(({ Spec }) => Spec.Name);
-    const kept = [...dependenciesOf(service, model.services).keys()].map((other) =>
+    const declaredDependencies = [...dependenciesOf(service, model.services).keys()].map((other) =>
       clusterName(stack, other),
     );
     // stack files for Swarm have cycles, but no conditions
@@ -49,18 +49,18 @@ export async function checkIgnoredKeys(
         Object.hasOwn(model.services, other),
     );
     return [
-      ...Object.entries(OPTIONS).flatMap(([each, all]) =>
+      ...Object.entries(RUN_OPTIONS_BY_KEY).flatMap(([each, all]) =>
         all.some((option) => options?.[option]) ? each : [],
       ),
       ...(hooks.length > 0 && !pre_start ? ["pre_start"] : []),
-      ...(awaited.some((other) => !hooks.includes(other) && !kept.includes(other)) ? ["depends_on"] : []),
+      ...(deployedDependencies.some((other) => !hooks.includes(other) && !declaredDependencies.includes(other)) ? ["depends_on"] : []),
       ...conditions
-        .filter((other) => awaited.includes(clusterName(stack, other)))
+        .filter((other) => deployedDependencies.includes(clusterName(stack, other)))
         .map((other) => `depends_on.${other}`),
     ];
   };
   const lost = keys.flatMap((key) =>
-    inUse(key).flatMap((each) => ignored.get(`services.${key}.${each}`) ?? []),
+    keysInUse(key).flatMap((each) => ignored.get(`services.${key}.${each}`) ?? []),
   );
   if (lost.length > 0)
     throw invalid(

@@ -27,12 +27,12 @@ import type { UpOptions } from "./options.ts";
 import { prefetch } from "./prefetch.ts";
 import { warnOfTraefikLabels } from "./traefik.ts";
 
-/** What the cluster has of a stack. */
+/** The cluster's current state of a stack. */
 export interface Inspection {
   objects: StackObjects;
   paths: ClusterPaths;
   buildNodes?: StackPaths["BuildNodes"];
-  /** Where each mounted path goes. */
+  /** Where each bind mount will be stored. */
   places: Map<string, Place>;
   /** The services of other stacks whose namespaces are joined. */
   foreign: Map<string, string>;
@@ -42,16 +42,16 @@ export interface Inspection {
   heading?: string | undefined;
 }
 
-/** Reads the cluster, and refuses what cannot be deployed before anything is built. */
+/** The inspect stage of `up`: reads the cluster's state and rejects an invalid deployment before anything is built. */
 export async function inspect(
   context: Context,
   project: Project,
   o: UpOptions,
 ): Promise<Inspection | "already migrated"> {
   const { name, stack, source, prefetched } = project;
-  const early = prefetched?.name === name ? prefetched : prefetch(context, name);
-  const paths = await askForPaths(context, name, stack, early.paths);
-  const heading = headingOf(name, await early.cluster, source);
+  const requests = prefetched?.name === name ? prefetched : prefetch(context, name);
+  const paths = await askForPaths(context, name, stack, requests.paths);
+  const heading = headingOf(name, await requests.cluster, source);
   if (o.strict && !paths.SupportsStrict)
     throw invalid("--strict needs Creel 0.6.0 on the managers: run creel cluster upgrade");
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
@@ -60,14 +60,14 @@ export async function inspect(
 
   const takeover = o.fromDocker ? await inspectDocker(context, name, stack, o) : undefined;
   if (o.fromDocker && !takeover) return "already migrated";
-  // the option overrides Docker's numbers too
+  // `--scale` also overrides the replica counts taken from Docker.
   if (takeover) applyScale(stack.model, o.scale);
-  const objects = await (early.objects ?? fetchObjects(context.client, name));
+  const objects = await (requests.objects ?? fetchObjects(context.client, name));
   const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
   return { ...inspection, heading: printsHeading ? undefined : heading };
 }
 
-/** Checks services against what the cluster has, and places their paths. */
+/** Validates the selected services against the cluster's state, and decides where their bind mounts are stored. */
 export async function inspectServices(
   context: Context,
   { name, stack, keys }: Selection,
@@ -75,23 +75,23 @@ export async function inspectServices(
   o: PlaceOptions = {},
 ): Promise<Inspection> {
   const { objects, takeover } = found;
-  // a migration would leave the volumes behind
+  // A migration would not copy volumes that are labelled as caches.
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);
   const place = (cluster: ClusterPaths) => placePaths(name, stack, cluster, { ...o, keys });
   const places = takeover ? placeLikeDocker(takeover, paths, place) : place(paths);
   const names = keys.map((key) => clusterName(name, key));
-  // a migration brings the external objects along
+  // A migration creates the external objects itself.
   if (!takeover) checkExternal(stackSpecs(name, stack), objects, names);
-  warnOfAbsentPartners(context, name, stack, keys, objects);
+  warnOfMissingNamespaceOwners(context, name, stack, keys, objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
-  // a migration may bring Traefik along, and checks the sites itself
+  // A migration may include Traefik, and checks the sites itself.
   if (!takeover) await warnOfTraefikLabels(context, stack.model, keys);
   return { objects, paths, places, foreign, takeover, buildNodes: found.paths.BuildNodes };
 }
 
-/** What the nodes have of a stack's paths. Throws if a node is too old for a deployment. */
+/** Queries which of the stack's bind mount paths exist on the nodes. Throws if a node's release is too old to deploy. */
 export async function askForPaths(
   context: Context,
   name: string,
@@ -105,22 +105,22 @@ export async function askForPaths(
   const found = await request.catch((error: unknown) => explainNoManager(context, error));
   if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
   if (!context.environment?.preview) return found;
-  // the nodes' copy of the project has production's data, so a preview gets its paths as a deployer does
+  // The project directory on the nodes holds production data, so a preview is restricted like the deployer role.
   return { ...found, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
 }
 
-/** With `--no-deps`, a service may be deployed without the one in whose namespaces it runs. */
-function warnOfAbsentPartners(
+/** With `--no-deps`, a service may be deployed without the service whose namespaces it joins. */
+function warnOfMissingNamespaceOwners(
   { warn }: Context,
   name: string,
   { model }: LoadedStack,
   keys: string[],
   objects: StackObjects,
 ): void {
-  const isThere = (key: string) =>
+  const isAvailable = (key: string) =>
     keys.includes(key) || objects.services.some(({ Spec }) => Spec.Name === clusterName(name, key));
   for (const [key, service] of Object.entries(model.services).filter(([each]) => keys.includes(each)))
-    for (const [kind, other] of joinedBy(service, model.services).filter(([, each]) => !isThere(each)))
+    for (const [kind, other] of joinedBy(service, model.services).filter(([, each]) => !isAvailable(each)))
       warn(
         `WARNING: ${key} cannot start until ${other} is deployed, which its ${kind} names: run creel up ${other}`,
       );

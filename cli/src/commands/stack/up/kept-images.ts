@@ -7,8 +7,8 @@ import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 
 /**
- * The services that are only deployed as dependencies of the `named` ones, and whose tags are therefore not resolved again.
- * Jobs, such as migrations, and services with the image of a named one belong to its release.
+ * The services that are deployed only as dependencies of the `named` ones, and whose tags are therefore not resolved again.
+ * Excludes jobs, such as migrations, and services that share a named service's image: those are released together with it.
  */
 export function servicesKeepingImages(
   { name, stack: { model }, keys, named }: Project,
@@ -25,7 +25,10 @@ export function servicesKeepingImages(
   );
 }
 
-/** Compose pulls no image that it has, so the tag of a migrated database may by now mean a version that cannot read its data. */
+/**
+ * The services that keep the image migrated from Docker. Compose does not pull an image it already has, so a database's tag may
+ * now point to a version that cannot read its data.
+ */
 export function servicesKeepingMigratedImages(
   { name, stack: { model }, keys }: Project,
   { paths, objects }: Inspection,

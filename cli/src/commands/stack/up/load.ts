@@ -12,7 +12,7 @@ import { sourceOf } from "../summary.ts";
 import type { UpOptions } from "./options.ts";
 import { type Prefetched, prefetch } from "./prefetch.ts";
 
-/** Services of a stack's files. */
+/** A loaded stack and the services selected from it. */
 export interface Selection {
   /** The stack's name. */
   name: string;
@@ -21,11 +21,11 @@ export interface Selection {
   keys: string[];
 }
 
-/** What the user wants deployed. */
+/** The result of the load stage of `up`. */
 export interface Project extends Selection {
   /** The services on the command line. */
   named: string[];
-  /** Whether to remove the services that the files do not have. */
+  /** Whether to remove services that are no longer in the files. */
   prune: boolean;
   source: StackSource;
   prefetched?: Prefetched | undefined;

@@ -1,4 +1,4 @@
-// Services of a stack that its files do not have, or whose profiles are not selected.
+// Handles deployed services that are no longer in the compose files (orphans), or whose profiles are inactive.
 
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
@@ -16,7 +16,7 @@ const DATABASE_FOLDER =
 const DATABASE_IMAGE =
   /(^|\/)(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|mongo|mongodb|redis|valkey|keydb)(-[\w-]+)?$/;
 
-/** The deployed services that the files do not have, under any profile. */
+/** The deployed services that the files do not declare under any profile. */
 export function orphansOf(
   name: string,
   { model, inactive }: LoadedStack,
@@ -30,7 +30,7 @@ export function orphansOf(
     );
 }
 
-/** The fields of a deployment that remove the orphans, and leave the services of other profiles as they are. */
+/** The request fields that remove orphans but retain the services of inactive profiles. */
 export function pruning(
   { warn }: Context,
   name: string,
@@ -38,9 +38,9 @@ export function pruning(
   prepared: Prepared,
 ): Partial<DeployBody> {
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
-  const spared = stack.inactive.filter((key) => deployed.includes(clusterName(name, key)));
-  if (spared.length === 0) return { Prune: true };
-  for (const key of spared)
+  const retained = stack.inactive.filter((key) => deployed.includes(clusterName(name, key)));
+  if (retained.length === 0) return { Prune: true };
+  for (const key of retained)
     warn(
       `service ${clusterName(name, key)} belongs to an inactive profile and keeps running: to remove it, use creel down ${key}`,
     );
@@ -48,8 +48,8 @@ export function pruning(
 }
 
 /**
- * Names the orphans that stay. Returns a warning for each service that seems renamed, and would run beside its former self on the same
- * data. Refuses that for a database.
+ * Warns about orphans that remain deployed. Returns a warning for each service that appears to be renamed, so that its old and
+ * new versions would write to the same data. Throws if that service is a database.
  */
 export function checkOrphans(
   { warn }: Context,
@@ -63,7 +63,7 @@ export function checkOrphans(
   const warnings: string[] = [];
   for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !factsIn(Labels).preStartOf)) {
     const sharedWith = (spec: StackServiceSpec) =>
-      writtenBy(spec).find((each) => writtenBy(orphan).includes(each));
+      writableSources(spec).find((each) => writableSources(orphan).includes(each));
     const sharing = wanted.filter(sharedWith);
     const renamed = sharing.find(
       (spec) => !deployed.includes(spec.Name) && programOf(spec) === programOf(orphan),
@@ -75,18 +75,18 @@ export function checkOrphans(
       );
       continue;
     }
-    const stays = `service ${orphan.Name} is no longer in the compose file but still writes to ${sharedWith(renamed)}`;
+    const conflict = `service ${orphan.Name} is no longer in the compose file but still writes to ${sharedWith(renamed)}`;
     const advice = "To replace the old service, use creel up --prune";
-    if (sharesDatabase(renamed, writtenBy(orphan)))
+    if (sharesDatabase(renamed, writableSources(orphan)))
       throw invalid(
-        `${stays}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
+        `${conflict}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
       );
-    warnings.push(`${stays}. The new service ${renamed.Name} runs the same program on that data. ${advice}`);
+    warnings.push(`${conflict}. The new service ${renamed.Name} runs the same program on that data. ${advice}`);
   }
   return warnings;
 }
 
-/** Whether a service keeps a database in one of these volumes or paths, by its image or by where it mounts them. */
+/** Guesses from the image and mount targets whether a service stores a database in one of `sources`. */
 function sharesDatabase({ Labels, TaskTemplate }: StackServiceSpec, sources: string[]): boolean {
   const shared = (TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Source }) =>
     sources.includes(Source ?? ""),
@@ -97,8 +97,8 @@ function sharesDatabase({ Labels, TaskTemplate }: StackServiceSpec, sources: str
   );
 }
 
-/** The volumes and paths that a service keeps writing to: a job ends. */
-function writtenBy({ Mode, TaskTemplate }: StackServiceSpec): string[] {
+/** The volumes and paths that a long-running service mounts writable. Empty for jobs and for services with 0 replicas. */
+function writableSources({ Mode, TaskTemplate }: StackServiceSpec): string[] {
   const mode: { Replicated?: { Replicas?: number }; Global?: object } = Mode;
   if (!mode.Global && (!mode.Replicated || mode.Replicated.Replicas === 0)) return [];
   return (TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source, ReadOnly }) =>

@@ -16,15 +16,15 @@ import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { checkOrphans, orphansOf, pruning } from "./orphans.ts";
 
-/** A deployment's request, and what the user should know before it is sent. */
+/** A deployment request, and the summary to show before it is sent. */
 export interface Plan {
   prepared: Prepared;
-  /** Without the values, which may need uploads. */
+  /** Excludes `Values`, which may need separate uploads. */
   body: DeployBody;
   summary: Summary;
 }
 
-/** Puts the request together, and compares it with what the stack has. */
+/** The plan stage of `up`: assembles the request and compares it with the deployed stack. */
 export async function plan(
   context: Context,
   project: Project,
@@ -34,7 +34,7 @@ export async function plan(
 ): Promise<Plan> {
   const { name, stack, keys, named, prune, source } = project;
   const prepared = await convert(context, project, cluster, release, o);
-  // a migration keeps such a proxy and its sites on one node
+  // These warnings do not apply to a migration, which keeps a proxy and its sites on one node.
   if (cluster.paths.Nodes.length > 1 && !cluster.takeover)
     for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
   recordKeptName(project, prepared, o);
@@ -67,7 +67,7 @@ export async function plan(
   return { prepared, body, summary };
 }
 
-/** Labels the services of a stack that keeps its name although `.env` has another one. */
+/** If the stack keeps its old name although `.env` sets another, records that in a label for `stackName` to find. */
 function recordKeptName(
   { name, stack: { nameInEnvFile } }: Project,
   { services }: Prepared,

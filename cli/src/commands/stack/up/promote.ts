@@ -1,4 +1,4 @@
-// `creel up --from`: brings the images that another environment runs to this one's cluster.
+// `creel up --from`: promotes the images that another environment runs to the target environment's cluster.
 import type { Service } from "@creel/shared/api/services";
 import type { Commit } from "@creel/shared/api/stacks";
 import { shortCommit } from "@creel/shared/commit";
@@ -17,10 +17,12 @@ import { ImageLookups, type ImageOptions, imageOnManager, tagForStack } from "..
 import { findServices } from "../objects.ts";
 import { commitOf } from "./commit.ts";
 
-/** One end of a promotion. */
+/** The source or target of a promotion. */
 type Side = Pick<Context, "client" | "warn"> & { environment: StackEnvironment };
 
-/** Finds the images for the services with these keys, and copies those that this cluster lacks. A plan gives them no tag. */
+/**
+ * Selects the images for the services in `keys`, and copies those missing from the target cluster. A dry run does not tag them.
+ */
 export async function promote(
   context: Context,
   stack: LoadedStack,
@@ -42,11 +44,11 @@ export async function promote(
   const images = new Map(containers.map(([name, { Image }]) => [name, Image]));
   const choice = chooseImages({ ...other, images }, environment.stack, stack.model, keys);
   for (const warning of choice.warnings) warn(warning);
-  if (choice.built.size > 0) warnOfOtherBuilds(source, stack, keys);
-  const own = await commitOf(stack.folder);
-  if (commit && own && commit.ID !== own.ID)
+  if (choice.built.size > 0) warnOfBuildDifferences(source, stack, keys);
+  const localCommit = await commitOf(stack.folder);
+  if (commit && localCommit && commit.ID !== localCommit.ID)
     warn(
-      `WARNING: the images of ${o.from} are from commit ${shortCommit(commit)}, and your compose files from ${shortCommit(own)}`,
+      `WARNING: the images of ${o.from} are from commit ${shortCommit(commit)}, and your compose files from ${shortCommit(localCommit)}`,
     );
 
   const built: Promotion["built"] = new Map();
@@ -54,19 +56,19 @@ export async function promote(
     const name = withDefaultTag(imageName(environment.stack, key, stack.model.services[key]?.image));
     const id = `${withoutDigest(name)}@${digestOf(image)}`;
     const before = await imageOnManager(client, name);
-    await copyUnless(async () => (await imageOnManager(client, id)) !== undefined, image, source, target);
-    // a tag that the image had already may be the user's
+    await copyImageIfMissing(async () => (await imageOnManager(client, id)) !== undefined, image, source, target);
+    // An existing tag may be the user's, so it must not become subject to the stack's cleanup.
     const hadTag = before !== undefined && before.Id === (await imageOnManager(client, id))?.Id;
     if (!o.isPlan && !hadTag) await tagForStack(client, id, name, environment.stack);
     built.set(key, { id, inputs: undefined });
   }
   for (const image of new Set(choice.named.values()))
-    await copyUnless(() => clusterFinds(context, image, o), image, source, target);
+    await copyImageIfMissing(() => isImageAvailable(context, image, o), image, source, target);
 
   const named = new Map(
     [...choice.named].map(([key, image]) => [clusterName(environment.stack, key), image]),
   );
-  // also those of hooks and of mounts
+  // Includes the images of hooks and image mounts.
   const all = containers.flatMap(([, { Image, Mounts }]) => [
     Image,
     ...(Mounts ?? []).flatMap(({ Type, Source }) => (Type === "image" && Source) || []),
@@ -78,7 +80,7 @@ export async function promote(
   return { built, pinned, commit };
 }
 
-function warnOfOtherBuilds({ environment, warn }: Side, stack: LoadedStack, keys: string[]): void {
+function warnOfBuildDifferences({ environment, warn }: Side, stack: LoadedStack, keys: string[]): void {
   const { name } = environment;
   try {
     const differences = buildDifferences(loadEnvironment(environment, { namesOnly: true }), stack, keys);
@@ -92,7 +94,7 @@ function warnOfOtherBuilds({ environment, warn }: Side, stack: LoadedStack, keys
   }
 }
 
-/** The services of an environment. Throws while they may be of different versions. */
+/** Fetches an environment's services and commit. Throws if a failed or unfinished update may have left mixed versions. */
 async function settledState({
   client,
   environment: { name, stack },
@@ -119,18 +121,18 @@ async function settledState({
 }
 
 /** Whether a node or the registry has the image. */
-async function clusterFinds(context: Context, image: string, o: ImageOptions): Promise<boolean> {
+async function isImageAvailable(context: Context, image: string, o: ImageOptions): Promise<boolean> {
   return "pinned" in (await new ImageLookups(context, [], o).resolve(image, "missing"));
 }
 
-/** Passes an image from one manager to the other through this machine, unless it is there. */
-async function copyUnless(
-  isThere: () => Promise<boolean>,
+/** Streams an image from the source manager to the target through this machine, unless the target has it. */
+async function copyImageIfMissing(
+  isPresent: () => Promise<boolean>,
   image: string,
   source: Side,
   target: Side,
 ): Promise<void> {
-  if (await isThere()) return;
+  if (await isPresent()) return;
   const [from, to] = [source.environment, target.environment];
   const fail = (cause: string) => invalid(`cannot copy ${image} from ${from.name} to ${to.name}: ${cause}`);
   target.warn(`Copying ${withoutDigest(image)} from ${from.name}`);
@@ -143,6 +145,6 @@ async function copyUnless(
   } finally {
     body.destroy();
   }
-  if (!(await isThere()))
+  if (!(await isPresent()))
     throw fail("its copy has another digest: let both clusters pull it from a registry");
 }

@@ -7,7 +7,7 @@ import { type FileOptions, loadFiles } from "../files.ts";
 
 type Options = FileOptions & { build?: boolean; from?: string; fromDocker?: unknown };
 
-/** The context of the build that will probably run first. A later one could be outdated by the time it is needed. */
+/** Preloads the context of the build expected to run first. Later contexts could be stale by the time they are needed. */
 export class ReadAhead {
   readonly #cancelled = new AbortController();
   #guess: { folder: string; file: string | undefined; opened: Promise<BuildContext | undefined> } | undefined;
@@ -15,7 +15,7 @@ export class ReadAhead {
   /** Starts reading, unless the daemon is local or no build is certain. */
   async start(context: Context, named: string[], o: Options): Promise<void> {
     if (o.build === false || o.from !== undefined || o.fromDocker) return;
-    // the login starts first
+    // Yield so that the SSH login starts first.
     await setImmediate();
     try {
       if (context.client.host.socketPath !== undefined) return;
@@ -34,7 +34,7 @@ export class ReadAhead {
     }
   }
 
-  /** The context, if this is the first build and the guess was right. */
+  /** Returns the preloaded context if this is the first build and the prediction was right. */
   async take(folder: string, file: string | undefined): Promise<BuildContext | undefined> {
     const guess = this.#guess;
     this.#guess = undefined;

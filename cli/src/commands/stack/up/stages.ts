@@ -10,7 +10,10 @@ import { ReadAhead } from "./read-ahead.ts";
 import { submit } from "./submit.ts";
 import { sendValues } from "./values.ts";
 
-/** Deploys the `named` services, or all. Each stage is the file of its name, and only the last changes a service. */
+/**
+ * Deploys the `named` services, or all, in five stages with a file each: load, inspect, build, plan and submit. Only submit
+ * changes services.
+ */
 export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
   const readAhead = new ReadAhead();
   void readAhead.start(context, named, o);
@@ -46,7 +49,9 @@ async function runStages(context: Context, named: string[], o: UpOptions): Promi
   });
 }
 
-/** The same stages for a project that migrates along. Options that select files or services do not apply to it. */
+/**
+ * Runs the stages up to plan for a connected project in the same migration. Options that select files or services do not apply.
+ */
 async function prepareConnected(given: Context, name: string, options: UpOptions): Promise<PreparedProject> {
   const context = { ...given, environment: undefined };
   const { dockerNode, isPlan, json, quiet, timeout, probation, strict, withRegistryAuth } = options;
@@ -60,7 +65,7 @@ async function prepareConnected(given: Context, name: string, options: UpOptions
     throw invalid("it runs on both Creel and Docker: stop its containers in Docker");
   const release = await build(context, project, cluster, o);
   const { prepared, body } = await plan(context, project, cluster, release, o);
-  // all projects share one request, which has no room for their files
+  // All projects share one request, so upload every value separately to keep it small.
   await sendValues(context, prepared.values, -1);
   return { name, prepared, body, takeover: cluster.takeover };
 }

@@ -74,7 +74,7 @@ async function deploy(
   o: UpOptions,
 ): Promise<void> {
   const { client, print, warn } = context;
-  const told = await askAboutDocker(context, name, prepared, body, o);
+  const printedWarnings = await askAboutDocker(context, name, prepared, body, o);
   const [response, earlyState] = await Promise.all([
     client.call("POST /creel/stacks/:name/deploy", { params: { name }, body }),
     // Saves a round trip if nothing changes. After an error, the state is read again below.
@@ -82,11 +82,11 @@ async function deploy(
   ]);
   const { Deployment, New, Warnings, Ineffective } = response;
   const changes = New ? Deployment.Changes : [];
-  for (const warning of Warnings) if (!told.includes(warning)) warn(warning);
-  tellOrigins(context, prepared, changes, o);
+  for (const warning of Warnings) if (!printedWarnings.includes(warning)) warn(warning);
+  printSources(context, prepared, changes, o);
   for (const change of changes) print(changeLine(change));
   warnOfIgnored(context, body, response);
-  // behind another deployment, its changes are known only when it begins
+  // A queued deployment's changes are not known until it starts.
   if (changes.length === 0 && !Deployment.Behind) print(`Nothing to change in stack ${name}`);
 
   const { outcome = {} } = o;
@@ -95,8 +95,8 @@ async function deploy(
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   const checkServices = async (): Promise<void> => {
     const state = earlyState ?? (await readStackState(client, name));
-    const ids = unready(context, state.services, prepared);
-    // the report takes the URLs from it, which saves a round trip
+    const ids = unreadyServiceIds(context, state.services, prepared);
+    // The report reuses this state for its URLs, which saves a round trip.
     if (ids.length === 0) outcome.state = state;
     await waitFor(context, ids, o);
   };
@@ -109,8 +109,8 @@ async function deploy(
   for (const problem of problems) warn(`WARNING: ${problem}`);
 }
 
-/** Says where the images and paths of the services that change are from. */
-function tellOrigins(
+/** Prints where the images and bind mounts of the changed services come from. */
+function printSources(
   { warn }: Context,
   { services, places, lookups, objects }: Prepared,
   changes: StackChange[],
@@ -119,10 +119,10 @@ function tellOrigins(
   const changing = services.filter(({ Spec }) => changes.some(({ Name }) => Name === Spec.Name));
   for (const { Spec } of changing) {
     const { Image } = Spec.TaskTemplate.ContainerSpec;
-    const now = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate.ContainerSpec
+    const deployedImage = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate.ContainerSpec
       .Image;
-    const hasTagMoved = now !== undefined && withoutDigest(now) === withoutDigest(Image);
-    if (Image !== now && (verbose || hasTagMoved)) lookups.tellSource(Image);
+    const hasTagMoved = deployedImage !== undefined && withoutDigest(deployedImage) === withoutDigest(Image);
+    if (Image !== deployedImage && (verbose || hasTagMoved)) lookups.tellSource(Image);
   }
   for (const place of places) {
     const isUsual = place.shown.startsWith("/") && place.note === "is mounted from the nodes";
@@ -131,8 +131,8 @@ function tellOrigins(
   }
 }
 
-/** The ids of the services that are not as their last deployment has left them. Optional ones are only named. */
-function unready({ warn }: Context, all: Service[], { services }: Prepared): string[] {
+/** The IDs of the services with a wrong task count or an unfinished update. Optional services only cause a warning. */
+function unreadyServiceIds({ warn }: Context, all: Service[], { services }: Prepared): string[] {
   const found = all
     .filter(({ Spec }) => services.some((each) => each.Spec.Name === Spec.Name))
     .filter(({ Spec }) => !Spec.Mode.ReplicatedJob && !Spec.Mode.GlobalJob)

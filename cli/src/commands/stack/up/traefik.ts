@@ -3,7 +3,7 @@ import type { Context } from "../../../context.ts";
 import { policyOfService } from "../../../policy.ts";
 import { isTraefik, traefikLabels } from "../../../traefik/convert.ts";
 
-/** Warns of services that only have Traefik's labels, in a cluster in which nothing reads those. */
+/** Warns about services that are routed only by Traefik labels, if the cluster runs no Traefik. */
 export async function warnOfTraefikLabels(
   context: Context,
   { services }: Model,
