@@ -99,7 +99,7 @@ export function build(command: Command, bind: Bind): void {
     .option("--iidfile <file>", "write the image ID to this file")
     .option("--network <network>", "network for RUN instructions: NAME, host or none")
     .option("--add-host <name:address>", "add an /etc/hosts entry for RUN instructions", collect);
-  limits(command);
+  addLimitOptions(command);
   command.action(bind(run));
   examples(
     command,
@@ -110,8 +110,8 @@ export function build(command: Command, bind: Bind): void {
   );
 }
 
-/** The limits of RUN commands. */
-function limits(command: Command): void {
+/** Adds the resource limit options for RUN instructions. */
+function addLimitOptions(command: Command): void {
   command
     .option("-m, --memory <bytes>", "memory limit for RUN instructions", parseSize)
     .option(
@@ -129,10 +129,10 @@ function limits(command: Command): void {
     .option("--cgroup-parent <cgroup>", "parent cgroup for RUN instructions");
 }
 
-async function run(context: Context, where: string, o: BuildOptions): Promise<void> {
+async function run(context: Context, location: string, o: BuildOptions): Promise<void> {
   if (o.iidfile !== undefined) rmSync(o.iidfile, { force: true });
   const attachables = { secrets: new Map(o.secret?.map(readSecret)), agents: new Map(o.ssh?.map(findAgent)) };
-  const source = await openContext(where, o.file, {
+  const source = await openContext(location, o.file, {
     maySync: !o.compress && context.client.host.socketPath === undefined,
   });
   // An error destroys the last stream, whose reader reports it.
@@ -142,37 +142,37 @@ async function run(context: Context, where: string, o: BuildOptions): Promise<vo
   if (o.quiet) context.print(image);
 }
 
-/** What a build exchanges with the client while it runs. */
-interface Exchange {
+/** The client-side inputs, output settings and callbacks of a build. */
+interface BuildIO {
   attachables: Attachables;
-  /** Where the output goes unless it is drawn on a terminal. */
+  /** The destination of plain output. The live display does not use it. */
   output?: NodeJS.WriteStream;
   /** Shows only the steps that run or fail. */
   isBrief?: boolean;
   observe?: (text: string) => void;
-  /** Gets the digest of each further context that is a directory. */
+  /** Called with the digest of each named context that is a local directory. */
   onContext?: (name: string, digest: string) => void;
 }
 
-/** Has the daemon build an image, shows that, and returns its id. */
+/** Runs a build on the daemon, displays its progress and returns the image ID. */
 export async function sendBuild(
   context: Context,
   source: BuildContext,
   o: BuildOptions,
-  exchange: Exchange,
+  io: BuildIO,
 ): Promise<string> {
-  const { attachables } = exchange;
+  const { attachables } = io;
   if (!source.sync && attachables.secrets.size + attachables.agents.size === 0)
-    return await requestBuild(context, source, o, undefined, exchange);
+    return await requestBuild(context, source, o, undefined, io);
   const { openSession } = await import("./session.ts");
   const id = randomUUID();
   // The daemon waits for a build's session, so both requests are sent at once.
   const opening = openSession(context.client, id, { ...attachables, sync: source.sync });
   try {
-    const [image] = await Promise.all([requestBuild(context, source, o, id, exchange), opening]);
+    const [image] = await Promise.all([requestBuild(context, source, o, id, io), opening]);
     return image;
   } finally {
-    // a failure to open it is reported above
+    // A failure to open the session is thrown above.
     opening.then((session) => session.close()).catch(() => {});
   }
 }
@@ -182,7 +182,7 @@ async function requestBuild(
   source: BuildContext,
   o: BuildOptions,
   session: string | undefined,
-  { output = process.stdout, isBrief = false, observe, onContext }: Omit<Exchange, "attachables">,
+  { output = process.stdout, isBrief = false, observe, onContext }: Omit<BuildIO, "attachables">,
 ): Promise<string> {
   const buildcontexts = o.buildContext?.length
     ? JSON.stringify(await namedContexts(context, o, onContext))
@@ -210,19 +210,22 @@ async function requestBuild(
   return await followBuild(response, isBrief ? new BriefDisplay(display) : display, observe);
 }
 
-/** The sources of `--build-context` by name. A request has only one archive, so each directory is made an image first. */
+/**
+ * Maps each `--build-context` name to its source. A request can carry only one archive, so each directory is first built into
+ * an image.
+ */
 async function namedContexts(
   context: Context,
   { buildContext = [], platform }: BuildOptions,
-  onContext: Exchange["onContext"],
+  onContext: BuildIO["onContext"],
 ): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const option of buildContext) {
-    const [name, where] = option.split(/=(.*)/s);
-    if (!name || !where) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
-    found[name] = where;
-    if (/^([a-z-]+:\/\/|git@)/.test(where)) continue;
-    const files = await openFiles(where);
+    const [name, location] = option.split(/=(.*)/s);
+    if (!name || !location) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
+    found[name] = location;
+    if (/^([a-z-]+:\/\/|git@)/.test(location)) continue;
+    const files = await openFiles(location);
     const image = await requestBuild(
       context,
       files,
@@ -236,7 +239,7 @@ async function namedContexts(
   return found;
 }
 
-/** Shows how much of the context has been sent. Returns the function that ends this. */
+/** Shows the progress of the context upload. Returns a function that stops the display. */
 function showUpload(source: BuildContext, isBrief: boolean): () => void {
   const lines = new StatusLines(false);
   const text = () => `Sending the build context  ${humanSize(source.bytes())}`;

@@ -15,11 +15,11 @@ const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
 /** The context of a build, as it is sent to the daemon. */
 export interface BuildContext {
-  /** The URL from which the daemon takes it; empty if it is `body`. */
+  /** The URL that the daemon fetches the context from, "client-session" with `sync`, or empty if `body` is the context. */
   remote: string;
   /** A tar archive, or a Dockerfile alone. */
   body: Readable | undefined;
-  /** The daemon requests the files that it lacks, and `body` is an archive with only the Dockerfile. */
+  /** If set, the daemon requests only changed files, and `body` is an archive with just the Dockerfile. */
   sync?: FileSync;
   /** The Dockerfile's path in the context; empty for the default. */
   dockerfile: string;
@@ -27,70 +27,70 @@ export interface BuildContext {
   source: { name: string; text: string } | undefined;
   /** The size of the files sent so far. */
   bytes(): number;
-  /** Of the files of a directory, once they are sent; without their times. */
+  /** The digest of a directory's files, excluding timestamps. Valid once they have been sent. */
   digest?(): string;
 }
 
 interface SyncOptions {
-  /** The daemon is on another machine, so it should get only the changes of a large directory. */
+  /** Allow incremental transfer of a large directory. Set when the daemon is remote. */
   maySync?: boolean;
-  /** Stops reading such a directory. */
+  /** Aborts indexing the directory. */
   signal?: AbortSignal;
 }
 
 /** Opens the context that `creel build` names: a directory, a URL, or `-` for standard input; `file` is the option --file. */
 export async function openContext(
-  where: string,
+  location: string,
   file: string | undefined,
   options: SyncOptions = {},
 ): Promise<BuildContext> {
-  const other = { source: undefined, bytes: () => 0, dockerfile: file ?? "" };
-  if (where === "-") {
+  const defaults = { source: undefined, bytes: () => 0, dockerfile: file ?? "" };
+  if (location === "-") {
     if (file === "-") throw invalid("standard input cannot be both the context and the Dockerfile");
     if (process.stdin.isTTY)
       throw invalid("standard input is a terminal: pipe in a Dockerfile or an archive");
-    return { ...other, remote: "", body: process.stdin };
+    return { ...defaults, remote: "", body: process.stdin };
   }
-  if (existsSync(where)) {
-    if (!statSync(where).isDirectory())
+  if (existsSync(location)) {
+    if (!statSync(location).isDirectory())
       throw invalid(
-        `the context ${where} is not a directory: pass the directory, and select the Dockerfile with -f`,
+        `the context ${location} is not a directory: pass the directory, and select the Dockerfile with -f`,
       );
-    const path = file === "-" ? undefined : findDockerfile(realpathSync(where), file);
+    const path = file === "-" ? undefined : findDockerfile(realpathSync(location), file);
     return openDirectory(
-      where,
+      location,
       path,
       path === undefined ? await buffer(process.stdin) : readFileSync(path),
       options,
     );
   }
-  if (!URL_PREFIX.test(where)) throw invalid(`the context ${where} does not exist`);
+  if (!URL_PREFIX.test(location)) throw invalid(`the context ${location} does not exist`);
   if (file === "-") throw invalid("a Dockerfile on standard input needs a directory as context, not a URL");
-  return { ...other, remote: where, body: undefined };
+  return { ...defaults, remote: location, body: undefined };
 }
 
-/** The context of an image with nothing but the files of a directory. */
-export function openFiles(where: string): Promise<BuildContext> {
-  if (!statSync(where, { throwIfNoEntry: false })?.isDirectory())
-    throw invalid(`the context ${where} is not a directory`);
-  return openDirectory(where, undefined, Buffer.from("FROM scratch\nCOPY . /\n"));
+/** A context that builds an image containing only the files of a directory. */
+export function openFiles(location: string): Promise<BuildContext> {
+  if (!statSync(location, { throwIfNoEntry: false })?.isDirectory())
+    throw invalid(`the context ${location} is not a directory`);
+  return openDirectory(location, undefined, Buffer.from("FROM scratch\nCOPY . /\n"));
 }
 
-/** `saved`: the Dockerfile, which is at `path` if it is a file. */
+/** `path` is the Dockerfile's location, or undefined if its content did not come from a file. */
 async function openDirectory(
-  where: string,
+  location: string,
   path: string | undefined,
-  saved: Buffer,
+  dockerfileContent: Buffer,
   { maySync, signal }: SyncOptions = {},
 ): Promise<BuildContext> {
-  const root = realpathSync(where);
-  const { text } = decodeText(saved);
-  const own = path === undefined ? "" : `${path}.dockerignore`;
-  const ignoreFile = [own, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));
+  const root = realpathSync(location);
+  const { text } = decodeText(dockerfileContent);
+  const specificIgnoreFile = path === undefined ? "" : `${path}.dockerignore`;
+  const ignoreFile = [specificIgnoreFile, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));
   const ignored = ignoreFile === undefined ? "" : readFileSync(ignoreFile);
   const inside = path === undefined ? "../" : relative(root, path).replaceAll(sep, "/");
   const isInside = !inside.startsWith("../") && !isAbsolute(inside);
-  // the name depends on the text alone, so that the same build finds its steps in the cache
+  // The name depends only on the content, so that repeated builds hit the cache.
   const hidden = `.dockerfile.${createHash("sha256").update(text).digest("hex").slice(0, 16)}`;
   const dockerfile = isInside ? inside : hidden;
   const context: DirectoryContext = {
@@ -100,7 +100,7 @@ async function openDirectory(
     needed: new Set([dockerfile, `${dockerfile}.dockerignore`, ".dockerignore"]),
     more: isInside
       ? {}
-      : { [hidden]: saved, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
+      : { [hidden]: dockerfileContent, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
   };
   const hash = createHash("sha256");
   const common = {
@@ -114,7 +114,7 @@ async function openDirectory(
     return {
       ...common,
       remote: "client-session",
-      body: definitionArchive(dockerfile, saved),
+      body: definitionArchive(dockerfile, dockerfileContent),
       sync,
       bytes: () => sync.bytes,
     };
@@ -127,7 +127,10 @@ async function openDirectory(
   return { ...common, remote: "", body: Readable.from(archive), bytes: () => writer?.bytes ?? 0 };
 }
 
-/** Saves the daemon the round trips for these files. The ignore file is empty, because the client has applied its patterns. */
+/**
+ * An archive of the Dockerfile and its ignore file, which saves the daemon from requesting them. The ignore file is empty
+ * because the client has already applied the patterns.
+ */
 function definitionArchive(dockerfile: string, content: Buffer): Readable {
   return Readable.from(
     writeTar(async (sink) => {

@@ -7,12 +7,12 @@ import type { ArchiveWriter } from "../container/cp/pack.ts";
 /** A directory as the context of a build. */
 export interface DirectoryContext {
   root: string;
-  /** Its path in the context. */
+  /** The Dockerfile's path within the context. */
   dockerfile: string;
   ignore: IgnorePatterns;
   /** Files that the daemon needs even if they are excluded. */
   needed: Set<string>;
-  /** Files that are not in the directory, by name. */
+  /** Generated files to add to the context, by name. */
   more: Record<string, string | Buffer>;
 }
 
@@ -22,16 +22,16 @@ export interface ContextFile {
   stat: Stats;
 }
 
-/** Lists what is not excluded. A directory comes before its content. */
+/** Lists the entries that the ignore patterns do not exclude. A directory precedes its contents. */
 export function filesOf({ root, ignore, needed }: DirectoryContext): ContextFile[] {
   const files: ContextFile[] = [];
   const hasNeeded = (directory: string): boolean =>
     [...needed].some((each) => each.startsWith(`${directory}/`));
-  function visit(directory: string, above?: IgnoreResult): void {
+  function visit(directory: string, parentResult?: IgnoreResult): void {
     for (const child of namesIn(join(root, directory)).sort()) {
       const name = directory === "" ? child : `${directory}/${child}`;
       const stat = lstatSync(fsPath(`${root}/${name}`));
-      const result = ignore.match(name, above);
+      const result = ignore.match(name, parentResult);
       const isIncluded = !result.excluded || needed.has(name);
       const count = files.push({ name, stat });
       if (stat.isDirectory() && (!result.excluded || hasNeeded(name) || ignore.mayContainIncluded(name)))
@@ -44,7 +44,7 @@ export function filesOf({ root, ignore, needed }: DirectoryContext): ContextFile
   return files;
 }
 
-/** Passes these files of a context to `writer`, and then those that are not on disk. */
+/** Writes `files` to the archive, followed by the generated files. */
 export async function writeContext(
   writer: ArchiveWriter,
   { root, more }: DirectoryContext,

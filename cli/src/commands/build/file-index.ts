@@ -9,19 +9,19 @@ import type { EntrySink } from "../container/cp/tar.ts";
 import type { Header } from "../container/cp/tar-header.ts";
 import { type ContextFile, type DirectoryContext, writeContext } from "./directory.ts";
 
-const FILES_PER_TURN = 200;
+const FILES_PER_YIELD = 200;
 const SLASH = 0x2f;
 const MAX_ASCII = 0x7f;
 
 /** A file of a context. */
 export interface IndexedFile extends Pick<Header, "name" | "type" | "mode" | "size" | "linkname"> {
-  /** The modification time. */
+  /** The modification time, in Unix seconds. */
   seconds: number;
   /** The CRC-32 of its content. */
   checksum: number;
 }
 
-/** Returns the files in FileSync's order. `hash` gets what it would get from an archive of them. */
+/** Returns the files in FileSync order. Updates `hash` exactly as archiving the same files would. */
 export async function indexFiles(
   context: DirectoryContext,
   files: ContextFile[],
@@ -46,8 +46,8 @@ export async function indexFiles(
   const writer = new ArchiveWriter(add, { owners: false, hash });
   const buffer = Buffer.allocUnsafe(MAX_SMALL_FILE);
   for (const { name, stat } of files) {
-    // requests go on meanwhile
-    if (indexed.length % FILES_PER_TURN === 0) await setImmediate();
+    // Yield to the event loop, so that pending requests make progress.
+    if (indexed.length % FILES_PER_YIELD === 0) await setImmediate();
     signal?.throwIfAborted();
     const path = `${context.root}/${name}`;
     if (!stat.isFile() || stat.nlink > 1 || stat.size > MAX_SMALL_FILE) {

@@ -1,5 +1,5 @@
-// Shortens a context's list of files by the directories that the daemon already has. The daemon stores the summary of the last
-// list, so the client keeps no state.
+// Omits unchanged directories from a context's file list. The daemon stores a summary (directory digests) of the previous list
+// and sends it back, so the client keeps no state.
 import { hash } from "node:crypto";
 import type { IndexedFile } from "./file-index.ts";
 
@@ -7,7 +7,7 @@ import type { IndexedFile } from "./file-index.ts";
 const MAX_DIGESTS = 700;
 /** 132 bits. */
 const DIGEST_LENGTH = 22;
-/** Begins every summary, because an empty one counts as none. */
+/** A prefix that keeps a summary non-empty, because an empty one is treated as absent. */
 const FORMAT = "1";
 
 /** An entry of a list. The content of an unchanged directory is omitted. */
@@ -33,7 +33,7 @@ export class FileList {
     this.summary = [FORMAT, ...largest.map(({ digest }) => digest)].join(".");
   }
 
-  /** The list for a daemon that has the files of an earlier summary. */
+  /** Lists the files, skipping the contents of directories whose digest is in the earlier `summary`. */
   since(summary: string): ListedFile[] {
     const known = new Set(summary.split("."));
     const listed: ListedFile[] = [];
@@ -48,7 +48,7 @@ export class FileList {
   }
 }
 
-/** Leaves out directories with hard links: their files can change through a name in another directory. */
+/** Computes each directory's digest. Skips directories with hard links, whose files can change through a link elsewhere. */
 function subtreesOf(files: IndexedFile[]): Map<IndexedFile, Subtree> {
   const targets = new Set(files.filter(({ type }) => type === "link").map(({ linkname }) => linkname));
   const subtrees = new Map<IndexedFile, Subtree>();

@@ -10,7 +10,7 @@ import type { IndexedFile } from "./file-index.ts";
 import { FileList, type ListedFile } from "./file-list.ts";
 import { type Call, encode, type Fields } from "./grpc.ts";
 
-/** A smaller archive is sent sooner than the round trips of a session are over. */
+/** Below this size, sending a full archive is faster than the round trips of a session. */
 const MIN_BYTES = 2 << 20;
 const TAR_HEADER_BYTES = 512;
 const CHUNK_BYTES = 256 << 10;
@@ -23,7 +23,10 @@ const PACKET = { type: 1, stat: 2, id: 3, data: 4, summary: 1000 };
 const STAT = { path: 1, mode: 2, size: 5, modTime: 6, linkname: 7, unchanged: 1000 };
 const TYPE = { request: 1, data: 2, finished: 3, error: 4 };
 
-/** Whether a context is large enough, and has no special files, nor links among the files that define the build. */
+/**
+ * Whether to sync incrementally: the context must be large enough, have no FIFOs or devices, and its Dockerfile and ignore
+ * files must not be links.
+ */
 export function shouldSync({ needed }: DirectoryContext, files: ContextFile[]): boolean {
   const isOrdinary = ({ name, stat }: ContextFile): boolean =>
     needed.has(name)
@@ -37,12 +40,12 @@ export function shouldSync({ needed }: DirectoryContext, files: ContextFile[]): 
 export class FileSync {
   readonly #context: DirectoryContext;
   readonly #files: IndexedFile[];
-  /** What the build's steps see. */
+  /** The files that build steps can access. */
   readonly #visible: FileList;
   readonly #hidden: string[];
-  /** The name of the daemon's copy. */
+  /** Identifies the daemon's cached copy. */
   readonly key: string;
-  /** Of the contents sent so far. */
+  /** The size of the file contents sent so far. */
   bytes = 0;
 
   constructor(context: DirectoryContext, files: IndexedFile[]) {

@@ -1,4 +1,4 @@
-// The little of gRPC that a build session needs. @grpc/grpc-js would slow down the client's start.
+// A minimal gRPC codec for build sessions. Loading @grpc/grpc-js would slow down CLI startup.
 import type { IncomingHttpHeaders } from "node:http2";
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
@@ -7,11 +7,11 @@ const PREFIX_BYTES = 5;
 /** The fields of a protobuf message by their numbers. */
 export type Fields = Record<number, Uint8Array | number | bigint | undefined>;
 
-/** A call, as its server sees it. */
+/** The server side of a gRPC call. */
 export interface Call {
   headers: IncomingHttpHeaders;
   requests: AsyncGenerator<Fields>;
-  /** Resolves when the connection takes more. */
+  /** Resolves when the connection can accept more data. */
   send(messages: Fields[]): Promise<void>;
 }
 
@@ -42,7 +42,7 @@ export function bytesOf(field: Fields[number]): Buffer {
   return typeof field === "object" ? Buffer.from(field) : Buffer.alloc(0);
 }
 
-/** Messages as they are written to a stream. */
+/** Encodes messages with gRPC's length prefix. */
 export function framed(messages: Fields[]): Buffer {
   return Buffer.concat(
     messages.map(encode).flatMap((message) => {
@@ -53,7 +53,7 @@ export function framed(messages: Fields[]): Buffer {
   );
 }
 
-/** The messages of a stream. */
+/** Decodes a stream of length-prefixed messages. */
 export async function* messagesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Fields> {
   let pending: Buffer = Buffer.alloc(0);
   for await (const chunk of stream) {

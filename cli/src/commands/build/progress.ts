@@ -10,7 +10,7 @@ import { jsonLines } from "../../rest/client.ts";
 type BuildMessage = ProgressLine & { aux?: { ID?: string } };
 
 /** How much of a step's output is shown if it fails, in lines. */
-const MAX_OUTPUT = 200;
+const MAX_OUTPUT_LINES = 200;
 const REDRAW_MS = 200;
 const STEP = /^Step (\d+)\/(\d+) : ([\s\S]*)\n$/;
 const RESULT = /^ ---> ([0-9a-f]{12})?\n$/;
@@ -18,7 +18,7 @@ const CACHED = " ---> Using cache\n";
 const SUMMARY = /^Successfully (built|tagged) \S+\n$/;
 const BASE_STEP = /^Step \S+ : FROM\s/i;
 
-/** Shows a build. */
+/** Renders build progress. */
 export interface BuildDisplay {
   message(message: BuildMessage): void;
   /** Announces a step that may be cached. If it runs, its heading follows as a message. */
@@ -51,7 +51,7 @@ export async function followBuild(
   return image;
 }
 
-/** All output, as the daemon sends it. */
+/** Prints the daemon's output as plain text. */
 export class PlainDisplay implements BuildDisplay {
   readonly #write: (text: string) => unknown;
   readonly #colour: boolean;
@@ -72,7 +72,7 @@ export class PlainDisplay implements BuildDisplay {
 export class BriefDisplay implements BuildDisplay {
   readonly #display: BuildDisplay;
   /** The current step's heading, until the step is known to run. */
-  #held: string | undefined;
+  #deferredHeading: string | undefined;
   #isShown = false;
 
   constructor(display: BuildDisplay) {
@@ -82,16 +82,16 @@ export class BriefDisplay implements BuildDisplay {
   message(message: BuildMessage): void {
     const { stream = "" } = message;
     if (STEP.test(stream)) {
-      this.#held = stream;
+      this.#deferredHeading = stream;
       this.#isShown = false;
       this.#display.pending?.(stream);
     } else if (stream === CACHED && !this.#isShown) {
-      this.#held = undefined;
+      this.#deferredHeading = undefined;
     } else if (RESULT.test(stream)) {
-      // a base image is never reported as cached; a download has shown its step already
-      if (!BASE_STEP.test(this.#held ?? "")) this.#show();
+      // FROM steps are never reported as cached. If the image was pulled, the step is already shown.
+      if (!BASE_STEP.test(this.#deferredHeading ?? "")) this.#show();
       if (this.#isShown) this.#display.message(message);
-      this.#held = undefined;
+      this.#deferredHeading = undefined;
       this.#isShown = false;
     } else if (this.#isShown || !SUMMARY.test(stream)) {
       if (!withoutColours(stream).startsWith("[Warning]")) this.#show();
@@ -105,19 +105,19 @@ export class BriefDisplay implements BuildDisplay {
   }
 
   #show(): void {
-    if (this.#held === undefined) return;
-    this.#display.message({ stream: this.#held });
-    this.#held = undefined;
+    if (this.#deferredHeading === undefined) return;
+    this.#display.message({ stream: this.#deferredHeading });
+    this.#deferredHeading = undefined;
     this.#isShown = true;
   }
 }
 
-/** Nothing, unless the build fails: then the end of its output, on standard error. */
+/** Prints nothing unless the build fails, then prints the last lines of output to stderr. */
 export class QuietDisplay implements BuildDisplay {
   #output = "";
 
   message({ stream }: BuildMessage): void {
-    this.#output = lastLines(this.#output + (stream ?? ""), MAX_OUTPUT);
+    this.#output = lastLines(this.#output + (stream ?? ""), MAX_OUTPUT_LINES);
   }
 
   end(failed: boolean): void {
@@ -139,7 +139,7 @@ export class LiveDisplay implements BuildDisplay {
   readonly #lines = new StatusLines(false);
   readonly #timer = setInterval(() => this.#draw(), REDRAW_MS);
   #step: Step | undefined;
-  /** Drawn while it lasts, but leaves no line. */
+  /** A step that may turn out to be cached. It is shown only while in progress. */
   #pending: Step | undefined;
 
   pending(heading: string): void {
@@ -163,7 +163,7 @@ export class LiveDisplay implements BuildDisplay {
       logOutput().write(stream);
     } else if (stream === CACHED) step.cached = true;
     else if (RESULT.test(stream)) this.#finish();
-    else step.output = lastLines(step.output + stream, MAX_OUTPUT);
+    else step.output = lastLines(step.output + stream, MAX_OUTPUT_LINES);
   }
 
   end(failed: boolean): void {
@@ -178,8 +178,8 @@ export class LiveDisplay implements BuildDisplay {
     const step = this.#step;
     if (!step) return;
     this.#step = undefined;
-    const result = failed ? paint("red", "failed") : step.cached ? "cached" : seconds(step);
-    this.#lines.finish([line(step, result)]);
+    const result = failed ? paint("red", "failed") : step.cached ? "cached" : formatElapsed(step);
+    this.#lines.finish([formatStep(step, result)]);
   }
 
   #draw(): void {
@@ -192,7 +192,7 @@ export class LiveDisplay implements BuildDisplay {
           .split(/[\n\r]/)
           .at(-1)!,
       ) || step.transfer;
-    this.#lines.show(line(step, seconds(step)), last === "" ? [] : [last]);
+    this.#lines.show(formatStep(step, formatElapsed(step)), last === "" ? [] : [last]);
   }
 }
 
@@ -202,14 +202,14 @@ function stepOf(heading: string): Step {
   return { title, startedAt: Date.now(), cached: false, output: "", transfer: "" };
 }
 
-/** A step's line: the title is cut if the terminal is too narrow, the result is not. */
-function line({ title }: Step, result: string): string {
+/** Formats a step's line, truncating the title to fit the terminal. */
+function formatStep({ title }: Step, result: string): string {
   const width = (process.stdout.columns || 80) - withoutColours(result).length - 3;
   const shown = title.length > width ? `${title.slice(0, Math.max(0, width - 1))}…` : title;
   return `${shown}  ${result}`;
 }
 
-function seconds({ startedAt }: Step): string {
+function formatElapsed({ startedAt }: Step): string {
   return `${((Date.now() - startedAt) / 1000).toFixed(1)}s`;
 }
 

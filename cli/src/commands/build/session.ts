@@ -9,23 +9,22 @@ import type { FileSync } from "./file-sync.ts";
 import { bytesOf, type Call, type Fields, framed, messagesOf } from "./grpc.ts";
 
 const PREFIX = "x-docker-expose-session-";
-/** gRPC's codes. */
+/** gRPC status codes. */
 const [OK, NOT_FOUND, UNIMPLEMENTED, UNAVAILABLE] = [0, 5, 12, 14];
 const SERVING = 1;
-/** Many small files are written in one go. */
+/** Writes wait for a flush only above this size, so that small files are batched. */
 const MAX_BUFFERED = 1 << 20;
 
-/** What a session serves. */
-type Served = Attachables & { sync?: FileSync | undefined };
-/** Returns the call's status. */
-type Method = (call: Call, served: Served) => Promise<number>;
+type SessionResources = Attachables & { sync?: FileSync | undefined };
+/** Handles a call and returns its gRPC status code. */
+type MethodHandler = (call: Call, resources: SessionResources) => Promise<number>;
 
 /** The first field of a call's only request. */
-async function idIn(requests: Call["requests"]): Promise<string> {
+async function readRequestId(requests: Call["requests"]): Promise<string> {
   return bytesOf((await requests.next()).value?.[1]).toString();
 }
 
-const METHODS: Record<string, Method> = {
+const METHODS: Record<string, MethodHandler> = {
   async "/grpc.health.v1.Health/Check"({ send }) {
     await send([{ 1: SERVING }]);
     return OK;
@@ -35,12 +34,12 @@ const METHODS: Record<string, Method> = {
     return sync ? OK : NOT_FOUND;
   },
   async "/moby.buildkit.secrets.v1.Secrets/GetSecret"({ requests, send }, { secrets }) {
-    const secret = secrets.get(await idIn(requests));
+    const secret = secrets.get(await readRequestId(requests));
     if (secret) await send([{ 1: secret }]);
     return secret ? OK : NOT_FOUND;
   },
   async "/moby.sshforward.v1.SSH/CheckAgent"({ requests, send }, { agents }) {
-    if (!agents.has(await idIn(requests))) return NOT_FOUND;
+    if (!agents.has(await readRequestId(requests))) return NOT_FOUND;
     await send([{}]);
     return OK;
   },
@@ -59,27 +58,28 @@ const METHODS: Record<string, Method> = {
 };
 
 /** Opens a session, which a build names by its id. */
-export async function openSession(client: Client, id: string, served: Served): Promise<{ close(): void }> {
+export async function openSession(client: Client, id: string, resources: SessionResources): Promise<{ close(): void }> {
   const { socket, head } = await client
     .with({
       upgrade: "h2c",
       [`${PREFIX}uuid`]: id,
-      [`${PREFIX}sharedkey`]: served.sync?.key ?? "",
+      [`${PREFIX}sharedkey`]: resources.sync?.key ?? "",
       [`${PREFIX}grpc-method`]: Object.keys(METHODS).join(),
     })
     .upgrade("POST /session");
   socket.on("error", () => {}).unshift(head);
-  // Given a TLS socket, the server would look for HTTP/2 in its handshake, where the upgrade has not put it.
+  // Wrap the socket in a plain stream. On a TLS socket the server would require HTTP/2 to be negotiated by ALPN, which an HTTP
+  // upgrade does not do.
   const [near, plain] = duplexPair();
   socket.pipe(near).pipe(socket);
   socket.on("close", () => plain.destroy());
   createServer()
-    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, served))
+    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, resources))
     .emit("connection", plain);
   return { close: () => socket.destroy() };
 }
 
-async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, served: Served): Promise<void> {
+async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, resources: SessionResources): Promise<void> {
   stream.on("error", () => {});
   if (stream.closed) return;
   stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
@@ -90,7 +90,7 @@ async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, se
       if (stream.writableLength < MAX_BUFFERED) resolve();
     });
   const requests = messagesOf(stream.iterator({ destroyOnReturn: false }));
-  const called = METHODS[headers[":path"]!]?.({ requests, headers, send }, served);
+  const called = METHODS[headers[":path"]!]?.({ requests, headers, send }, resources);
   // the builder reports the status with the step that needed the call
   const status = (await called?.catch(() => UNAVAILABLE)) ?? UNIMPLEMENTED;
   stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": status })).end();

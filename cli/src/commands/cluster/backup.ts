@@ -24,14 +24,14 @@ export function backup(command: Command, bind: Bind): void {
   command.argument("<file>", "file to create or overwrite, with mode 0600; - for stdout").action(
     bind(async ({ client, print }: Context, path: string) => {
       if (path === "-") return await writeArchive(path, () => client.open("GET /creel/backup"));
-      const next = `${path}.${process.pid}`;
-      const file = openSync(next, "wx", 0o600);
+      const temporaryPath = `${path}.${process.pid}`;
+      const file = openSync(temporaryPath, "wx", 0o600);
       try {
         for await (const chunk of await client.open("GET /creel/backup")) writeAll(file, chunk as Buffer);
         fsyncSync(file);
-        renameSync(next, path);
+        renameSync(temporaryPath, path);
       } catch (error) {
-        rmSync(next, { force: true });
+        rmSync(temporaryPath, { force: true });
         throw error;
       } finally {
         closeSync(file);
@@ -63,12 +63,12 @@ export function restore(command: Command, bind: Bind): void {
           const data = readInput(path);
           if ([path, passwordFile].includes("-") && isLocked(data))
             throw invalid("this backup needs the unlock key on stdin: use a file instead of -");
-          const key: Record<string, string> = isLocked(data) ? { "x-unlock-key": await readKey() } : {};
+          const headers: Record<string, string> = isLocked(data) ? { "x-unlock-key": await readKey() } : {};
           if (passwordFile !== undefined)
-            key["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
+            headers["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
           const request = { query: o, body: Readable.from(data) };
           const { NodeID } = await client
-            .with(key)
+            .with(headers)
             .call(rehearse ? "POST /creel/rehearse" : "POST /creel/restore", request);
           print(`Cluster restored: this node (${NodeID}) is its only manager.`);
           print(
@@ -90,13 +90,13 @@ function writeAll(file: number, chunk: Buffer): void {
   for (let written = 0; written < chunk.length; ) written += writeSync(file, chunk, written);
 }
 
-/** Whether the file is a backup that needs the unlock key: its first line says so. */
+/** Whether the backup's first line marks it as encrypted with the unlock key. */
 function isLocked(data: Buffer): boolean {
   try {
     const [line = ""] = data.toString("utf8", 0, 4096).split("\n");
     return (JSON.parse(line) as { locked?: boolean }).locked === true;
   } catch {
-    // the restore says what is wrong with a file that is no backup
+    // Not a valid backup; the restore request reports why.
     return false;
   }
 }

@@ -1,3 +1,5 @@
+// Creates a cluster from machines reached over SSH. Rerunning the command resumes an interrupted run.
+
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import { isPublic } from "@creel/shared/public-address";
@@ -39,24 +41,24 @@ import { sshAddress } from "../../ssh/address.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
 import { type NetworkSettings, networkOptions, requireNetworkSettings } from "../swarm/settings.ts";
 
-/** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
+/** As a cluster label, holds the cluster's name so that a rerun recognizes it. In context metadata, holds the cluster's ID. */
 const CLUSTER_KEY = "creel.cluster";
 
-/** The options of the commands that make machines a cluster. */
+/** Options shared by `cluster create` and `cluster recover`. */
 export interface CreateOptions extends JoiningOptions, NetworkSettings {
   managers?: number;
   dispatcherHeartbeat?: number;
 }
 
-/** How the first machine gets its cluster: a new one, or one from a backup. */
+/** Initializes the cluster on the first machine, either from scratch or from a backup. */
 export interface Bootstrap {
-  /** Whether an earlier run has given this manager the cluster, before it could save the context. */
+  /** Whether an earlier run initialized this manager but stopped before saving the context. */
   isFirstManager(client: Client): Promise<boolean>;
-  /** The context may be that of the cluster's lost machines. */
+  /** Whether an existing context that points to the cluster's lost machines may be overwritten. */
   replacesContext: boolean;
-  /** `knownId`: the id of the cluster that the context is for. */
+  /** `knownId`: the cluster ID stored in the existing context, if any. */
   init(first: JoiningMachine, report: Report, knownId: string | undefined): Promise<void>;
-  /** Once all have joined. `ids`: of their nodes. */
+  /** Called with the node IDs once all machines have joined. */
   finish(client: Client, ids: string[]): Promise<void>;
 }
 
@@ -82,7 +84,7 @@ export function create(command: Command, bind: Bind): void {
   );
 }
 
-/** Adds the name, the machines, and the options of {@link onMachines}. */
+/** Adds the arguments and options of {@link provisionCluster}. */
 export function clusterArguments(command: Command): Command {
   return packageOption(command.argument("<name>", "name of the cluster's context"))
     .argument("<machine...>", "[USER@]HOST[:PORT], as root or a user with passwordless sudo")
@@ -99,7 +101,7 @@ export function clusterArguments(command: Command): Command {
     );
 }
 
-/** Installs Creel on the machines, makes them one cluster, and saves its context. */
+/** Installs Creel on the machines, joins them into a cluster, and saves its context. */
 export function onMachines(
   context: Context,
   name: string,
@@ -183,8 +185,8 @@ async function createCluster(
     (await cluster.call("GET /nodes")).filter(({ Spec }) => Spec.Role === "manager");
   for (const each of all)
     await lines.on(each.machine.name, async (report) => {
-      const now = await managers();
-      const isManager = now.length < o.managers || now.some(({ ID }) => ID === ids.get(each));
+      const currentManagers = await managers();
+      const isManager = currentManagers.length < o.managers || currentManagers.some(({ ID }) => ID === ids.get(each));
       if (isManager) await promote(cluster, ids.get(each)!, each.machine.name);
       report(`${isManager ? "manager" : "worker"} at ${each.candidates[0]}`);
     });
@@ -204,7 +206,7 @@ function knownIdOf(name: string): string | undefined {
   return typeof id === "string" ? id : undefined;
 }
 
-/** A manager of the cluster that an earlier run has begun. Throws if machines or the context belong to something else. */
+/** Finds a manager that an earlier run initialized. Throws if a machine or the context belongs to another cluster. */
 async function findFirstManager(
   name: string,
   all: JoiningMachine[],
@@ -227,7 +229,7 @@ async function findFirstManager(
   return undefined;
 }
 
-/** Leaves each machine with the one address at which all others reach it. */
+/** Narrows each machine's `candidates` to one address that all other machines can reach. */
 async function chooseAddresses(all: JoiningMachine[], ports: ClusterPorts): Promise<void> {
   const [only] = all;
   if (only && all.length === 1) {
@@ -236,24 +238,24 @@ async function chooseAddresses(all: JoiningMachine[], ports: ClusterPorts): Prom
     return;
   }
   const othersOf = (one: JoiningMachine): JoiningMachine[] => all.filter((each) => each !== one);
-  // An address that several have is that of a bridge, or behind NAT.
+  // An address shared by several machines belongs to a local bridge or is behind NAT.
   const unique = (one: JoiningMachine): string[] =>
     one.candidates.filter((address) => !othersOf(one).some(({ facts }) => facts.addresses.includes(address)));
   const endpoint = (address: string): string => `${address}:${ports.port ?? CLUSTER_PORT}`;
   const reached = await onAll(all, (each) =>
     probe(each.machine, othersOf(each).flatMap(unique).map(endpoint)),
   );
-  const cutOff = (one: JoiningMachine, address: string): JoiningMachine[] =>
+  const unableToReach = (one: JoiningMachine, address: string): JoiningMachine[] =>
     all.filter((each, i) => each !== one && !reached[i]!.has(endpoint(address)));
   const problems = all.flatMap((one) => {
     const tried = unique(one);
-    const [best] = tried.toSorted((a, b) => cutOff(one, a).length - cutOff(one, b).length);
+    const [best] = tried.toSorted((a, b) => unableToReach(one, a).length - unableToReach(one, b).length);
     if (best === undefined)
       return [
         `${one.machine.name} shares all its addresses with other machines: assign it a unique IP address`,
       ];
     one.candidates = [best];
-    const names = cutOff(one, best).map(({ machine }) => machine.name);
+    const names = unableToReach(one, best).map(({ machine }) => machine.name);
     if (names.length === 0) return [];
     return [
       `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${nodePortsText(ports)} between the machines`,

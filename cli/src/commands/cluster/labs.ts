@@ -35,7 +35,7 @@ export function up(command: Command, bind: Bind): void {
     .action(
       bind(async ({ print }: Context, name: string, o: UpOptions) => {
         const existing = stores().flatMap((store) => store.find(name) ?? []);
-        if (!existing.every(isOfRemovedLab))
+        if (!existing.every(isStaleLabContext))
           throw invalid(
             `context "${name}" already exists: choose another name, or remove that lab with creel lab down ${name}`,
           );
@@ -54,7 +54,7 @@ export function up(command: Command, bind: Bind): void {
         // First, so that `lab ls` and `lab down` find a lab whose creation was interrupted.
         for (const store of stores()) store.save(context, {});
         await runLab("up", "--dir", dir, "--nodes", String(o.nodes), ...managers).finally(() =>
-          forgetRemovedLab(name, dir),
+          cleanUpRemovedLab(name, dir),
         );
         print(`\nThe lab is available as context "${name}" in Creel and Docker:`);
         print(`  creel -c ${name} node ls`);
@@ -122,16 +122,16 @@ async function removeLab(name: string, o: { dir?: string }): Promise<string> {
   const dir = o.dir ?? known?.dir ?? `/tmp/creel-${name}`;
   if (!hasLab(dir) && known === undefined) throw invalid(`lab "${name}" does not exist: see creel lab ls`);
   if (hasLab(dir)) await runLab("down", "--dir", dir);
-  forgetRemovedLab(name, dir);
+  cleanUpRemovedLab(name, dir);
   return name;
 }
 
-/** Once a lab has ended or failed to start, removes its context, and its folder unless that contains other files. */
-function forgetRemovedLab(name: string, dir: string): void {
+/** After a lab is removed or fails to start, deletes its context, and its directory if empty. */
+function cleanUpRemovedLab(name: string, dir: string): void {
   if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir);
   for (const store of stores()) {
     const context = store.find(name);
-    if (!context || !isOfRemovedLab(context)) continue;
+    if (!context || !isStaleLabContext(context)) continue;
     if (store.current() === name) store.use("default");
     store.remove(name);
   }
@@ -144,7 +144,7 @@ function dirOf({ Metadata }: StoredContext): string | undefined {
   return typeof dir === "string" ? dir : undefined;
 }
 
-function isOfRemovedLab(context: StoredContext): boolean {
+function isStaleLabContext(context: StoredContext): boolean {
   const dir = dirOf(context);
   return dir !== undefined && !hasLab(dir);
 }

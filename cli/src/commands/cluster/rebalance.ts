@@ -42,7 +42,7 @@ export function rebalance(command: Command, bind: Bind): void {
         if (Moves.length === 0 && o.format === undefined) print("nothing to move: the cluster is balanced");
         else for (const line of await formatList(Moves, view, { ...o, trunc: true })) print(line);
         if (o.dryRun || o.detach || Moves.length === 0) return;
-        // Each move succeeds or is given up after two minutes.
+        // No timeout is needed: the manager abandons a move after two minutes.
         const states = polled(() => client.call("GET /creel/rebalance"));
         await until(states, (left) => left.Moves.length === 0);
       }),

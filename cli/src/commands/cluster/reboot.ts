@@ -21,9 +21,12 @@ import type { Client } from "../../rest/client.ts";
 import { SshError } from "../../ssh/process.ts";
 
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
-/** /run is empty after a boot. Unlike the boot id, that also holds for a system container. */
+/**
+ * This file's absence proves a reboot, because /run is cleared at boot. Unlike the boot ID, that works in system containers
+ * too.
+ */
 const MARKER = "/run/creel-reboot-requested";
-const SCRIPT = { timeoutMs: 20_000 };
+const SCRIPT_OPTIONS = { timeoutMs: 20_000 };
 
 interface RebootOptions extends RollingOptions {
   ifRequired?: boolean;
@@ -61,20 +64,20 @@ async function rebootAll(context: Context, machines: Machine[], options: RebootO
   const clusterFor = (machine?: Machine): Client =>
     (managers.find((each) => each !== machine) ?? managers[0] ?? context).client;
   const nodes = await clusterFor().call("GET /nodes");
-  const turns = await onAll(found, async ({ machine, swarm }) => {
+  const targets = await onAll(found, async ({ machine, swarm }) => {
     const node = nodes.find(({ ID }) => ID === swarm.NodeID);
     if (!node) throw invalid(`${machine.name} is not a node of this cluster: remove it from the list`);
-    const isDue = !options.ifRequired || (await exists(machine, "/run/reboot-required"));
-    if (isDue && (await isThisMachine(machine)))
+    const needsReboot = !options.ifRequired || (await exists(machine, "/run/reboot-required"));
+    if (needsReboot && (await isThisMachine(machine)))
       throw invalid(
         `this command is running on ${machine.name}, so the reboot would interrupt it: run it elsewhere, or list only the other machines`,
       );
-    lines.of(machine.name)(isDue ? "waiting" : "no reboot required");
-    return isDue ? [{ machine, node }] : [];
+    lines.of(machine.name)(needsReboot ? "waiting" : "no reboot required");
+    return needsReboot ? [{ machine, node }] : [];
   });
-  const due = turns.flat().sort((a, b) => rankOf(a.node) - rankOf(b.node));
+  const pending = targets.flat().sort((a, b) => rankOf(a.node) - rankOf(b.node));
   const warnings: string[] = [];
-  for (const { machine, node } of due)
+  for (const { machine, node } of pending)
     await lines.on(machine.name, async (report) => {
       const warning = await takeTurn(
         { verb: "reboot", options, cluster: clusterFor(machine), machine, nodeId: node.ID, report },
@@ -87,11 +90,11 @@ async function rebootAll(context: Context, machines: Machine[], options: RebootO
       report(`rebooted, running Linux ${await machine.run("read the kernel's version", "uname -r")}`);
     });
   for (const warning of warnings) context.warn(`Warning: ${warning}`);
-  context.print(`\nRebooted ${plural(due.length, "node")}.`);
+  context.print(`\nRebooted ${plural(pending.length, "node")}.`);
 }
 
 const exists = async (machine: Machine, path: string): Promise<boolean> =>
-  (await machine.attempt(`test -e ${path}`, SCRIPT)).status === 0;
+  (await machine.attempt(`test -e ${path}`, SCRIPT_OPTIONS)).status === 0;
 
 async function isThisMachine(machine: Machine): Promise<boolean> {
   const identity = await machine.run("read the boot id", `cat ${BOOT_ID}; uname -n`);
@@ -100,13 +103,13 @@ async function isThisMachine(machine: Machine): Promise<boolean> {
 
 async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void> {
   await machine.run("prepare the reboot", `touch ${MARKER}`);
-  // During the shutdown, a VPN may stop before creeld can reach the leader.
+  // Notify the leader now: during shutdown, a VPN may stop before creeld can reach it.
   await machine.client.call("POST /creel/node/shutdown").catch((error: DaemonError) => {
     // releases before 0.6.0 lack the route
     if (error.status !== 404) throw error;
   });
-  await machine.run("reboot", "systemctl reboot", SCRIPT).catch((error: unknown) => {
-    // the shutdown may end the connection before the reply
+  await machine.run("reboot", "systemctl reboot", SCRIPT_OPTIONS).catch((error: unknown) => {
+    // The shutdown may close the connection before the command returns.
     if (!(error instanceof SshError)) throw error;
   });
   const problem = async (): Promise<string | undefined> => {

@@ -1,3 +1,5 @@
+// Rebuilds a lost cluster on new machines from a backup repository: first its state and images, then its volumes.
+
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -17,8 +19,8 @@ import { type CredentialOptions, credentialOptions, credentialsOf } from "../bac
 import { REHEARSE } from "./backup.ts";
 import { type CreateOptions, clusterArguments, onMachines } from "./create.ts";
 
-/** For the download of the state and its images. */
-const DOWNLOAD_MS = 6 * 3_600_000;
+/** The timeout for downloading the cluster state and its images. */
+const DOWNLOAD_TIMEOUT_MS = 6 * 3_600_000;
 
 interface Options extends CreateOptions, CredentialOptions {
   repository: string;
@@ -68,13 +70,13 @@ async function recoverCluster(context: Context, name: string, machines: string[]
   const repository: Repository = { location: o.repository, password, env, sshKey, sshKnownHosts, keyId: "" };
   checkRepository(repository);
   const unlockKey = o.unlockKeyFile === undefined ? "" : readTextFile(o.unlockKeyFile).trim();
-  let taken = "";
+  let restoredFrom = "";
   await onMachines(context, name, machines, o, {
     async isFirstManager(client) {
       const { Repository, Rehearsal = false } = await client.call("GET /creel/backups");
       return Repository === shownRepository(o.repository) && Rehearsal === Boolean(o.rehearse);
     },
-    // a rehearsal must not take the place of the real cluster
+    // A rehearsal must not overwrite the real cluster's context.
     replacesContext: !o.rehearse,
     async init(first, report, knownId) {
       report("reading the repository");
@@ -89,11 +91,11 @@ async function recoverCluster(context: Context, name: string, machines: string[]
         "restic snapshots --json --tag creel,state",
       );
       const snapshot = chooseState(JSON.parse(listed.split("\n").at(-1) ?? "") ?? [], o.snapshot, knownId);
-      taken = stateText(snapshot);
+      restoredFrom = stateText(snapshot);
       await restoreState(first, report, { repository, snapshot, unlockKey, rehearse: Boolean(o.rehearse) });
     },
     async finish(client, ids) {
-      if (taken) context.print(`\nRestored the cluster state from ${taken}.`);
+      if (restoredFrom) context.print(`\nRestored the cluster state from ${restoredFrom}.`);
       const former = await inheritLabels(client, ids);
       if (former.length > 0)
         context.print(
@@ -102,17 +104,17 @@ async function recoverCluster(context: Context, name: string, machines: string[]
       const { Places = [] } = await client.call("GET /creel/backups");
       for (const { Name, Services, NotBackedUp } of Places.filter(({ Gap }) => Gap))
         context.warn(`Warning: ${Name} of ${Services.join(", ")} had no backup: ${NotBackedUp}`);
-      const leftOut = Places.filter(
+      const excluded = Places.filter(
         ({ Kind, State, NotBackedUp, PerNode }) => Kind === "volume" && State && NotBackedUp && !PerNode,
       );
       try {
         await restoreLost(
           { ...context, client },
           { acceptLoss: o.acceptLoss === true },
-          leftOut.map(({ Name }) => Name),
+          excluded.map(({ Name }) => Name),
         );
       } finally {
-        await startEmpty({ ...context, client }, new Set(leftOut.map(({ Name }) => Name)));
+        await startEmpty({ ...context, client }, new Set(excluded.map(({ Name }) => Name)));
       }
       context.print(
         `The cluster "${name}" is ${o.rehearse ? "rehearsed" : "recovered"}, and is now the current context.`,
@@ -121,29 +123,32 @@ async function recoverCluster(context: Context, name: string, machines: string[]
   });
 }
 
-/** The requested state, or else the last one. If two clusters have written to the repository side by side, the user has to choose. */
+/**
+ * Selects the requested snapshot, or the latest. Throws if the choice is ambiguous because several clusters share the
+ * repository.
+ */
 export function chooseState(
   all: StateSnapshot[],
   id: string | undefined,
   clusterId: string | undefined,
 ): StateSnapshot {
-  const isMeant = (each: StateSnapshot) =>
+  const matches = (each: StateSnapshot) =>
     each.id.startsWith(id ?? "") && (!clusterId || tagOf(each, "cluster") === clusterId);
-  const found = all.filter(isMeant).sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
+  const found = all.filter(matches).sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
   const last = found.at(-1);
-  const whose = clusterId ? `cluster ${clusterId} (this context's cluster)` : "a cluster";
-  if (!last) throw invalid(`the repository has no backup ${id ? `${id} ` : ""}of the state of ${whose}`);
-  const lines = [
+  const owner = clusterId ? `cluster ${clusterId} (this context's cluster)` : "a cluster";
+  if (!last) throw invalid(`the repository has no backup ${id ? `${id} ` : ""}of the state of ${owner}`);
+  const histories = [
     ...Map.groupBy(found, (each) => `${tagOf(each, "cluster")} ${tagOf(each, "writer")}`).values(),
   ];
-  const begin = Date.parse(lines.find((line) => line.includes(last))?.[0]?.time ?? "");
-  // a cluster that was recovered begins to write after the lost one has ended
-  const rivals = lines
-    .flatMap((line) => line.slice(-1))
-    .filter((each) => tagOf(each, "cluster") !== tagOf(last, "cluster") || Date.parse(each.time) >= begin);
-  if (rivals.length > 1)
+  const historyStart = Date.parse(histories.find((history) => history.includes(last))?.[0]?.time ?? "");
+  // A recovered cluster starts writing after the lost one has stopped, so that sequence is not ambiguous.
+  const conflicting = histories
+    .flatMap((history) => history.slice(-1))
+    .filter((each) => tagOf(each, "cluster") !== tagOf(last, "cluster") || Date.parse(each.time) >= historyStart);
+  if (conflicting.length > 1)
     throw invalid(
-      `several clusters have written to the repository; choose one with --snapshot:${rivals.map((each) => `\n    ${stateText(each)}`).join("")}`,
+      `several clusters have written to the repository; choose one with --snapshot:${conflicting.map((each) => `\n    ${stateText(each)}`).join("")}`,
     );
   return last;
 }
@@ -154,8 +159,8 @@ function tagOf({ tags }: StateSnapshot, key: string): string {
 
 function stateText(snapshot: StateSnapshot): string {
   const time = `${new Date(snapshot.time).toISOString().slice(0, 19)}Z`;
-  const whose = `cluster ${tagOf(snapshot, "cluster")}${tagOf(snapshot, "writer") && " after a recovery"}`;
-  return `backup ${snapshot.id.slice(0, 8)} of ${time}, made on ${tagOf(snapshot, "node")} by ${whose}`;
+  const owner = `cluster ${tagOf(snapshot, "cluster")}${tagOf(snapshot, "writer") && " after a recovery"}`;
+  return `backup ${snapshot.id.slice(0, 8)} of ${time}, made on ${tagOf(snapshot, "node")} by ${owner}`;
 }
 
 async function restoreState(
@@ -174,16 +179,19 @@ async function restoreState(
   });
 }
 
-/** Runs a script in which `restic` reads the repository. The credentials go by its input, and are files only in memory. */
+/**
+ * Runs a script with a `restic` function configured for the repository. Credentials are passed on stdin, and written only to
+ * /run (memory).
+ */
 function withRestic(
   machine: Machine,
   repository: Repository,
   what: string,
   script: string,
-  more: Record<string, string> = {},
+  extraFiles: Record<string, string> = {},
 ): Promise<string> {
   const keys = `/run/creel-recover-${process.pid}`;
-  const files: Record<string, string> = { ...more, password: repository.password };
+  const files: Record<string, string> = { ...extraFiles, password: repository.password };
   const ssh = sshOptions(repository, (name, content) => {
     files[name] = content;
     return `${keys}/${name}`;
@@ -195,27 +203,27 @@ function withRestic(
     ...Object.entries(variables).map(([name, value]) => `export ${name}=${quote(value)}`),
     ...Object.entries(files).map(([name, content]) => `printf %s ${quote(content)} > "$keys/${name}"`),
   ].join("\n");
-  const frame = `keys=${keys}; mkdir -m 700 "$keys"; files=$(mktemp -d /var/tmp/creel-recover.XXXXXX)
+  const fullScript = `keys=${keys}; mkdir -m 700 "$keys"; files=$(mktemp -d /var/tmp/creel-recover.XXXXXX)
     trap 'rm -rf "$keys" "$files"' EXIT
     umask 077; eval "$(cat)"
     ${FIND_ROOT}
     program=$root/build/native/restic; [ -x "$program" ] || program=restic
     restic() { command "$program" ${options.map(quote).join(" ")} "$@"; }
     ${script}`;
-  return machine.run(what, frame, { input: Buffer.from(input), timeoutMs: DOWNLOAD_MS });
+  return machine.run(what, fullScript, { input: Buffer.from(input), timeoutMs: DOWNLOAD_TIMEOUT_MS });
 }
 
-/** Lets services start without the lost volumes that a label has left out of the backups, beside their other data. */
+/** Recreates lost volumes that were excluded from backups as empty ones, on the node with their services' other data. */
 async function startEmpty({ client, print }: Context, names: Set<string>): Promise<void> {
   const { Places = [] } = await client.call("GET /creel/backups");
   const nodes = (await client.call("GET /nodes")).filter(({ Status }) => Status.State === "ready");
   for (const name of names) {
     const lost = Places.find(({ Name, State }) => Name === name && State !== "present");
     if (!lost) continue;
-    const beside = Places.find(
+    const sibling = Places.find(
       ({ State, Services }) => State === "present" && Services.some((each) => lost.Services.includes(each)),
     );
-    const node = nodes.find(({ Description }) => Description.Hostname === (beside ?? lost).Node) ?? nodes[0];
+    const node = nodes.find(({ Description }) => Description.Hostname === (sibling ?? lost).Node) ?? nodes[0];
     await client.call("POST /creel/volumes/:name/adopt", {
       params: { name },
       body: { Node: node?.ID ?? "" },
@@ -224,13 +232,16 @@ async function startEmpty({ client, print }: Context, names: Set<string>): Promi
   }
 }
 
-/** Gives each new node the labels of the former one with its host name, which constraints may ask for. Returns the former nodes. */
+/**
+ * Copies each former node's labels to the new node with the same hostname, because constraints may need them. Returns the
+ * former nodes.
+ */
 async function inheritLabels(client: Client, ids: string[]): Promise<Node[]> {
   const nodes = await client.call("GET /nodes");
   const former = nodes.filter(({ ID, Status }) => !ids.includes(ID) && Status.State !== "ready");
   for (const { ID, Description, Spec } of nodes.filter((node) => ids.includes(node.ID))) {
-    const namesake = former.find((node) => node.Description.Hostname === Description.Hostname);
-    if (namesake) await changeNode(client, ID, { Labels: { ...namesake.Spec.Labels, ...Spec.Labels } });
+    const predecessor = former.find((node) => node.Description.Hostname === Description.Hostname);
+    if (predecessor) await changeNode(client, ID, { Labels: { ...predecessor.Spec.Labels, ...Spec.Labels } });
   }
   return former;
 }

@@ -26,10 +26,10 @@ import { SshError } from "../../ssh/process.ts";
 interface UpgradeOptions extends RollingOptions {
   package?: string[];
 }
-interface Step {
+interface UpgradeStep {
   machine: Machine;
   facts: Facts;
-  /** Absent if creeld does not run, as after a package that failed. */
+  /** Undefined if creeld is not running, for example after a failed installation. */
   info: Info | undefined;
   package: Package;
 }
@@ -59,14 +59,14 @@ async function upgradeAll(
 ): Promise<void> {
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const steps = await onAll(machines, (machine) =>
-    lines.on(machine.name, (report) => examine(machine, source, report)),
+    lines.on(machine.name, (report) => planStep(machine, source, report)),
   );
   const managers = steps.filter(({ info }) => info?.Swarm.ControlAvailable);
-  /** Another manager than the one that restarts, if there is one. */
-  const clusterFor = (step?: Step): Client =>
+  /** A client for a manager other than the one being restarted, if possible. */
+  const clusterFor = (step?: UpgradeStep): Client =>
     (managers.find((each) => each !== step) ?? managers[0])?.machine.client ?? context.client;
   const nodes = await clusterFor().call("GET /nodes");
-  const nodeOf = ({ info }: Step): Node | undefined => nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
+  const nodeOf = ({ info }: UpgradeStep): Node | undefined => nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
   throwAll(
     steps
       .filter((step) => step.info && !nodeOf(step))
@@ -76,13 +76,13 @@ async function upgradeAll(
     nodes,
     steps.flatMap((step) => nodeOf(step) ?? []),
   );
-  // first what needs repair
-  const rank = (step: Step): number => (step.info ? rankOf(nodeOf(step)!) : -1);
-  const due = steps.filter((step) => !isUpToDate(step)).sort((a, b) => rank(a) - rank(b));
+  // Machines whose creeld is not running go first.
+  const rank = (step: UpgradeStep): number => (step.info ? rankOf(nodeOf(step)!) : -1);
+  const pending = steps.filter((step) => !isUpToDate(step)).sort((a, b) => rank(a) - rank(b));
   for (const step of steps)
-    lines.of(step.machine.name)(due.includes(step) ? "waiting" : `already runs ${step.package.version}`);
+    lines.of(step.machine.name)(pending.includes(step) ? "waiting" : `already runs ${step.package.version}`);
   const warnings: string[] = [];
-  for (const step of due)
+  for (const step of pending)
     await lines.on(step.machine.name, async (report) => {
       const { machine, facts, info, package: pack } = step;
       await takeTurn(
@@ -101,13 +101,16 @@ async function upgradeAll(
       report(`runs ${step.package.version}`);
     });
   for (const warning of warnings) context.warn(`Warning: ${warning}`);
-  const left = nodes.length - steps.length;
+  const skipped = nodes.length - steps.length;
   context.print(
-    `\nUpgraded ${plural(due.length, "node")}.${left > 0 ? ` Skipped ${plural(left, "node")} not listed.` : ""}`,
+    `\nUpgraded ${plural(pending.length, "node")}.${skipped > 0 ? ` Skipped ${plural(skipped, "node")} not listed.` : ""}`,
   );
 }
 
-/** Throws if a node that is too old would meet a new manager. Listed workers do not, because they are upgraded first. */
+/**
+ * Throws if a node with an unsupported release would run alongside an upgraded manager. Listed workers are exempt, because they
+ * are upgraded first.
+ */
 export function requireUpgradePath(nodes: Node[], listed: Node[]): void {
   const blocking = nodes
     .filter(
@@ -118,10 +121,10 @@ export function requireUpgradePath(nodes: Node[], listed: Node[]): void {
   if (blocking.length > 0) throw tooOldError(blocking.map(({ Description }) => Description.Hostname));
 }
 
-const isUpToDate = ({ facts, info, package: pack }: Step): boolean =>
+const isUpToDate = ({ facts, info, package: pack }: UpgradeStep): boolean =>
   facts.digest === pack.digest && info?.ServerVersion === pack.version;
 
-async function examine(machine: Machine, source: PackageSource, report: Report): Promise<Step> {
+async function planStep(machine: Machine, source: PackageSource, report: Report): Promise<UpgradeStep> {
   report("checking");
   const facts = await factsOf(machine);
   if (!facts.root) throw invalid(`Creel is not installed on ${machine.name}: use creel node add`);

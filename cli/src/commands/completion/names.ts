@@ -7,7 +7,7 @@ import type { Context } from "../../context.ts";
 /** A word that may come next, and its description. */
 export type Candidate = [word: string, description: string];
 
-/** The shell waits for the completion, so a slow daemon contributes no names. */
+/** The shell blocks during completion, so lookups give up after this time. */
 const TIMEOUT_MS = 1000;
 
 type FindNames = (context: Context, command: Command) => Promise<Candidate[]>;
@@ -89,7 +89,7 @@ const ALL_KINDS = [
   ...[services, tasks, secretsOrConfigs("secrets"), secretsOrConfigs("configs")],
 ];
 
-/** The names that complete an argument or option, by its name. */
+/** Name lookups, keyed by the name of the argument or option they complete. */
 const FINDERS: Record<string, FindNames> = {
   container: containers,
   from: containerPaths,
@@ -128,14 +128,14 @@ const FINDERS: Record<string, FindNames> = {
 };
 
 /** Existing names for an argument or option. */
-export async function namesFor(context: Context, what: string, command: Command): Promise<Candidate[]> {
-  const find = Object.hasOwn(FINDERS, what) ? FINDERS[what] : undefined;
+export async function namesFor(context: Context, parameter: string, command: Command): Promise<Candidate[]> {
+  const find = Object.hasOwn(FINDERS, parameter) ? FINDERS[parameter] : undefined;
   if (find === undefined) return [];
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<Candidate[]>((resolve) => {
     timer = setTimeout(resolve, TIMEOUT_MS, []);
   });
-  // a completion has no place for an error
+  // Shell completion cannot display errors.
   return await Promise.race([find(context, command).catch(() => []), timeout]).finally(() =>
     clearTimeout(timer),
   );

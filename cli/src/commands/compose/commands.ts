@@ -32,7 +32,7 @@ async function listTasks(context: Context, names: string[], o: PsOptions): Promi
   }
   const isAnyState = o.all || o.filter?.some((filter) => filter.startsWith("desired-state="));
   const service = services.map(({ ID }) => ID);
-  // "ready" is a task that waits for its restart; the API has no filter for it
+  // "ready" includes tasks awaiting a restart. The API cannot filter for that state.
   await printTasks(
     context,
     { service },

@@ -43,13 +43,16 @@ async function run(context: Context, names: string[], o: StopOptions): Promise<v
   await restartStack(context, keys, { deps: true });
 }
 
-/** The service with exactly this name, or whose only replica has it under Compose, unless a container has it. */
+/**
+ * Finds a service by its exact name, or by the Compose container name of its only replica. A container with that name takes
+ * precedence.
+ */
 async function serviceNamed({ client }: Context, name: string): Promise<Service | undefined> {
-  const isFree = await inspectContainer(client, name).then(
+  const mayBeService = await inspectContainer(client, name).then(
     ({ Name, Config }) => Name !== `/${name}` && Config.Labels?.[COMPOSE_NAME_LABEL] === name,
     (error: unknown) => error instanceof DaemonError && error.status === 404,
   );
-  if (!isFree) return undefined;
+  if (!mayBeService) return undefined;
   // without such a service, the restart reports the missing container
   const service = await client.call("GET /services/:id", { params: { id: name } }).catch(() => undefined);
   if (service?.Spec.Name === name) return service;

@@ -161,7 +161,7 @@ function networkingConfig(o: RunOptions, networks: Network[]): CreateContainer {
     ...endpoint,
     ...defined<Static<typeof EndpointSchema>>({
       Aliases: o.networkAlias && [...(endpoint.Aliases ?? []), ...o.networkAlias],
-      // on the default network, those of HostConfig have an effect
+      // On the default network, HostConfig.Links applies instead.
       Links: networks.length > 0 ? o.link : undefined,
       MacAddress: o.macAddress,
       IPAMConfig: requestedAddresses(o),

@@ -65,7 +65,7 @@ async function runExec(
   await execIn(context, client, id, command, o.TTY === false ? { ...o, tty: false, interactive: true } : o);
 }
 
-/** Runs a command in a container that `client` reaches, and ends with its exit status. */
+/** Runs a command in a container through `client`, and propagates its exit code. */
 export async function execIn(
   context: Context,
   client: Client,
@@ -121,11 +121,11 @@ export async function execIn(
   if (status !== 0) throw new Exit(status);
 }
 
-/** The exit status, which may be known shortly after the output has ended. */
+/** Polls for the exit code, which can lag behind the end of the output. */
 async function exitStatus(client: Client, id: string): Promise<number> {
-  const end = Date.now() + EXIT_WAIT_MS;
+  const deadline = Date.now() + EXIT_WAIT_MS;
   const states = polled(() => client.call("GET /exec/:id/json", { params: { id } }), { everyMs: POLL_MS });
-  const state = await until(states, ({ Running }) => !Running || Date.now() > end);
+  const state = await until(states, ({ Running }) => !Running || Date.now() > deadline);
   if (state.Running) throw cutOff();
   return state.ExitCode ?? 0;
 }

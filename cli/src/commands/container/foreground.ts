@@ -17,7 +17,7 @@ interface AttachOptions {
   detachKeys?: string;
 }
 
-/** Attaches to a container until it exits, and ends with its exit status. */
+/** Attaches to a container until it exits, and propagates its exit code. */
 export async function foreground(context: Context, id: string, o: AttachOptions): Promise<void> {
   const { client } = context;
   const detachKeys = o.detachKeys ?? configuredDetachKeys();
@@ -27,16 +27,16 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   const stream = await client.upgrade("POST /containers/:id/attach", { params: { id }, query });
   const waiting = new AbortController();
   const condition = o.start ? (o.autoRemove ? "removed" : "next-exit") : "not-running";
-  const ended = client.call("POST /containers/:id/wait", {
+  const exited = client.call("POST /containers/:id/wait", {
     params: { id },
     query: { condition },
     signal: waiting.signal,
   });
-  // its error is thrown where it is awaited
-  ended.catch(() => {});
+  // Avoids an unhandled rejection; the promise is awaited below.
+  exited.catch(() => {});
   const input = o.stdin ? forwardInput(stream.socket, o.tty, detachKeys) : undefined;
   const output = copyOutput(stream, o.tty);
-  // its error is thrown where it is awaited
+  // Avoids an unhandled rejection; the promise is awaited below.
   output.catch(() => {});
   const stopResize = o.tty ? followSize(client, "containers", id) : () => {};
   const stopSignals = o.tty || o.sigProxy === false ? () => {} : forwardSignals(client, id);
@@ -49,7 +49,7 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
     if (o.tty) await resize(client, "containers", id);
     await output.catch(ignoreDisconnect);
     if (input?.detached()) return;
-    const { StatusCode } = await ended;
+    const { StatusCode } = await exited;
     if (StatusCode !== 0) throw new Exit(StatusCode);
   } finally {
     waiting.abort();
@@ -60,7 +60,7 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   }
 }
 
-/** When the process exits before it has read all input, the daemon resets the connection: that is a normal end. */
+/** Ignores the connection reset that occurs when a process exits before reading all its input. */
 export function ignoreDisconnect(error: NodeJS.ErrnoException): void {
   if (error.code !== "ECONNRESET" && error.code !== "EPIPE") throw error;
 }
@@ -69,7 +69,7 @@ export function ignoreDisconnect(error: NodeJS.ErrnoException): void {
 export async function copyOutput({ socket, head, marksEnd }: Hijacked, raw: boolean): Promise<void> {
   if (!raw)
     return await demultiplex(socket, process.stdout, process.stderr, { head, marksEnd }).catch(
-      // a socket's own errors say little; that of an SSH connection names its cause
+      // Replace uninformative socket errors. SSH errors already name their cause.
       (error: Error) =>
         Promise.reject(marksEnd && error === socket.errored && "syscall" in error ? cutOff() : error),
     );
@@ -81,7 +81,7 @@ export async function copyOutput({ socket, head, marksEnd }: Hijacked, raw: bool
 export function forwardSignals(client: Context["client"], id: string): () => void {
   const unix = process.platform === "win32" ? [] : ["SIGTERM", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
   const signals = ["SIGINT", "SIGHUP", ...unix];
-  // the container may have ended already
+  // The container may have exited already.
   const listener = (signal: string) =>
     void client.call("POST /containers/:id/kill", { params: { id }, query: { signal } }).catch(() => {});
   for (const signal of signals) process.on(signal, listener);

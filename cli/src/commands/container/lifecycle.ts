@@ -19,7 +19,7 @@ export interface StopOptions {
 export function sendToEach(context: Context, action: Action, names: string[], o: StopOptions): Promise<void> {
   return forEachName(context, names, async (id) => {
     const query = { t: o.time ?? o.timeout, signal: o.signal };
-    // the others take a part of its query
+    // The cast is safe: the other actions accept a subset of the query of "stop".
     await context.client.call(`POST /containers/:id/${action as "stop"}`, { params: { id }, query });
     return id;
   });

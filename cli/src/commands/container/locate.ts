@@ -7,20 +7,20 @@ import type { Client } from "../../rest/client.ts";
 import { findByComposeName } from "../../scope/compose-name.ts";
 import { keepAwakeByName, refuseSleeper } from "../../sleep/wake.ts";
 
-const LOOKUP_MS = 5_000;
+const LOOKUP_TIMEOUT_MS = 5_000;
 
-/** A container, and the client for requests about it. */
+/** A container, and a client routed to its node. */
 export interface Located {
   client: Client;
   container: string;
-  /** If it was found as a task. */
+  /** Set if the container was found through its task. */
   task?: Task;
 }
 
 /**
- * Finds a container by its name: one of this node, or else that of a running task on any node, by the name of its service
- * (`web`), of the task (`web.2`), by the task's id, or by its name under Compose. Requests about it have to use the returned client.
- * `wakes`: its service is woken, and stays awake until the command exits.
+ * Finds a container on this node by name, or else a running task's container on any node: by service name (`web`), task name
+ * (`web.2`), task ID or Compose container name. Requests for the container must use the returned client.
+ * With `wakes`, a service that is scaled to zero is started and kept awake until the command exits.
  */
 export async function locateContainer(
   context: Context,
@@ -30,8 +30,8 @@ export async function locateContainer(
   const { client } = context;
   try {
     const service = (await inspectContainer(client, name)).Config.Labels?.[SERVICE_LABEL];
-    // not awaited: a node's own containers can be entered without a leader
-    if (wakes && service) void keepAwakeByName(client, service, AbortSignal.timeout(LOOKUP_MS));
+    // Not awaited, so that local containers remain accessible without a leader.
+    if (wakes && service) void keepAwakeByName(client, service, AbortSignal.timeout(LOOKUP_TIMEOUT_MS));
     return { client, container: name };
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== 404) throw error;
@@ -50,7 +50,7 @@ export async function locateContainer(
   }
 }
 
-/** The other started replicas, if `name` is that of the located container's service. */
+/** The other started replicas, if `name` refers to a whole service instead of one task. */
 export async function otherReplicas(client: Client, name: string, { task }: Located): Promise<Located[]> {
   if (!task || name.endsWith(`.${task.Slot}`) || task.ID.startsWith(name)) return [];
   if (await findByComposeName(client, name)) return [];
@@ -61,7 +61,10 @@ export async function otherReplicas(client: Client, name: string, { task }: Loca
   });
 }
 
-/** A container of this node, or status 404. The name of a service, such as `db`, does not mean the containers whose ids begin so. */
+/**
+ * Inspects a container on this node, or throws a 404. A service name that looks hexadecimal, such as `db`, is not matched as a
+ * container ID prefix.
+ */
 export async function inspectContainer(
   client: Client,
   name: string,
@@ -69,17 +72,17 @@ export async function inspectContainer(
   const params = { id: name };
   const inspecting = client.call("GET /containers/:id/json", { params });
   if (!/^[0-9a-f]{1,63}$/.test(name)) return await inspecting;
-  // its error counts only if no service has the name
+  // The error is rethrown below unless a service has this name.
   const found = await inspecting.catch(() => undefined);
   if (found?.Name === `/${name}`) return found;
-  // a node that is no manager knows no services
+  // This fails on a worker, which cannot look up services.
   const service = await client.call("GET /services/:id", { params }).catch(() => undefined);
   if (service?.Spec.Name === name || (await findByComposeName(client, name)))
     throw new DaemonError(404, `service ${name} has no running task`);
   return await inspecting;
 }
 
-/** The first task that runs, or else the first that has started and is not ready yet. With `slot`, only one of that slot. */
+/** The running task with the lowest slot, or else a starting one. `slot` restricts the search to that replica. */
 export function firstStarted(tasks: Task[], slot?: number): Task | undefined {
   const sorted = tasks
     .filter(
@@ -90,11 +93,11 @@ export function firstStarted(tasks: Task[], slot?: number): Task | undefined {
   return first("running") ?? first("starting");
 }
 
-/** The started task that `web`, `web.2` or an id means. */
+/** Finds a started task by service name (`web`), task name (`web.2`) or ID. */
 export async function findTask(client: Client, name: string): Promise<Task | undefined> {
   const find = async (filters: Record<string, string[]>, slot?: number) => {
     const query = { filters: JSON.stringify({ ...filters, "desired-state": ["running"] }) };
-    // a node that is no manager knows no tasks
+    // This fails on a worker, which cannot list tasks.
     return firstStarted(await client.call("GET /tasks", { query }).catch(() => []), slot);
   };
   const ofService = await find({ service: [name] });

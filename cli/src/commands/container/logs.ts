@@ -28,7 +28,7 @@ export function logs(command: Command, bind: Bind): void {
       const { client } = context;
       const found = await inspectContainer(client, name).catch(async (error: unknown) => {
         const isMissing = error instanceof DaemonError && error.status === 404;
-        // without such a service or task, the error about the container stands
+        // If no service or task matches either, report the missing container.
         const source = isMissing && (await serviceOrTask(client, name));
         if (!source) throw error;
         return source;
@@ -58,7 +58,7 @@ export function logs(command: Command, bind: Bind): void {
   );
 }
 
-/** The name or id by which the cluster knows the service or task. */
+/** Resolves `name` to a service or task reference that the API accepts. */
 async function serviceOrTask(client: Client, name: string): Promise<string | undefined> {
   const replica = await findByComposeName(client, name);
   const id = replica?.reference ?? name;

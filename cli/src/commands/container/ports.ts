@@ -5,20 +5,20 @@ export function portsText(ports: Port[]): string {
   const sorted = [...ports].sort(
     (a, b) =>
       Number(b.PublicPort !== undefined) - Number(a.PublicPort !== undefined) ||
-      order(a.IP ?? "", b.IP ?? "") ||
-      order(a.Type, b.Type) ||
+      compareStrings(a.IP ?? "", b.IP ?? "") ||
+      compareStrings(a.Type, b.Type) ||
       a.PrivatePort - b.PrivatePort,
   );
   const runs: { first: Port; last: Port }[] = [];
   for (const port of sorted) {
     const run = runs.at(-1);
-    if (run !== undefined && follows(run.last, port)) run.last = port;
+    if (run !== undefined && isConsecutive(run.last, port)) run.last = port;
     else runs.push({ first: port, last: port });
   }
-  return runs.map(({ first, last }) => text(first, last)).join(", ");
+  return runs.map(({ first, last }) => formatRange(first, last)).join(", ");
 }
 
-function follows(before: Port, port: Port): boolean {
+function isConsecutive(before: Port, port: Port): boolean {
   if (before.Type !== port.Type || before.IP !== port.IP || port.PrivatePort !== before.PrivatePort + 1)
     return false;
   if (before.PublicPort === undefined || port.PublicPort === undefined)
@@ -26,7 +26,7 @@ function follows(before: Port, port: Port): boolean {
   return port.PublicPort === before.PublicPort + 1;
 }
 
-function text(first: Port, last: Port): string {
+function formatRange(first: Port, last: Port): string {
   const range = (from: number, to: number) => (from === to ? String(from) : `${from}-${to}`);
   const inside = `${range(first.PrivatePort, last.PrivatePort)}/${first.Type}`;
   if (first.PublicPort === undefined) return inside;
@@ -34,6 +34,6 @@ function text(first: Port, last: Port): string {
   return `${ip}:${range(first.PublicPort, last.PublicPort!)}->${inside}`;
 }
 
-function order(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a < b ? -1 : Number(a > b);
 }

@@ -108,15 +108,15 @@ export function runOptions(command: Command): Command {
     )
     .option("-q, --quiet", "suppress pull progress")
     .option("--platform <platform>", "platform of the image: OS/ARCH[/VARIANT]");
-  files(command);
-  network(command);
-  confinement(command);
-  limits(command);
-  life(command);
+  addEnvironmentAndStorageOptions(command);
+  addNetworkOptions(command);
+  addSecurityOptions(command);
+  addResourceOptions(command);
+  addLifecycleOptions(command);
   return command.helpOption("--help", "display help for command");
 }
 
-function files(command: Command): void {
+function addEnvironmentAndStorageOptions(command: Command): void {
   command
     .option("-e, --env <name=value>", "set an environment variable", collect)
     .option("--env-file <file>", "read environment variables from a file", collect)
@@ -134,7 +134,7 @@ function files(command: Command): void {
     .option("-w, --workdir <dir>", "working directory");
 }
 
-function network(command: Command): void {
+function addNetworkOptions(command: Command): void {
   command
     .option(
       "--net, --network <network>",
@@ -158,7 +158,7 @@ function network(command: Command): void {
     .option("--add-host <name:address>", "add an /etc/hosts entry", collect);
 }
 
-function confinement(command: Command): void {
+function addSecurityOptions(command: Command): void {
   command
     .option("-u, --user <user>", "user and optional group, by name or ID")
     .option("--group-add <group>", "additional group", collect)
@@ -185,7 +185,7 @@ function confinement(command: Command): void {
     .option("--runtime <name>", "OCI runtime");
 }
 
-function limits(command: Command): void {
+function addResourceOptions(command: Command): void {
   limitOptions(command)
     .option("--kernel-memory <bytes>", "kernel memory limit (ignored by current kernels)", parseSize)
     .option("--memory-swappiness <n>", "memory swappiness, 0 to 100", parseInteger)
@@ -199,7 +199,7 @@ function limits(command: Command): void {
     .option("--device-write-iops <device:n>", "limit a device's write rate (IOPS)", collect);
 }
 
-function life(command: Command): void {
+function addLifecycleOptions(command: Command): void {
   command
     .option("--restart <policy>", "restart policy: no, on-failure[:N], always or unless-stopped")
     .option("--stop-signal <signal>", "override the image's default")

@@ -66,7 +66,7 @@ async function createContainer(
   const body = createBody(image, args, o);
   const post = () =>
     client.call("POST /containers/create", { query: { name: o.name, platform: o.platform }, body });
-  // Standard output is for the container, or for its id.
+  // Stdout is reserved for the container's output or ID.
   const pull = () =>
     pullImage(context, image, { platform: o.platform }, o.quiet ? undefined : process.stderr);
   const file = o.cidfile === undefined ? undefined : openCidfile(o.cidfile);
@@ -89,12 +89,12 @@ async function createContainer(
   }
 }
 
-/** Whether a container could not be created because its image is missing and can be pulled, so not one given by id. */
+/** Whether creation failed because of a missing image that can be pulled. An image ID cannot be pulled. */
 function isMissingImage(error: unknown, image: string): boolean {
   return error instanceof DaemonError && error.status === 404 && !isImageId(image);
 }
 
-/** Opens the file before the container is created, so that an error leaves no container whose id is lost. */
+/** Opens the file before the container is created, so that a failure cannot leave a container with an unrecorded ID. */
 function openCidfile(path: string): number {
   try {
     return openSync(path, "wx", 0o644);

@@ -43,7 +43,7 @@ export function stats(command: Command, bind: Bind): void {
 async function showStats(context: Context, names: string[], o: StatsOptions): Promise<void> {
   if (o.cluster) return await showCluster(context, names, o);
   const samples = new Map<string, Stats>();
-  const note = names.length === 0 && process.stdout.isTTY && !o.format ? await otherNodes(context) : [];
+  const note = names.length === 0 && process.stdout.isTTY && !o.format ? await otherNodesHint(context) : [];
   const read = async () => {
     const targets = names.length > 0 ? names : await listContainers(context, o.all ?? false);
     const found: ContainerUsage[] = [];
@@ -60,7 +60,7 @@ async function showStats(context: Context, names: string[], o: StatsOptions): Pr
 }
 
 /** A line about the containers that are not shown, if the cluster has other nodes. */
-async function otherNodes({ client }: Context): Promise<string[]> {
+async function otherNodesHint({ client }: Context): Promise<string[]> {
   // the line is only a hint
   const swarm = (await client.call("GET /info").catch(() => undefined))?.Swarm;
   if (swarm?.LocalNodeState !== "active" || swarm.Nodes === 1) return [];

@@ -22,7 +22,7 @@ export function configuredDetachKeys(): string | undefined {
   return typeof detachKeys === "string" && detachKeys !== "" ? detachKeys : undefined;
 }
 
-/** Forwards standard input to a container. Its end closes the container's input. */
+/** Forwards stdin to a container. EOF closes the container's input. */
 export function forwardInput(socket: Socket, tty: boolean, detachKeys = "ctrl-p,ctrl-q"): ForwardedInput {
   const { stdin } = process;
   const raw = tty && stdin.isTTY;
@@ -57,7 +57,7 @@ export function keyBytes(text: string): Buffer {
   return Buffer.from(bytes);
 }
 
-/** Sets the size of the terminal of a container or exec to that of this one. */
+/** Resizes the TTY of a container or exec session to match the local terminal. */
 export async function resize(
   client: Context["client"],
   kind: "containers" | "exec",
@@ -65,13 +65,13 @@ export async function resize(
 ): Promise<void> {
   const { rows, columns } = process.stdout;
   if (!rows || !columns) return;
-  // the process may have ended, and the size changes nothing else
+  // Best effort: the process may have exited.
   await client
     .call(`POST /${kind}/:id/resize`, { params: { id }, query: { h: rows, w: columns } })
     .catch(() => {});
 }
 
-/** Sends the size at each change. Returns a function that ends this. */
+/** Forwards terminal resize events. Returns a function that stops forwarding. */
 export function followSize(client: Context["client"], kind: "containers" | "exec", id: string): () => void {
   const listener = () => void resize(client, kind, id);
   process.stdout.on("resize", listener);

@@ -20,7 +20,7 @@ export interface ContainerUsage {
   pids: number;
 }
 
-/** The usage at a sample; the CPU's is measured since the sample before. */
+/** Converts a stats sample. CPU usage is averaged over the time since `before`. */
 export function usageBetween(container: string, now: Stats, before: CpuStats): ContainerUsage {
   const networks = Object.values(now.networks ?? {});
   const io = now.blkio_stats.io_service_bytes_recursive ?? [];
@@ -82,10 +82,10 @@ export function view(o: ListOptions): ListView<ContainerUsage> {
   };
 }
 
-/** A container of any node. */
-type PlacedUsage = ContainerUsage & Pick<Measured, "Node" | "Service">;
+/** A container's usage, with its node and service. */
+type ClusterContainerUsage = ContainerUsage & Pick<Measured, "Node" | "Service">;
 
-export function fromCluster({ ID, Name, Node, Service, Totals, ...used }: Measured): PlacedUsage {
+export function fromCluster({ ID, Name, Node, Service, Totals, ...used }: Measured): ClusterContainerUsage {
   return {
     Node,
     Service,
@@ -104,7 +104,7 @@ export function fromCluster({ ID, Name, Node, Service, Totals, ...used }: Measur
 }
 
 /** The columns of `stats --cluster`. */
-export function clusterView(o: ListOptions): ListView<PlacedUsage> {
+export function clusterView(o: ListOptions): ListView<ClusterContainerUsage> {
   const { fields, headings, columns } = view(o);
   return {
     fields: { ...fields, Node: ({ Node }) => Node, Service: ({ Service }) => Service ?? "" },

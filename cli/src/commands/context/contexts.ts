@@ -34,7 +34,7 @@ const view: ListView<Row> = {
     DockerEndpoint: (row) => row.host,
     Current: (row) => row.current,
     Error: () => "",
-    // what the table shows for the one in use
+    // The name column, which marks the current context with an asterisk.
     Shown: (row) => `${row.name}${row.current ? " *" : ""}`,
   },
   headings: { Shown: "NAME" },

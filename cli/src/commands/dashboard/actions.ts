@@ -1,3 +1,5 @@
+// Dashboard actions run in two steps: planning returns a preview and a version, and applying fails if that version is outdated.
+
 import type { Stored } from "@creel/shared/api/common";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
@@ -25,14 +27,14 @@ const KINDS: Action["Kind"][] = [
   "restore",
 ];
 
-/** The plans of the actions that cancel a deployment. */
+/** Fixed plan descriptions for the actions that cancel a deployment. */
 const CANCEL_TEXTS: Partial<Record<Action["Kind"], string>> = {
   cancel: "The deployment is cancelled and its services are rolled back. Running jobs continue.",
   "kill-jobs":
     "The deployment is cancelled and its running jobs are stopped. A migration may be left incomplete.",
 };
 
-/** The request of an action, and the same as a plan takes it. */
+/** The API request for an action. `planned` is the same request in the format of `POST /creel/plan`. */
 interface Change {
   key: RestKey;
   id: string;
@@ -42,7 +44,7 @@ interface Change {
   planned: PlannedRequest;
 }
 
-const isOfVolume = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
+const isBackupAction = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
 
 export function readAction(body: unknown): Action {
   const { Kind, ID, From, Replicas, To, Version } = Object(body) as Action;
@@ -58,7 +60,7 @@ export function readAction(body: unknown): Action {
 
 export async function planAction(client: Client, action: Action): Promise<PlannedChange> {
   if (CANCEL_TEXTS[action.Kind]) return { Text: CANCEL_TEXTS[action.Kind], Version: 0 };
-  if (isOfVolume(action)) return await planBackupAction(client, action);
+  if (isBackupAction(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     const Version = await lastDeployment(client, action.ID);
     return {
@@ -75,10 +77,10 @@ export async function planAction(client: Client, action: Action): Promise<Planne
   return { Plan, Version: version };
 }
 
-/** Sends the request that was planned. The manager refuses it if the object's spec has changed since. */
+/** Applies a planned action. Fails if the object has changed since it was planned. */
 export async function carryOut(client: Client, action: Action): Promise<{ Warnings: string[] }> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
-  if (isOfVolume(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
+  if (isBackupAction(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
   if (action.Kind === "rollback-stack") {
     if ((await lastDeployment(client, action.ID)) !== action.Version) throw new CreelError("out_of_sequence");
     const { Warnings } = await client.call("POST /creel/stacks/:name/rollback", stackRollback(action));
@@ -97,24 +99,24 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
   const started = await startDrain(client, node.ID, {});
   if (started) {
-    const ask = () => client.call("GET /creel/procedures/:id", { params: { id: started.ID } });
-    requireSuccess(await until(polled(ask, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"));
+    const fetchProcedure = () => client.call("GET /creel/procedures/:id", { params: { id: started.ID } });
+    requireSuccess(await until(polled(fetchProcedure, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"));
     return { Warnings: [] };
   }
-  // With older managers, the client waits. The plan has told of that.
-  const say = (): void => {};
-  await turnAwayBefore(client, node, DEFAULT_WAIT_MS, say, () => send(client, action));
+  // With older managers the client waits for the load balancer. The plan has announced that, so nothing is printed.
+  const ignoreProgress = (): void => {};
+  await turnAwayBefore(client, node, DEFAULT_WAIT_MS, ignoreProgress, () => send(client, action));
   return { Warnings: [] };
 }
 
 async function send(client: Client, action: Action): Promise<{ Warnings: string[] }> {
   const { key, id, query, body } = await changeFor(client, action);
   const request = { params: { id }, query: { ...query, version: action.Version }, body };
-  const notes: { Warnings?: string[] | null } | undefined = await client.call(
+  const response: { Warnings?: string[] | null } | undefined = await client.call(
     key as "POST /services/:id/update",
     request as never,
   );
-  return { Warnings: notes?.Warnings ?? [] };
+  return { Warnings: response?.Warnings ?? [] };
 }
 
 const stackRollback = ({ ID: name, To }: Action) => ({ params: { name }, body: { To, Author: author() } });

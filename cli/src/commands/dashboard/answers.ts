@@ -5,7 +5,7 @@ import { watchAgain } from "../../live/watch-again.ts";
 import { type Client, readText } from "../../rest/client.ts";
 import { carryOut, planAction, readAction } from "./actions.ts";
 
-/** A request of the page that has passed the checks. */
+/** A dashboard request that has passed the origin and token checks. */
 export interface PageRequest {
   /** Method and path. */
   route: string;
@@ -14,7 +14,7 @@ export interface PageRequest {
   signal: AbortSignal;
 }
 
-/** All that the page can do: it does not get the whole API. Undefined for an unknown route. */
+/** Routes a dashboard request. The page is limited to these routes, not the whole API. Returns undefined for an unknown route. */
 export async function answer(
   client: Client,
   { route, query, body, signal }: PageRequest,

@@ -1,10 +1,10 @@
-// The dashboard's actions on a volume or folder. They change no spec, so their plan is a sentence.
+// The dashboard's backup and restore actions. They change no spec, so their plan is only a description.
 import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import { CreelError, invalid } from "@creel/shared/errors";
 import type { Client } from "../../rest/client.ts";
 
-/** The version of a restore is the time of its backup. */
+/** A restore's plan version is the timestamp of the backup that it would restore. */
 export async function planBackupAction(client: Client, action: Action): Promise<PlannedChange> {
   if (action.Kind === "backup")
     return {
@@ -20,7 +20,7 @@ export async function planBackupAction(client: Client, action: Action): Promise<
   return { Text: text, Version: Date.parse(Time) };
 }
 
-/** Starts the operation; a restore only if no backup was made since its plan. */
+/** Starts the backup or restore. A restore is rejected if a newer backup was made after it was planned. */
 export async function startBackupAction(client: Client, action: Action): Promise<void> {
   if (action.Kind === "backup")
     return void (await client.call("POST /creel/backups/run", { body: { Volumes: [action.ID] } }));

@@ -21,16 +21,16 @@ function parsePort(text: string): number {
 }
 
 async function run({ client, print, warn }: Context, o: { port?: number; open: boolean }): Promise<void> {
-  // a wrong context, or a node that is no manager, is reported here and not in the browser
+  // Connect once, so that a wrong context or a non-manager node is reported in the terminal instead of the browser.
   for await (const _ of watchOnce(client, new AbortController().signal)) break;
-  // the page is built apart, and the help does not need it
+  // Imported lazily: the page is built separately, and `--help` does not need it.
   const { serveDashboard } = await import("./server.ts");
   const { address, singleUseAddress } = await serveDashboard(client, o.port ?? 0);
   print(address);
   warn(
     "The dashboard is running; press Ctrl-C to stop it. Anyone on this machine with the URL has your permissions.",
   );
-  // other users of the machine can read a command line
+  // Pass the single-use URL, because other local users can read the browser's command line.
   if (o.open) openBrowser(singleUseAddress, () => warn("Could not start a browser: open the URL manually."));
 }
 

@@ -10,7 +10,7 @@ import { answer } from "./answers.ts";
 
 const HOST = "127.0.0.1";
 const MAX_BODY = 4_096;
-/** The address that the browser is started with is valid for so long. */
+/** How long the single-use URL that is passed to the browser remains valid. */
 const SINGLE_USE_MS = 60_000;
 const HEADERS = {
   "content-security-policy":
@@ -23,15 +23,15 @@ const HEADERS = {
   "cache-control": "no-store",
 };
 
-/** Both have a token after the `#`, which browsers send nowhere. */
+/** Both URLs carry a token in the fragment, which browsers do not send to servers. */
 export interface DashboardAddresses {
   address: string;
   singleUseAddress: string;
 }
 
 /**
- * Serves the page and its requests on the loopback until the process ends. The page sends the token in a header: a cookie would
- * also go to other users' servers on other ports.
+ * Serves the dashboard on the loopback interface until the process exits. The page sends its token in a header, because a
+ * cookie would also be sent to other users' servers on other ports.
  */
 export async function serveDashboard(client: Client, wantedPort: number): Promise<DashboardAddresses> {
   const newToken = () => randomBytes(24).toString("base64url");
@@ -40,7 +40,7 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
 
   async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { host = "", origin, authorization = "" } = request.headers;
-    // the port may be another one, at the end of a tunnel
+    // Any port is accepted, because a tunnel may forward from a different one.
     if (!/^(127\.0\.0\.1|localhost)(:\d+)?$/.test(host))
       throw new Refusal(403, `open the dashboard at ${HOST}`);
     if (origin !== undefined && origin !== `http://${host}`)
@@ -52,10 +52,10 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
     if (
       route === "POST /api/session" &&
       Date.now() < singleUse.until &&
-      bears(authorization, singleUse.token)
+      hasBearerToken(authorization, singleUse.token)
     )
       singleUse.until = 0;
-    else if (!bears(authorization, token)) throw new Refusal(401, "open the URL printed by creel dashboard");
+    else if (!hasBearerToken(authorization, token)) throw new Refusal(401, "open the URL printed by creel dashboard");
     if (route === "POST /api/session") return sendJson(response, 200, { Token: token });
     const closed = new AbortController();
     response.on("close", () => closed.abort());
@@ -89,7 +89,7 @@ class Refusal extends Error {
   }
 }
 
-/** To the page, 401 means that its own token is wrong, and 412 that its plan is out of date. */
+/** Maps an error to an HTTP status. 401 is reserved for an invalid dashboard token, and 412 for an outdated plan. */
 function statusOf(error: Error): number {
   if (error instanceof Refusal) return error.status;
   if (isOutOfSequence(error)) return 412;
@@ -97,7 +97,7 @@ function statusOf(error: Error): number {
   return error.status === 0 || error.status === 401 ? 502 : error.status;
 }
 
-function bears(header: string, token: string): boolean {
+function hasBearerToken(header: string, token: string): boolean {
   const [given, wanted] = [Buffer.from(header), Buffer.from(`Bearer ${token}`)];
   return given.length === wanted.length && timingSafeEqual(given, wanted);
 }
@@ -115,7 +115,7 @@ function sendJson(response: ServerResponse, status: number, value: unknown): voi
   response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(value));
 }
 
-/** Reads no faster than the browser does. */
+/** Streams NDJSON with backpressure. */
 async function sendLines(
   response: ServerResponse,
   lines: AsyncIterable<unknown>,

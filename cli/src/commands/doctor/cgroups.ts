@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { type Finding, finding } from "./finding.ts";
 
-const NEEDED = ["cpu", "memory", "pids"];
-const MEANS: Record<string, string> = {
+const REQUIRED_CONTROLLERS = ["cpu", "memory", "pids"];
+const IMPACT_IF_MISSING: Record<string, string> = {
   cpu: "CPU limits and shares have no effect",
   memory: "memory limits have no effect",
   pids: "PID limits have no effect",
@@ -53,15 +53,15 @@ export function checkCgroups(cgroups: CgroupInfo = readHostCgroups()): Finding[]
   if (version === "none") return [mode];
   return [
     mode,
-    ...Object.entries(MEANS).map(([name, means]) => {
+    ...Object.entries(IMPACT_IF_MISSING).map(([name, impact]) => {
       const has = controllers.has(name);
       return finding(
         "cgroups",
         name,
         has,
         has ? "yes" : "no",
-        NEEDED.includes(name) ? "missing" : "poor",
-        means,
+        REQUIRED_CONTROLLERS.includes(name) ? "missing" : "poor",
+        impact,
       );
     }),
   ];

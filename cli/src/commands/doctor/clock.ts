@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { type Finding, finding } from "./finding.ts";
 
 const TIME_DAEMONS = new Set(["chronyd", "ntpd", "systemd-timesyn", "openntpd", "ptp4l", "phc2sys"]);
-/** Certificates are valid from an hour before they are made, so nodes' clocks may differ by that much. */
+/** Certificates are backdated by an hour, which is therefore the maximum tolerable clock skew. */
 export const TOLERANCE_MS = 60 * 60_000;
 
 /** Checks that the clock is synchronized. */

@@ -4,27 +4,27 @@ import { plural } from "../../output/format.ts";
 import { TOLERANCE_MS } from "./clock.ts";
 import { type Finding, finding } from "./finding.ts";
 
-/** A greater difference of clocks confuses logs and events of several nodes. */
-const NOTICEABLE_MS = 2000;
+/** Clock skew above this makes logs and events from different nodes hard to correlate. */
+const SKEW_WARNING_MS = 2000;
 
-/** Judges what the nodes have found. Of the paths, only those that fail are listed. */
+/** Converts the nodes' reports into check results. Failed connectivity checks are listed, and successful ones only counted. */
 export function checkCluster(checked: NodeCheck[]): Finding[] {
-  const clones = [...Map.groupBy(checked, ({ Hostname }) => Hostname)].filter(([, all]) => all.length > 1);
-  const distinct = (node: NodeCheck): NodeCheck =>
-    clones.some(([name]) => name === node.Hostname)
+  const duplicateHostnames = [...Map.groupBy(checked, ({ Hostname }) => Hostname)].filter(([, all]) => all.length > 1);
+  const withUniqueName = (node: NodeCheck): NodeCheck =>
+    duplicateHostnames.some(([name]) => name === node.Hostname)
       ? { ...node, Hostname: `${node.Hostname} (${node.ID.slice(0, 12)})` }
       : node;
-  const nodes = checked.map(distinct).sort((a, b) => a.Hostname.localeCompare(b.Hostname));
+  const nodes = checked.map(withUniqueName).sort((a, b) => a.Hostname.localeCompare(b.Hostname));
   const byId = new Map(nodes.map((node) => [node.ID, node]));
-  const paths = nodes.flatMap((from) => from.Paths.map((path) => checkPath(from, byId.get(path.To)!, path)));
-  const good = paths.filter((problems) => problems.length === 0).length;
+  const connectivity = nodes.flatMap((from) => from.Paths.map((path) => checkConnectivity(from, byId.get(path.To)!, path)));
+  const good = connectivity.filter((problems) => problems.length === 0).length;
   const versions = Map.groupBy(nodes, ({ Version }) => Version || "unknown");
   const listed = [...versions].map(([version, all]) =>
     versions.size === 1 ? version : `${version} on ${all.map(({ Hostname }) => Hostname).join(", ")}`,
   );
   return [
     ...nodes.map(checkNode),
-    ...clones.map(([name, all]) =>
+    ...duplicateHostnames.map(([name, all]) =>
       finding(
         "nodes",
         name,
@@ -34,7 +34,7 @@ export function checkCluster(checked: NodeCheck[]): Finding[] {
         "rename a machine with hostnamectl and restart its creeld, or remove a former node: creel node rm ID",
       ),
     ),
-    ...paths.flat(),
+    ...connectivity.flat(),
     ...(good > 0
       ? [finding("paths", plural(good, "path"), true, "connectivity and MTU checks passed", "poor", "")]
       : []),
@@ -71,7 +71,7 @@ function checkNode({
   return finding("nodes", name, error === undefined, found, "missing", means);
 }
 
-function checkPath(
+function checkConnectivity(
   from: NodeCheck,
   to: NodeCheck,
   { Connects, BlockedProxy, BlockedTunnel, Overlay }: PathCheck,
@@ -127,9 +127,9 @@ function natAdvice({ Hostname, DataPath, SeenFrom, BehindNAT }: NodeCheck): stri
 }
 
 function checkClocks(nodes: NodeCheck[]): Finding[] {
-  const off = nodes.filter(({ ClockOffsetMs = 0 }) => Math.abs(ClockOffsetMs) >= NOTICEABLE_MS);
-  if (off.length === 0) return [finding("clock", "nodes", true, "agree", "poor", "")];
-  return off.map(({ Hostname, ClockOffsetMs: ms = 0 }) =>
+  const skewed = nodes.filter(({ ClockOffsetMs = 0 }) => Math.abs(ClockOffsetMs) >= SKEW_WARNING_MS);
+  if (skewed.length === 0) return [finding("clock", "nodes", true, "agree", "poor", "")];
+  return skewed.map(({ Hostname, ClockOffsetMs: ms = 0 }) =>
     finding(
       "clock",
       Hostname,

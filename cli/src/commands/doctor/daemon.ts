@@ -37,16 +37,16 @@ export async function fetchDaemonFacts({ client }: Context): Promise<DaemonFacts
 }
 
 /**
- * Checks the daemon, and that all components have the same version. `isNode`: a daemon must answer, unlike on a machine that is
- * checked before Creel is set up.
+ * Checks that the daemon responds and that all components have the same version. An unreachable daemon is a failure if
+ * `isNode`, and only a warning on a machine where Creel is not set up yet.
  */
-export function checkDaemon(facts: DaemonFacts | Error, own: string, isNode: boolean): Finding[] {
+export function checkDaemon(facts: DaemonFacts | Error, clientVersion: string, isNode: boolean): Finding[] {
   const versions: Finding[] = [
     {
       area: "versions",
       name: "creel",
       status: "ok",
-      found: `${own} on Node ${process.versions.node}`,
+      found: `${clientVersion} on Node ${process.versions.node}`,
       means: "",
     },
   ];
@@ -69,10 +69,10 @@ export function checkDaemon(facts: DaemonFacts | Error, own: string, isNode: boo
     finding(
       "versions",
       "creeld",
-      facts.version === own,
+      facts.version === clientVersion,
       facts.version,
       "poor",
-      `the client version is ${own}: use the same release for both`,
+      `the client version is ${clientVersion}: use the same release for both`,
     ),
   );
   if (facts.engineVersion !== undefined)

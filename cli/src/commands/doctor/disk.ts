@@ -5,12 +5,12 @@ import { binarySize } from "../../output/format.ts";
 import { type Finding, finding } from "./finding.ts";
 
 const GIB = 1024 ** 3;
-const LEAST_FREE = 2 * GIB;
-const LEAST_MEMORY = GIB / 2;
-const FULL = 0.95;
+const MIN_FREE_BYTES = 2 * GIB;
+const MIN_MEMORY_BYTES = GIB / 2;
+const MAX_USED_FRACTION = 0.95;
 
-/** File systems by their number in statfs, with the problems that some have as a data root. */
-const KINDS: Record<number, { name: string; means?: string }> = {
+/** File systems by statfs magic number. `means` explains why one is unsuitable for the data root. */
+const FILE_SYSTEMS: Record<number, { name: string; means?: string }> = {
   61267: { name: "ext4" },
   1481003842: { name: "xfs" },
   2435016766: { name: "btrfs" },
@@ -33,7 +33,7 @@ export function checkDisk(dataRoot: string): Finding[] {
   let dir = dataRoot;
   while (!existsSync(dir)) dir = dirname(dir);
   const disk = statfsSync(dir);
-  const kind = KINDS[disk.type] ?? { name: `type 0x${disk.type.toString(16)}` };
+  const kind = FILE_SYSTEMS[disk.type] ?? { name: `type 0x${disk.type.toString(16)}` };
   const free = disk.bavail * disk.bsize;
   const used = 1 - disk.bavail / Math.max(1, disk.blocks);
   const percent = `${Math.round(used * 100)}% used`;
@@ -50,9 +50,9 @@ export function checkDisk(dataRoot: string): Finding[] {
     finding(
       "disk",
       "free",
-      free >= LEAST_FREE && used < FULL,
+      free >= MIN_FREE_BYTES && used < MAX_USED_FRACTION,
       `${binarySize(free)} (${percent})`,
-      free < LEAST_FREE / 8 ? "missing" : "poor",
+      free < MIN_FREE_BYTES / 8 ? "missing" : "poor",
       "images and logs need disk space: free some, or start the daemon with another --data-root",
     ),
     finding(
@@ -66,7 +66,7 @@ export function checkDisk(dataRoot: string): Finding[] {
     finding(
       "disk",
       "memory",
-      totalmem() >= LEAST_MEMORY,
+      totalmem() >= MIN_MEMORY_BYTES,
       binarySize(totalmem()),
       "poor",
       "a node should have at least 512 MiB",

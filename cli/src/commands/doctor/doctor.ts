@@ -28,7 +28,7 @@ export function doctor(command: Command, bind: Bind): void {
     .option("--cluster", "check all nodes and the connectivity between them")
     .option("--json", "print JSON")
     .option("--data-root <dir>", "data root of the daemon")
-    // Whether the creeld that asks is in a cluster.
+    // Set when creeld runs this command. The value is "active" if that node is in a cluster.
     .addOption(new Option("--for-creeld <state>").hideHelp())
     .action(bind(run));
   examples(
@@ -63,16 +63,16 @@ async function checkThisMachine(dataRoot: string, isActive: boolean): Promise<Fi
   ];
 }
 
-/** Checks the machine that the options or the context name. */
+/** Checks the daemon's machine: directly if it is local, otherwise through the API, or over SSH if the daemon is down. */
 async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding[]> {
   if (o.forCreeld) return await checkThisMachine(o.dataRoot ?? DATA_ROOT, o.forCreeld === "active");
   const { client } = context;
   const daemon = await fetchDaemonFacts(context);
   const facts = daemon instanceof Error ? undefined : daemon;
   // a socket can lead to another machine: a lab's node, or one at the end of an SSH tunnel
-  const isElsewhere = facts !== undefined && facts.hostname !== hostname() && o.dataRoot === undefined;
+  const isRemote = facts !== undefined && facts.hostname !== hostname() && o.dataRoot === undefined;
   const machine = async (): Promise<Finding[]> => {
-    if (client.host.socketPath !== undefined && process.platform === "linux" && !isElsewhere)
+    if (client.host.socketPath !== undefined && process.platform === "linux" && !isRemote)
       return await checkThisMachine(o.dataRoot ?? facts?.dataRoot ?? DATA_ROOT, facts?.isActive ?? false);
     if (facts) return await examineByApi(client);
     const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
@@ -108,7 +108,7 @@ const MARKS = {
   unknown: () => paint("dim", "?"),
 };
 
-/** Formats the findings by area, with a summary as the last line. */
+/** Formats the check results by area, followed by a summary line. */
 export function report(findings: Finding[]): string[] {
   const lines: string[] = [];
   const width = Math.max(...findings.map(({ name }) => name.length));

@@ -2,14 +2,17 @@ import type { Finding } from "@creel/shared/api/doctor";
 
 export type { Finding };
 
-/** Makes a finding: ok, or else `status` with what it means. */
+/**
+ * Builds a check result. `found` is the observed value. If the check did not pass, `status` is its severity ("poor" warns,
+ * "missing" fails) and `means` gives the impact or remedy.
+ */
 export function finding(
   area: Finding["area"],
   name: string,
-  isWell: boolean,
+  passed: boolean,
   found: string,
   status: "poor" | "missing",
   means: string,
 ): Finding {
-  return isWell ? { area, name, status: "ok", found, means: "" } : { area, name, status, found, means };
+  return passed ? { area, name, status: "ok", found, means: "" } : { area, name, status, found, means };
 }

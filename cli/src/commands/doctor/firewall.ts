@@ -13,7 +13,7 @@ const unknown = (found: string): Finding => ({
   means: "",
 });
 
-/** Checks whether this machine's rules admit the visitors of routes. */
+/** Checks whether the local firewall allows inbound HTTP and HTTPS traffic. */
 export async function checkFirewall(): Promise<Finding> {
   if (process.getuid?.() !== 0) return unknown("only root can read them");
   const report = await inspectFirewall(PORTS).catch((error: Error) => error.message);
@@ -34,7 +34,7 @@ export async function checkFirewall(): Promise<Finding> {
   );
 }
 
-/** Checks whether this machine's rules forward the packets of containers. */
+/** Checks whether the local firewall forwards container traffic. */
 export function checkForwarding(): Promise<Finding[]> {
   return forwardingProblem().then(
     (problem) => (problem ? [finding("firewall", "forwarding", false, "dropped", "missing", problem)] : []),

@@ -10,6 +10,7 @@ interface Feature {
   /** A file that exists only if the kernel has the feature. */
   sign?: string;
   isNeeded: boolean;
+  // The impact if the feature is missing.
   means: string;
 }
 
@@ -118,7 +119,7 @@ const FEATURES: Feature[] = [
   },
 ];
 /** The first version with mount_setattr, the newest system call that the engine needs. */
-const OLDEST = [5, 12] as const;
+const MIN_KERNEL_VERSION = [5, 12] as const;
 const NAMESPACES = ["mnt", "pid", "net", "uts", "ipc", "cgroup"];
 
 /** The version, configuration and modules of the running kernel. */
@@ -126,7 +127,7 @@ export interface Kernel {
   version: string;
   /** CONFIG_ options that are y or m; undefined if the configuration cannot be read. */
   options: Map<string, string> | undefined;
-  /** Those that are loaded, built in or can be loaded. */
+  /** Modules that are loaded, built in or loadable. */
   modules: Set<string>;
   filesystems: Set<string>;
 }
@@ -134,16 +135,16 @@ export interface Kernel {
 /** Checks the kernel by its configuration, loaded modules and files in /proc. */
 export function checkKernel(kernel: Kernel = readKernel(), exists = existsSync): Finding[] {
   const [major = 0, minor = 0] = kernel.version.split(/[.-]/).map(Number);
-  const isNew = major > OLDEST[0] || (major === OLDEST[0] && minor >= OLDEST[1]);
+  const isSupported = major > MIN_KERNEL_VERSION[0] || (major === MIN_KERNEL_VERSION[0] && minor >= MIN_KERNEL_VERSION[1]);
   const missing = NAMESPACES.filter((name) => !exists(`/proc/self/ns/${name}`));
   return [
     finding(
       "kernel",
       "version",
-      isNew,
+      isSupported,
       kernel.version,
       "missing",
-      `creel-engine requires Linux ${OLDEST.join(".")} or newer`,
+      `creel-engine requires Linux ${MIN_KERNEL_VERSION.join(".")} or newer`,
     ),
     finding(
       "kernel",
@@ -153,12 +154,12 @@ export function checkKernel(kernel: Kernel = readKernel(), exists = existsSync):
       "missing",
       `containers require the ${missing.join(", ")} namespaces`,
     ),
-    ...FEATURES.map((feature) => judge(feature, kernel, exists)),
-    forwarding(),
+    ...FEATURES.map((feature) => checkFeature(feature, kernel, exists)),
+    checkIpForwarding(),
   ];
 }
 
-function judge(feature: Feature, kernel: Kernel, exists: (path: string) => boolean): Finding {
+function checkFeature(feature: Feature, kernel: Kernel, exists: (path: string) => boolean): Finding {
   const { name, option, means, isNeeded } = feature;
   const status = isNeeded ? "missing" : "poor";
   const loaded = feature.modules.find((module) => kernel.modules.has(module));
@@ -192,7 +193,7 @@ function judge(feature: Feature, kernel: Kernel, exists: (path: string) => boole
   };
 }
 
-function forwarding(): Finding {
+function checkIpForwarding(): Finding {
   const path = "/proc/sys/net/ipv4/ip_forward";
   const on = existsSync(path) && readFileSync(path, "utf8").trim() !== "0";
   return finding(

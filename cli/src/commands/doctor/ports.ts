@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { createServer } from "node:net";
 import type { Finding } from "./finding.ts";
 
-/** A port that nodes use between each other. */
+/** A port for node-to-node traffic. */
 interface Port {
   port: number;
   protocol: "tcp" | "udp";
@@ -61,7 +61,7 @@ function listenUdp(port: number): Promise<string | undefined> {
   });
 }
 
-/** The process that uses a port. Only root can find those of all users. */
+/** The process that is bound to a port. Only root can see other users' processes. */
 function ownerOf(port: number, protocol: "tcp" | "udp"): string | undefined {
   const hex = port.toString(16).toUpperCase().padStart(4, "0");
   const inodes = new Set<string>();

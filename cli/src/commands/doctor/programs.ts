@@ -9,7 +9,7 @@ const PURPOSES = { restic: "backed up or restored", rsync: "moved" };
 /** Checks the programs that backups and moves of volumes need. */
 export function checkPrograms(path = process.env.PATH ?? "", bundled = dirname(process.execPath)): Finding[] {
   return Object.entries(PURPOSES).map(([name, purpose]) => {
-    // a package has its restic beside its Node
+    // Creel's packages bundle restic next to the Node.js binary.
     const found = findProgram(name, `${bundled}:${path}`);
     if (name === "restic" && found) return checkRestic(found);
     const means = `on this machine, volumes cannot be ${purpose}: install the package ${name}`;

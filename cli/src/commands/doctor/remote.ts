@@ -8,7 +8,7 @@ import type { Finding } from "./finding.ts";
 const GREETING = "creel doctor 1";
 const TIMEOUT_MS = 60_000;
 
-/** What stands in place of the findings about a machine that cannot be examined. */
+/** A placeholder result for a machine that could not be checked. */
 export function unexamined(status: Finding["status"], found: string, means: string): Finding {
   return { area: "nodes", name: "machine", status, found: `not checked: ${found}`, means };
 }
@@ -24,7 +24,7 @@ export function examineByApi(client: Client): Promise<Finding[]> {
   );
 }
 
-/** Runs the checks on a machine whose creeld does not answer. Undefined if that fails, too. */
+/** Runs the checks over SSH, for a machine whose creeld is not responding. Returns undefined if that fails too. */
 export async function examineBySsh(target: SshTarget): Promise<Finding[] | undefined> {
   const socket = `unix://${target.socketPath ?? NODE_SOCKET}`;
   const ssh = new SshProcess(target, `echo ${GREETING}; creel -H ${socket} doctor --json`);
@@ -34,7 +34,7 @@ export async function examineBySsh(target: SshTarget): Promise<Finding[] | undef
     const { findings } = JSON.parse(await text(ssh.output)) as { findings: Finding[] };
     return findings.filter(({ area }) => area !== "versions" && area !== "daemon");
   } catch {
-    // ssh may allow no other command, or the machine has no creel
+    // The SSH key may be restricted to one command, or creel may not be installed.
     return undefined;
   } finally {
     clearTimeout(timer);

@@ -33,18 +33,18 @@ export function set(command: Command, bind: Bind): void {
       bind(async (context: Context, names: string[], o: StackOptions & { fromFile?: string }) => {
         checkNames(names, o.fromFile);
         const stack = await projectOf(context, o);
-        const whose =
+        const target =
           context.environment?.name === ALL_PREVIEWS && stack.endsWith("-")
             ? `the previews ${stack}*`
             : `stack ${stack}`;
         const [name = ""] = names;
         const values =
           o.fromFile === undefined
-            ? new Map([[name, await readValue(name, whose)]])
+            ? new Map([[name, await readValue(name, target)]])
             : valuesOfFile(inputName(o.fromFile), readTextFile(o.fromFile), names);
         const body = { Set: [...values].map(([Name, Value]) => ({ Name, Value })), Author: author() };
         await context.client.call("POST /creel/stacks/:name/env", { params: { name: stack }, body });
-        context.print(`Set ${[...values.keys()].join(", ")} for ${whose}: run creel up to apply`);
+        context.print(`Set ${[...values.keys()].join(", ")} for ${target}: run creel up to apply`);
         for (const each of Object.keys(context.environment?.variables ?? {}).filter((key) => values.has(key)))
           context.warn(`WARNING: ${each} is also set under variables in creel.yaml, which takes precedence`);
       }),
@@ -58,7 +58,7 @@ export function set(command: Command, bind: Bind): void {
   );
 }
 
-/** What is not a name may be a value, so it is not repeated. */
+/** The errors do not echo the argument, because an invalid name may be a secret value. */
 function checkNames(names: string[], file: string | undefined): void {
   if (names.some((name) => name.includes("=")) || (file === undefined && names.length !== 1))
     throw invalid(
@@ -70,9 +70,9 @@ function checkNames(names: string[], file: string | undefined): void {
     );
 }
 
-function readValue(name: string, whose: string): Promise<string> {
+function readValue(name: string, target: string): Promise<string> {
   return process.stdin.isTTY
-    ? prompt(`Value of ${name} for ${whose}: `, true)
+    ? prompt(`Value of ${name} for ${target}: `, true)
     : valueOfStream(name, process.stdin);
 }
 

@@ -1,4 +1,4 @@
-// Where `creel env set` gets its values from. No error quotes one.
+// Reads the values for `creel env set`. Error messages never include a value.
 
 import type { Readable } from "node:stream";
 import { MAX_ENV_VALUE_BYTES } from "@creel/shared/env-placeholders";
@@ -8,18 +8,21 @@ import { readText } from "@creel/shared/text";
 import { parseEnvFile } from "../../compose/env-file.ts";
 import { Problems } from "../../compose/problems.ts";
 
-/** All of a stream. A single line loses its line break, as `echo` adds one; a key of several lines keeps it. */
+/**
+ * Reads a whole stream. Strips the trailing newline that `echo` adds to a single line, but preserves multi-line values such as
+ * keys.
+ */
 export async function valueOfStream(name: string, input: Readable): Promise<string> {
   const tooLarge = invalid(
     `the value of ${name} is larger than ${MAX_ENV_VALUE_BYTES >> 10} KiB: use a secret`,
   );
-  // UTF-16 takes twice the room
+  // UTF-16 input can be twice as large.
   const found = readText(await readAll(input, 2 * MAX_ENV_VALUE_BYTES + 8, tooLarge));
   if (!("text" in found)) throw invalid(`the value of ${name} is not text: encode it, for example as base64`);
   return /^([^\n]*?)\r?\n$/.exec(found.text)?.[1] ?? found.text;
 }
 
-/** The values in a file such as `.env`: those of `names`, or else all that are not empty. */
+/** Reads the variables in `names` from an env file, or all non-empty variables if `names` is empty. */
 export function valuesOfFile(path: string, text: string, names: string[]): Map<string, string> {
   const problems = new Problems();
   const found = parseEnvFile(path, text, () => undefined, problems);

@@ -31,7 +31,7 @@ export function createDeviceNode(
   const kind = MKNOD_TYPES[type];
   if (kind === undefined) return false;
   const numbers = kind === "p" ? [] : [String(devmajor), String(devminor)];
-  // Node passes only UTF-8 to a program
+  // Node can pass only UTF-8 arguments to mknod, so other names need a temporary name and a rename.
   const created = path.isWellFormed() ? path : join(root, randomUUID());
   if (spawnSync("mknod", ["--", created, kind, ...numbers]).status !== 0) return false;
   renameSync(created, nameBytes(path));

@@ -5,10 +5,10 @@ import { readdirSync } from "node:fs";
 const SURROGATES = 0xdc00;
 const ESCAPED_BYTE = /([\udc80-\udcff])/u;
 
-/** A path as a string from which {@link nameBytes} gets the same bytes. */
+/** Decodes a path losslessly; {@link nameBytes} is the inverse. */
 export function decodeName(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString();
-  // each part by itself, so that a directory has the same name in all its paths
+  // Decode each component separately, so that a directory has the same name in every path.
   return bytes.toString("latin1").replace(/[^/]+/g, (part) => {
     const raw = Buffer.from(part, "latin1");
     if (isUtf8(raw)) return raw.toString();

@@ -12,7 +12,7 @@ export const MAX_SMALL_FILE = 1 << 20;
 
 const ON_WINDOWS = process.platform === "win32";
 
-/** A file's mode for Linux. Windows does not know which files are programs, so all are, as with docker. */
+/** A file's Linux mode. Windows has no executable bit, so all files are marked executable there, as docker does. */
 export function modeOf({ mode }: Stats): number {
   return ON_WINDOWS ? (mode & 0o755) | 0o111 : mode & 0o7777;
 }
@@ -36,7 +36,7 @@ export interface PackedPath {
   bytes(): number;
 }
 
-/** Checks a local path; its content is read when the archive is. */
+/** Validates a local path. Its content is read lazily, as the archive is consumed. */
 export function packPath(path: string, o: PackOptions): PackedPath {
   const stat = o.followLink || path.endsWith("/") || path.endsWith("/.") ? statSync : lstatSync;
   let root: Stats;
@@ -63,7 +63,7 @@ export function packPath(path: string, o: PackOptions): PackedPath {
 /** `hash` receives the names, modes and contents of the files. */
 type WriterOptions = Pick<PackOptions, "owners"> & { hash?: Hash };
 
-/** What a hash receives before the content of an entry that is not streamed. */
+/** The header fields that are hashed before the content of a non-streamed entry. */
 export function hashedHeader({ name, mode, size, type, linkname }: Partial<Header>): string {
   return JSON.stringify([name, mode, size, type, linkname]);
 }
@@ -71,7 +71,7 @@ export function hashedHeader({ name, mode, size, type, linkname }: Partial<Heade
 /** Reads local files as the entries of an archive. */
 export class ArchiveWriter {
   readonly #sink: EntrySink;
-  readonly #o: WriterOptions;
+  readonly #options: WriterOptions;
   /** The first name of each hard-linked file, by device and inode. */
   readonly #links = new Map<string, string>();
   /** The size of the files written so far. */
@@ -79,10 +79,10 @@ export class ArchiveWriter {
 
   constructor(sink: EntrySink, o: WriterOptions) {
     this.#sink = sink;
-    this.#o = o;
+    this.#options = o;
   }
 
-  /** Adds a file, or a folder with all that is in it. */
+  /** Adds a file, or a directory recursively. */
   async add(path: string, name: string, stat: Stats): Promise<void> {
     await this.addAlone(path, name, stat);
     if (!stat.isDirectory()) return;
@@ -92,9 +92,9 @@ export class ArchiveWriter {
     }
   }
 
-  /** Adds a file, or a folder without its content. */
+  /** Adds a file, or a directory without its contents. */
   async addAlone(path: string, name: string, stat: Stats): Promise<void> {
-    const [uid, gid] = this.#o.owners ? [stat.uid, stat.gid] : [0, 0];
+    const [uid, gid] = this.#options.owners ? [stat.uid, stat.gid] : [0, 0];
     // `stat.mtime` is rounded, possibly into the next second
     const mtime = new Date(Math.floor(stat.mtimeMs));
     const header: Header = { name, type: "file", mode: modeOf(stat), mtime, uid, gid };
@@ -117,7 +117,7 @@ export class ArchiveWriter {
 
   async #file(path: string, header: Header, stat: Stats): Promise<void> {
     const key = `${stat.dev}:${stat.ino}`;
-    // The numbers of Windows' files are too large to be exact.
+    // Windows inode numbers exceed the precision of a number, so hard links are not detected there.
     const first = stat.nlink > 1 && !ON_WINDOWS ? this.#links.get(key) : undefined;
     if (first !== undefined) return await this.#entry({ ...header, type: "link", linkname: first });
     if (stat.nlink > 1) this.#links.set(key, header.name);
@@ -128,8 +128,8 @@ export class ArchiveWriter {
     }
     // a file that grows in the meantime is cut at its initial size
     const content = createReadStream(nameBytes(path), { end: stat.size - 1 });
-    this.#o.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
-    const { hash } = this.#o;
+    this.#options.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
+    const { hash } = this.#options;
     if (hash) content.pause().on("data", (chunk) => hash.update(chunk));
     await this.#sink({ ...header, size: stat.size }, content);
     this.bytes += stat.size;
@@ -144,7 +144,7 @@ export class ArchiveWriter {
   }
 
   #entry(header: Header, content: Buffer = Buffer.alloc(0)): Promise<void> {
-    this.#o.hash?.update(hashedHeader(header)).update(content);
+    this.#options.hash?.update(hashedHeader(header)).update(content);
     return this.#sink(header, content);
   }
 }

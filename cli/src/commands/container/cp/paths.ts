@@ -8,7 +8,10 @@ export interface CopyPath {
   path: string;
 }
 
-/** Parses `CONTAINER:PATH` or a local path: one that is absolute, starts with a dot, or has no colon. It gets forward slashes. */
+/**
+ * Parses `CONTAINER:PATH` or a local path (absolute, starting with a dot, or without a colon). Local paths are converted to
+ * forward slashes.
+ */
 export function parseCopyPath(text: string): CopyPath {
   const colon = text.indexOf(":");
   if (text === "-" || colon < 0 || text.startsWith(".") || isAbsolute(text)) {
@@ -26,7 +29,6 @@ export function isContent(path: string): boolean {
   return /(^|\/)\.\/?$/.test(path);
 }
 
-/** What exists at a path in a container. */
 export interface PathStat {
   folder: boolean;
   /** The absolute target of a symbolic link. */
@@ -40,15 +42,15 @@ export async function statInContainer(
   client: Client,
   { container, path }: Required<CopyPath>,
 ): Promise<PathStat> {
-  const answer = await client
+  const response = await client
     .open("HEAD /containers/:id/archive", { params: { id: container }, query: { path } })
     .catch((error) => {
       // a response to HEAD has no body with an error message
       if (error.status === 404) error.message = `Could not find the file ${path} in container ${container}`;
       throw error;
     });
-  answer.resume();
-  const header = String(answer.headers["x-docker-container-path-stat"] ?? "");
+  response.resume();
+  const header = String(response.headers["x-docker-container-path-stat"] ?? "");
   const { mode, linkTarget } = JSON.parse(Buffer.from(header, "base64").toString()) as {
     mode: number;
     linkTarget: string;

@@ -2,7 +2,7 @@ import { open } from "node:fs/promises";
 import { ByteReader } from "./tar.ts";
 import { damaged, type Header, paddingOf } from "./tar-header.ts";
 
-const MAX_PIECES = 1 << 20;
+const MAX_EXTENTS = 1 << 20;
 
 /** Name and size of a sparse file. Its archive entry has another name, and contains only the data. */
 export interface SparseFile {
@@ -17,17 +17,17 @@ export function sparseFile(header: Header): SparseFile | undefined {
   return { name: pax["GNU.sparse.name"] ?? header.name, size: Number(pax["GNU.sparse.realsize"]) };
 }
 
-/** Writes a sparse file. The entry contains a map of the file's pieces, then the pieces. */
+/** Writes a sparse file. The entry contains a map of the file's extents, followed by their data. */
 export async function writeSparse(content: AsyncIterable<Buffer>, path: Buffer, size: number): Promise<void> {
   const source = new ByteReader(content);
   const file = await open(path, "wx", 0o600);
   try {
     const count = await readNumber(source);
-    if (count > MAX_PIECES) throw invalidMap();
-    const pieces: [offset: number, length: number][] = [];
-    for (let n = 0; n < count; n++) pieces.push([await readNumber(source), await readNumber(source)]);
+    if (count > MAX_EXTENTS) throw invalidMap();
+    const extents: [offset: number, length: number][] = [];
+    for (let n = 0; n < count; n++) extents.push([await readNumber(source), await readNumber(source)]);
     await source.skip(paddingOf(source.position));
-    for (let [offset, length] of pieces) {
+    for (let [offset, length] of extents) {
       if (offset + length > size) throw invalidMap();
       for await (const part of source.stream(length)) {
         await file.write(part, 0, part.length, offset);

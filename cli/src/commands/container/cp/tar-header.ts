@@ -32,7 +32,7 @@ export interface Header {
   pax?: Record<string, string>;
 }
 
-/** Offsets and lengths, by the names that PAX records have for the fields. */
+/** The offset and length of each header field, keyed by its PAX name. */
 const FIELDS = {
   path: [0, 100],
   mode: [100, 8],
@@ -57,7 +57,7 @@ const SPACE = 0x20;
 export const paddingOf = (size: number): number => (BLOCK - (size % BLOCK)) % BLOCK;
 
 /** The error for an archive that cannot be read. */
-export const damaged = (why: string): Error => invalid(`the archive is damaged: ${why}`);
+export const damaged = (reason: string): Error => invalid(`the archive is damaged: ${reason}`);
 
 function checksumOf(block: Buffer): number {
   const [start, length] = FIELDS.checksum;
@@ -66,7 +66,7 @@ function checksumOf(block: Buffer): number {
   return sum;
 }
 
-/** A header block, after an extended header with the values that do not fit into it. */
+/** Encodes a header block, preceded by a PAX extended header if any value does not fit. */
 export function encodeHeader(header: Header): Buffer {
   const block = Buffer.allocUnsafe(BLOCK).fill(0);
   const records: Buffer[] = [];
@@ -74,7 +74,7 @@ export function encodeHeader(header: Header): Buffer {
     const [start, length] = FIELDS[field];
     const bytes = nameBytes(value);
     if (bytes.length > length) records.push(encodeRecord(field, bytes));
-    // not truncated: some readers take a file for a directory if that leaves a slash at the end
+    // Use a placeholder: truncation could leave a trailing slash, which some readers treat as a directory.
     block.set(bytes.length > length ? Buffer.from("PaxHeader") : bytes, start);
   }
   function setNumber(field: Field, value = 0): void {

@@ -17,10 +17,10 @@ const MAX_EXTENDED_HEADER = 4 << 20;
 const BATCH_BYTES = 128 << 10;
 const ZEROS = Buffer.alloc(2 * BLOCK);
 
-/** Takes the entries of an archive, one at a time. Large files come as streams. */
+/** Receives archive entries one at a time. Large files are passed as streams. */
 export type EntrySink = (header: Header, content: Buffer | Readable) => Promise<void>;
 
-/** An archive of the entries that `fill` adds. It is called when the archive is read. */
+/** Streams an archive of the entries that `fill` adds. `fill` is not called until the first read. */
 export async function* writeTar(fill: (sink: EntrySink) => Promise<void>): AsyncGenerator<Buffer> {
   const out = new PassThrough();
   const batch: Buffer[] = [];
@@ -35,7 +35,7 @@ export async function* writeTar(fill: (sink: EntrySink) => Promise<void>): Async
   }
   const sink: EntrySink = async (header, content) => {
     const size = Buffer.isBuffer(content) ? content.length : (header.size ?? 0);
-    // with the first chunk, so that nothing is awaited while a stream's errors have no listener
+    // Queue the header without awaiting, because the content stream has no error listener until the loop below.
     batch.push(encodeHeader({ ...header, size }));
     batched += BLOCK;
     let written = 0;

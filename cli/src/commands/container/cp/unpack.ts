@@ -38,14 +38,14 @@ export async function unpack(archive: Readable, root: string, o: UnpackOptions):
   return target.finish();
 }
 
-function idOf(path: string): string | undefined {
+function inodeKey(path: string): string | undefined {
   const stat = lstatSync(nameBytes(path), { bigint: true, throwIfNoEntry: false });
   return stat && `${stat.dev}:${stat.ino}`;
 }
 
 class Unpacker {
   readonly #root: string;
-  readonly #o: UnpackOptions;
+  readonly #options: UnpackOptions;
   /** Folders of the archive. Their attributes are set at the end, as adding files changes their times. */
   readonly #folders = new Map<string, Header>();
   readonly #folderIds = new Set<string>();
@@ -54,7 +54,7 @@ class Unpacker {
 
   constructor(root: string, o: UnpackOptions) {
     this.#root = resolve(root);
-    this.#o = o;
+    this.#options = o;
   }
 
   async addEntry(header: Header, content: AsyncIterable<Buffer>): Promise<void> {
@@ -67,10 +67,10 @@ class Unpacker {
     if (type === "directory") {
       this.#makeFolder(path, relativePath === "");
       this.#folders.set(path, header);
-      this.#folderIds.add(idOf(path)!);
+      this.#folderIds.add(inodeKey(path)!);
     } else {
-      // Where the case of letters does not count, a link `a` would replace the folder `A`, and later entries would follow it.
-      if (this.#folderIds.has(idOf(path) ?? ""))
+      // On a case-insensitive file system, a symlink `a` could replace the directory `A` and redirect later entries.
+      if (this.#folderIds.has(inodeKey(path) ?? ""))
         throw invalid(
           `the archive is damaged: ${header.name} would replace a directory from the same archive`,
         );
@@ -78,7 +78,7 @@ class Unpacker {
       if (["symlink", "link"].includes(type)) this.#makeLink(path, header);
       else if (type === "file") await this.#writeFile(path, header, content, sparse);
       else if (createDeviceNode(path, header, this.#root)) this.#finishFile(path, header);
-      else this.#o.warn(`${header.name} (${type}) is skipped: it cannot be created on this machine`);
+      else this.#options.warn(`${header.name} (${type}) is skipped: it cannot be created on this machine`);
     }
   }
 
@@ -91,7 +91,7 @@ class Unpacker {
   #makeLink(path: string, header: Header): void {
     if (header.type === "symlink") {
       symlinkSync(nameBytes(header.linkname ?? ""), nameBytes(path));
-      if (this.#o.owners) lchownSync(nameBytes(path), header.uid, header.gid);
+      if (this.#options.owners) lchownSync(nameBytes(path), header.uid, header.gid);
       lutimesSync(nameBytes(path), header.mtime, header.mtime);
       return;
     }
@@ -129,7 +129,7 @@ class Unpacker {
   }
 
   #setAttributes(path: string, header: Header): void {
-    if (this.#o.owners) chownSync(nameBytes(path), header.uid, header.gid);
+    if (this.#options.owners) chownSync(nameBytes(path), header.uid, header.gid);
     chmodSync(nameBytes(path), header.mode);
     utimesSync(nameBytes(path), header.mtime, header.mtime);
   }
