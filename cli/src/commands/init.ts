@@ -42,7 +42,7 @@ async function run(
   { yes, ...o }: InitOptions & { yes?: boolean },
 ): Promise<void> {
   const selected = contextName(globalOptions);
-  const ask = process.stdin.isTTY && !yes ? askLast : undefined;
+  const ask = process.stdin.isTTY && !yes ? promptMultiline : undefined;
   const { files, kept, notes, steps } = await planInit(
     process.cwd(),
     o,
@@ -60,8 +60,8 @@ async function run(
   for (const line of steps.flatMap((step, i) => `\n${i + 1}. ${step}`.split("\n"))) print(line);
 }
 
-/** A terminal can redraw only a question of one line. */
-function askLast(text: string): Promise<string> {
+/** Prints the leading lines and prompts with the last one, because the terminal can redraw only a single-line prompt. */
+function promptMultiline(text: string): Promise<string> {
   const start = text.lastIndexOf("\n") + 1;
   process.stderr.write(text.slice(0, start));
   return prompt(text.slice(start));

@@ -4,7 +4,7 @@ import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../output/inspect.ts";
 
-const CALLS = {
+const ROUTES_BY_KIND = {
   container: "GET /containers/:id/json",
   image: "GET /images/*name/json",
   volume: "GET /volumes/:name",
@@ -16,20 +16,20 @@ const CALLS = {
   task: "GET /tasks/:id",
   plugin: "GET /plugins/*name/json",
 } as const;
-type Kind = keyof typeof CALLS;
+type Kind = keyof typeof ROUTES_BY_KIND;
 
 /** `creel inspect`: the first object of any kind with that name. */
 export function inspect(command: Command, bind: Bind): void {
   inspectOptions(command.argument("<name...>"))
-    .option("--type <kind>", `only ${Object.keys(CALLS).join(", ")}`)
+    .option("--type <kind>", `only ${Object.keys(ROUTES_BY_KIND).join(", ")}`)
     .option("-s, --size", "show the sizes of containers")
     .action(
       bind(async (context: Context, names: string[], o: InspectOptions & { type?: Kind; size?: boolean }) => {
-        if (o.type !== undefined && !Object.hasOwn(CALLS, o.type))
+        if (o.type !== undefined && !Object.hasOwn(ROUTES_BY_KIND, o.type))
           throw invalid(
-            `"${o.type}" is not a valid value for --type: use one of ${Object.keys(CALLS).join(", ")}`,
+            `"${o.type}" is not a valid value for --type: use one of ${Object.keys(ROUTES_BY_KIND).join(", ")}`,
           );
-        const kinds = o.type === undefined ? (Object.keys(CALLS) as Kind[]) : [o.type];
+        const kinds = o.type === undefined ? (Object.keys(ROUTES_BY_KIND) as Kind[]) : [o.type];
         await inspectEach(context, names, o, (name) => findObject(context, name, kinds, o.size));
       }),
     );
@@ -45,10 +45,10 @@ async function findObject(
   const params = { id: name, name };
   for (const kind of kinds) {
     try {
-      if (kind === "container") return await client.call(CALLS[kind], { params, query: { size } });
-      return await client.call(CALLS[kind], { params });
+      if (kind === "container") return await client.call(ROUTES_BY_KIND[kind], { params, query: { size } });
+      return await client.call(ROUTES_BY_KIND[kind], { params });
     } catch (error) {
-      // 503: this node is no manager, so it has no services, nodes and tasks
+      // 503: this node is not a manager, so it cannot look up services, nodes or tasks.
       const status = (error as { status?: number }).status;
       if (status !== 404 && status !== 503) throw error;
     }

@@ -1,10 +1,10 @@
-// Commands that people type who know other tools, and that do not exist.
+// Stubs for commands that other tools have and Creel does not.
 
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, type DefineCommand, examples, fullName } from "../command.ts";
 
-/** A command that only names the right one. */
+/** Defines a command that always fails with advice on what to use instead. */
 export function instead(example: string, advice: string): DefineCommand {
   return (command: Command, bind: Bind) =>
     void examples(command, example)

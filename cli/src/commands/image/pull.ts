@@ -30,7 +30,7 @@ export function pull(command: Command, bind: Bind): void {
         if (o.allTags && tag !== undefined) throw invalid("tag can't be used with --all-tags/-a");
         if (tag === undefined && !o.allTags && !o.quiet) context.print("Using default tag: latest");
         await pullImage(context, name, o, o.quiet ? undefined : process.stdout);
-        context.print(shownName(repo, o.allTags ? undefined : (tag ?? "latest")));
+        context.print(displayName(repo, o.allTags ? undefined : (tag ?? "latest")));
       }),
     );
   examples(
@@ -62,7 +62,7 @@ export function push(command: Command, bind: Bind): void {
           query,
         });
         await showTransfer(stream, o.quiet ? { write: () => true } : process.stdout);
-        if (o.quiet) context.print(shownName(repo, query.tag));
+        if (o.quiet) context.print(displayName(repo, query.tag));
       }),
     );
   examples(
@@ -95,7 +95,7 @@ export function clientWithAuth({ client }: Context, image: string): Context["cli
   return client.with({ "x-registry-auth": registryAuthOf(image) });
 }
 
-/** The user's credentials for an image's registry, as the header X-Registry-Auth has them. */
+/** The user's credentials for an image's registry, encoded for the X-Registry-Auth header. */
 export function registryAuthOf(image: string): string {
   return Buffer.from(JSON.stringify(new Credentials().find(registryOf(image)) ?? {})).toString("base64url");
 }
@@ -108,14 +108,14 @@ function transferOptions(command: Command): Command {
   return command;
 }
 
-/** Splits an image's name from its tag or digest; if it has both, the digest counts. */
+/** Splits off the tag or digest. If both are present, the digest takes precedence. */
 function repoAndTag(name: string): { repo: string; tag: string | undefined } {
   const { repository, tag, digest } = splitReference(name);
   return { repo: repository, tag: digest ?? tag };
 }
 
-/** An image's name with its registry, and without a tag if all are meant: `docker.io/library/debian:12`. */
-function shownName(repo: string, tag = ""): string {
+/** The fully qualified name, such as `docker.io/library/debian:12`. It has no tag with `--all-tags`. */
+function displayName(repo: string, tag = ""): string {
   return withTag(withoutTag(fullName(repo)), tag);
 }
 

@@ -9,7 +9,7 @@ import { parseWholeNumber } from "../../options/values.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 
-const HAS_RUN = ["running", "complete", "failed", "shutdown"];
+const STARTED_STATES = ["running", "complete", "failed", "shutdown"];
 
 /** `creel job run` */
 export function run(command: Command, bind: Bind): void {
@@ -48,14 +48,14 @@ export function logs(command: Command, bind: Bind): void {
 
 async function followRun(context: Context, id: string, name: string, iteration: number): Promise<void> {
   const logs = new Map<string, Promise<void>>();
-  const waits = new Set<string>();
-  const look = async (signal: AbortSignal) => {
+  const reportedErrors = new Set<string>();
+  const pollRun = async (signal: AbortSignal) => {
     const { Name, Runs } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
     for (const task of await tasksOf(context, id, iteration)) {
       const { State, Err = "" } = task.Status;
-      if (State === "pending" && Err !== "" && !waits.has(Err))
+      if (State === "pending" && Err !== "" && !reportedErrors.has(Err))
         context.warn(`job ${Name} is waiting: ${Err}`);
-      waits.add(Err);
+      reportedErrors.add(Err);
       if (!hasLog(task) || logs.has(task.ID)) continue;
       const warn = (error: unknown) => void (signal.aborted || context.warn(errorText(error)));
       logs.set(task.ID, printLog(context, task, signal).catch(warn));
@@ -67,7 +67,7 @@ async function followRun(context: Context, id: string, name: string, iteration: 
   };
   const run = await follow(context, {
     afterwards: `the job continues: see creel job logs ${name}.`,
-    states: (signal) => polled(() => look(signal), { signal, outageMs: OUTAGE_MS }),
+    states: (signal) => polled(() => pollRun(signal), { signal, outageMs: OUTAGE_MS }),
     show: ({ Result }) => Result !== "running",
   });
   if (run.Result === "succeeded") return;
@@ -84,10 +84,10 @@ async function tasksOf({ client }: Context, id: string, iteration: number): Prom
 }
 
 function hasLog({ Status }: Task): boolean {
-  return HAS_RUN.includes(Status.State) && Boolean(Status.ContainerStatus?.ContainerID);
+  return STARTED_STATES.includes(Status.State) && Boolean(Status.ContainerStatus?.ContainerID);
 }
 
-/** With `signal`, it follows the log until the task ends. */
+/** If `signal` is given, follows the log until the task exits. */
 async function printLog({ client }: Context, { ID: id }: Task, signal?: AbortSignal): Promise<void> {
   const query = { stdout: true, stderr: true, follow: signal !== undefined };
   const stream = await client.open("GET /tasks/:id/logs", {

@@ -71,9 +71,9 @@ async function addNodes(
   const ports = { ...o, port: Number(managerAddresses(nodes)[0]?.split(":")[1] ?? CLUSTER_PORT) };
   const all = await examine(machines, { ...ports, ...o }, lines);
   refuseForeignNodes(all, nodes);
-  const only = nodes.length === 1 && !all.some(isMember) ? nodes[0] : undefined;
-  const better = only && (await betterAddress(client, only, all));
-  await onAll(all, (each) => chooseAddress(each, better ? [better] : managerAddresses(nodes), ports)).catch(
+  const soleNode = nodes.length === 1 && !all.some(isMember) ? nodes[0] : undefined;
+  const newManagerAddress = soleNode && (await betterAddress(client, soleNode, all));
+  await onAll(all, (each) => chooseAddress(each, newManagerAddress ? [newManagerAddress] : managerAddresses(nodes), ports)).catch(
     async (error: Error) => {
       throw invalid(error.message + (await firewallCommands(all, nodes, ports)));
     },
@@ -81,12 +81,12 @@ async function addNodes(
   let warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
   refuseForeignNodes(all, nodes);
-  if (only && better)
+  if (soleNode && newManagerAddress)
     await lines.on(all[0]!.machine.name, async (report) => {
-      report(`moving ${only.Description.Hostname} to ${better}`);
-      await moveNode(client, only, better);
+      report(`moving ${soleNode.Description.Hostname} to ${newManagerAddress}`);
+      await moveNode(client, soleNode, newManagerAddress);
     });
-  if (only && all.some(({ candidates }) => candidates.some(isPublic)))
+  if (soleNode && all.some(({ candidates }) => candidates.some(isPublic)))
     warnings = warnings.concat(await encryptByDefault(client));
   for (const each of all)
     await lines.on(each.machine.name, async (report) => {
@@ -99,12 +99,12 @@ async function addNodes(
         `${(await client.call("GET /nodes/:id", { params: { id } })).Spec.Role} at ${each.candidates[0]}`,
       );
     });
-  const now = await client.call("GET /nodes");
-  if (now.length >= 3 && now.filter(({ Spec }) => Spec.Role === "manager").length < 3)
+  const currentNodes = await client.call("GET /nodes");
+  if (currentNodes.length >= 3 && currentNodes.filter(({ Spec }) => Spec.Role === "manager").length < 3)
     warnings.push(
       "the cluster cannot tolerate a manager failure: increase to three managers with creel node add --role manager",
     );
-  if (only && better) warn(`${only.Description.Hostname} now advertises ${better} to other nodes.`);
+  if (soleNode && newManagerAddress) warn(`${soleNode.Description.Hostname} now advertises ${newManagerAddress} to other nodes.`);
   for (const warning of [...warnings, ...(await checkUp(client, machines))]) warn(`Warning: ${warning}`);
 }
 
@@ -116,9 +116,9 @@ async function chooseAddress(
   const { machine, candidates } = joining;
   joining.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
   const reached = await probe(machine, managers);
-  const closed = managers.filter((address) => reached.get(address) !== "open");
-  if (closed.length > 0)
+  const unreachable = managers.filter((address) => reached.get(address) !== "open");
+  if (unreachable.length > 0)
     throw invalid(
-      `${machine.name} cannot reach the managers at ${closed.join(", ")}: open ${nodePortsText(ports)} between all nodes`,
+      `${machine.name} cannot reach the managers at ${unreachable.join(", ")}: open ${nodePortsText(ports)} between all nodes`,
     );
 }

@@ -1,4 +1,4 @@
-// While a manager has release 0.4.0, the client runs the steps of drains and retirements.
+// Client-side node drain and retirement: the fallback while any manager still runs release 0.4.0.
 import type { Node } from "@creel/shared/api/nodes";
 import type { Context } from "../../context.ts";
 import { type BalancerOptions, balancerWaitMs, turnAwayBefore } from "../../machines/balancers.ts";
@@ -47,7 +47,7 @@ async function moveTasks(context: Context, { node, name }: Retirement, o: Option
     print(`Moving the tasks off ${name}`);
     return drain(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
   });
-  // A deployment may have put data there meanwhile.
+  // A deployment may have created volumes on the node in the meantime.
   await moveVolumesOff(context, node.ID);
 }
 

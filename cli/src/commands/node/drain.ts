@@ -1,4 +1,4 @@
-// Has the leader drain a node.
+// Starts a node drain on the leader and follows its progress.
 import type { Node } from "@creel/shared/api/nodes";
 import type { DrainBody, Procedure } from "@creel/shared/api/procedures";
 import type { Context } from "../../context.ts";
@@ -23,7 +23,7 @@ export function startDrain(client: Client, id: string, body: DrainBody): Promise
   return client.call("POST /creel/nodes/:id/drain", { params: { id }, body }).catch(unlessOlderDaemon);
 }
 
-/** Drains a node, and waits as the options say. */
+/** Drains a node. A dry run only records the change of availability. */
 export async function drainNode(context: Context, node: Node, o: DrainOptions): Promise<void> {
   const { client } = context;
   if (context.planning)
@@ -37,7 +37,7 @@ export async function drainNode(context: Context, node: Node, o: DrainOptions): 
   };
   const started = await startDrain(client, node.ID, body);
   if (!started) return await drainByClient(context, node, o);
-  // as with Docker's client, standard output of a plain drain has only the node's name
+  // As with Docker's client, a plain drain prints only the node's name to stdout.
   const print = o.moveVolumes ? context.print : context.warn;
   requireSuccess(await followProcedure({ ...context, print }, started));
 }

@@ -1,4 +1,4 @@
-// The folders of a node in which services keep data. Unlike volumes, Creel does not move them.
+// Finds the bind-mounted directories in which services store data on a node. Unlike volumes, Creel does not move them.
 
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
@@ -7,15 +7,18 @@ import { policyOfSpec } from "../../policy.ts";
 import type { Client } from "../../rest/client.ts";
 import { fetchStackPaths } from "../../rest/stack-paths.ts";
 
-/** A path of a node that a service uses. */
+/** A host directory that a service mounts. */
 export interface NodeFolder {
   service: string;
   path: string;
-  /** The path of its stack's file, if the record of that keeps the service on the node. */
+  /** The path as written in the compose file, if the stack's record of it pins the service to this node. */
   tiedBy: string | undefined;
 }
 
-/** The stacks' data on the node, and what other tasks write to there. A task on each node has that node's. */
+/**
+ * The stacks' recorded data directories on a node, and other writable bind mounts of its tasks. Skips caches and global
+ * services, whose data is per node.
+ */
 export async function foldersOn(client: Client, nodeId: string): Promise<NodeFolder[]> {
   const filters = JSON.stringify({ node: [nodeId], "desired-state": ["running"] });
   const [services, tasks] = await Promise.all([
@@ -51,11 +54,11 @@ export async function foldersOn(client: Client, nodeId: string): Promise<NodeFol
 
 async function recordedPaths(client: Client, name: string): Promise<RecordedPath[]> {
   if (!STACK_NAME.test(name)) return [];
-  const answer = await fetchStackPaths(client, name);
-  return answer.Memory.Paths;
+  const response = await fetchStackPaths(client, name);
+  return response.Memory.Paths;
 }
 
-/** What it means for a service that the node takes no tasks. */
+/** Describes how draining the node affects the service that uses this directory. */
 export function folderText({ service, path, tiedBy }: NodeFolder, node: string): string {
   return tiedBy
     ? `${service} cannot run while ${node} is drained, as its data is in ${path} on ${node}: to move it, drain that node, copy the data to another one, and run creel up --reset-path ${tiedBy}`

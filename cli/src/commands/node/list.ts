@@ -30,7 +30,7 @@ export function ls(command: Command, bind: Bind): void {
   );
 }
 
-/** Whether the node has a certificate of the cluster's current root, in Docker's words. */
+/** Docker's TLS status: whether the node's certificate is from the cluster's current root CA. */
 export function tlsStatus(node: { Description: { TLSInfo?: object } }, cluster: object | undefined): string {
   const { TLSInfo } = node.Description;
   if (!TLSInfo || !cluster) return "Unknown";

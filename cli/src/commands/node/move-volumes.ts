@@ -2,7 +2,10 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Context } from "../../context.ts";
 import { followOperations } from "../operation/follow.ts";
 
-/** A node's volumes: the data of services, which can move, and those of global services and single containers. */
+/**
+ * Splits a node's volumes into service data, which can move, and the volumes of global services and standalone containers,
+ * which stay.
+ */
 export async function volumesOn(
   { client }: Context,
   nodeId: string,
@@ -12,7 +15,7 @@ export async function volumesOn(
   return { moving: volumes.filter(moves), staying: volumes.filter((volume) => !moves(volume)) };
 }
 
-/** Moves the data of services from a node to others, one after the other; throws at the first that does not move. */
+/** Moves the services' volumes off a node one at a time. Throws on the first failure. */
 export async function moveVolumesOff(context: Context, nodeId: string): Promise<void> {
   const moved = new Set<string>();
   for (const { Name: name } of (await volumesOn(context, nodeId)).moving) {
@@ -24,9 +27,9 @@ export async function moveVolumesOff(context: Context, nodeId: string): Promise<
   }
 }
 
-/** Warns of the services that stop on a drained node, because they wait for their data. */
+/** Warns about services that cannot run because their volumes are on the drained node. */
 export async function warnOfStoppedServices(context: Context, nodeId: string): Promise<void> {
-  // the drain has succeeded, so a missing warning must not fail it
+  // The drain has succeeded, so a failed lookup must not fail the command.
   const { moving } = await volumesOn(context, nodeId).catch(() => ({ moving: [] }));
   for (const { Name, Node, Services } of moving.filter((volume) => volume.Services.length > 0))
     context.warn(

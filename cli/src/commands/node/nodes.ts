@@ -44,10 +44,10 @@ export function update(command: Command, bind: Bind): void {
       bind(async (context: Context, name: string, o: UpdateOptions) => {
         const edit = (spec: NodeSpec): NodeSpec => withOptions(spec, o);
         const node = await findNode(context, name);
-        // first, as the update may demote the manager that answers
+        // Resume traffic first, because the update may demote the manager that the client is connected to.
         if (o.availability && o.availability !== "drain" && !context.planning)
           await resumeTraffic(context.client, node.ID);
-        // `edit` refuses wrong options before the drain begins
+        // Calling `edit` here rejects invalid options before the drain starts.
         const drains =
           edit(node.Spec).Availability === "drain" && node.Spec.Availability !== "drain" && !context.planning;
         if (drains) await drainNode(context, node, o);
@@ -89,7 +89,7 @@ export function drain(command: Command, bind: Bind): void {
             throw invalid("--move-volumes is not supported in a dry run");
           const node = await findNode(context, name);
           const { ID, Description } = node;
-          // not the client of a plan, which records what it is asked
+          // Use a separate client: in a dry run, `context.client` records POST requests instead of sending them.
           const folders = await foldersOn(new Client(context.client.host), ID);
           for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
           await drainNode(context, node, o);

@@ -11,27 +11,27 @@ import { findNode } from "./find.ts";
 import { foldersOn, folderText } from "./folders.ts";
 import { volumesOn } from "./move-volumes.ts";
 
-const NAMED_HOSTS = 3;
+const MAX_LISTED_HOSTS = 3;
 
-/** What `creel node retire` finds before it begins. */
+/** The plan that `creel node retire` shows and then executes. */
 export interface Retirement {
   node: Node;
   name: string;
-  /** The worker that takes its place as a manager. */
+  /** The worker to promote in place of a retiring manager. */
   successor: Node | undefined;
-  /** The manager to go on with, if this command talks to the node itself. */
+  /** A client for another manager, if this command is connected to the retiring node. */
   otherManager: Client | undefined;
-  /** The volumes that it has to move. */
+  /** The volumes to move off the node. */
   moving: ClusterVolume[];
-  /** What a drain does to the services. */
+  /** Descriptions of the tasks that the drain moves or stops. */
   taskLines: string[];
   notes: string[];
 }
 
-/** Finds out what it takes to retire a node. Throws if that would stop a service or lose its data. */
+/** Plans a node's retirement. Throws if it would leave a service unable to run, or lose data. */
 export async function planRetirement(context: Context, given: string): Promise<Retirement> {
   const nodes = await context.client.call("GET /nodes");
-  // A node is also known by the name with which it was added.
+  // Also accept the SSH host name that the node was added with.
   const node = await findNode(context, given).catch((error: Error) => {
     const [found, second] = nodes.filter((each) => sshTargetOf(each)?.host === given.replace(/.*@/, ""));
     if (!found || second) throw error;
@@ -51,9 +51,9 @@ export async function planRetirement(context: Context, given: string): Promise<R
   if (tied) throw invalid(`${name} cannot be retired: ${folderText(tied, name)}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");
-  // One takes its place if an even number would be left, which tolerates no more losses than the odd number below it.
+  // Promote a worker if an even number of managers would remain, which tolerates no more failures than one manager fewer.
   const workers = others.filter(({ Spec }) => Spec.Role === "worker");
-  // a node that is drained or paused may be about to be switched off
+  // Prefer active nodes: a drained or paused one may be about to shut down.
   const active = workers.filter(({ Spec }) => Spec.Availability === "active");
   const candidates = active.length > 0 ? active : workers;
   const successor =
@@ -62,7 +62,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
       : undefined;
   const notes = [
     ...folders.map((each) => `WARNING: ${folderText(each, name)}.`),
-    ...(await visitorNotes(context.client, node)),
+    ...(await trafficWarnings(context.client, node)),
     ...(staying.length > 0
       ? [`These volumes are specific to the machine and are not moved: ${namesOf(staying)}.`]
       : []),
@@ -77,14 +77,16 @@ export async function planRetirement(context: Context, given: string): Promise<R
   return { node, name, successor, otherManager, moving, taskLines, notes };
 }
 
-/** Every node answers visitors, and the cluster cannot know to which ones DNS or a load balancer sends them. */
-async function visitorNotes(client: Client, { Description, Status }: Node): Promise<string[]> {
+/**
+ * Warns about inbound traffic: every node accepts it, and the cluster cannot know which nodes DNS or a load balancer points to.
+ */
+async function trafficWarnings(client: Client, { Description, Status }: Node): Promise<string[]> {
   const routes = await client.call("GET /creel/routes");
   const hosts = [...new Set(routes.map(({ Host }) => Host))];
   const services = hosts.length > 0 ? [] : await client.call("GET /services");
   if (hosts.length === 0 && !services.some(({ Endpoint }) => Endpoint?.Ports?.length)) return [];
-  const more = hosts.length > NAMED_HOSTS ? `, and ${hosts.length - NAMED_HOSTS} more` : "";
-  const named = hosts.length > 0 ? ` (${hosts.slice(0, NAMED_HOSTS).join(", ")}${more})` : "";
+  const more = hosts.length > MAX_LISTED_HOSTS ? `, and ${hosts.length - MAX_LISTED_HOSTS} more` : "";
+  const named = hosts.length > 0 ? ` (${hosts.slice(0, MAX_LISTED_HOSTS).join(", ")}${more})` : "";
   return [
     `DNS records${named} or a load balancer may point at ${Description.Hostname} (${Status.Addr}).`,
     "It stops serving traffic when it leaves: point them at other nodes first.",
@@ -105,9 +107,9 @@ async function planTasks({ client }: Context, node: Node, moving: ClusterVolume[
     };
     return await client.call("POST /creel/plan", { body: { Requests: [drain] } });
   });
-  // These wait for their data in the plan, and follow it in fact.
-  const following = moving.flatMap(({ Services }) => Services);
-  return plan.Services.filter(({ Name }) => !following.includes(Name)).flatMap(({ Name, Counts, Tasks }) => {
+  // Skip services whose volumes will move: the simulated drain does not move volumes, so it shows them as unschedulable.
+  const movingServices = moving.flatMap(({ Services }) => Services);
+  return plan.Services.filter(({ Name }) => !movingServices.includes(Name)).flatMap(({ Name, Counts, Tasks }) => {
     const reason = Tasks.find(({ Action }) => Action === "wait")?.Reason;
     if (!plan.Fits && Counts.wait)
       throw invalid(
@@ -131,7 +133,7 @@ async function findOtherManager(client: Client, node: Node, managers: Node[]): P
   const byLabel = managers.flatMap((each) => sshTargetOf(each) ?? []).map((ssh): Host => ({ ssh }));
   for (const host of [...(others.length > 0 ? [...others, first] : []), ...byLabel]) {
     const other = new Client(host);
-    // the next manager may answer
+    // Try the next manager.
     const info = await other.call("GET /info").catch(() => undefined);
     if (managers.some(({ ID }) => ID === info?.Swarm.NodeID)) return other;
   }

@@ -49,7 +49,7 @@ export function retire(command: Command, bind: Bind): void {
         if (o.dryRun) return;
         if (!o.yes && !(await confirm(`This removes ${plan.name} from the cluster.`, "--yes")))
           throw new Exit(1);
-        await carryOut(context, plan, o);
+        await executeRetirement(context, plan, o);
       }),
     );
   dryRunOption(command);
@@ -68,11 +68,11 @@ function planLines({ node, name, moving, taskLines, successor }: Retirement): st
   ];
 }
 
-/** The leader retires the node. The client does what needs its own context and SSH keys. */
-async function carryOut(context: Context, plan: Retirement, o: RetireOptions): Promise<void> {
+/** Runs the retirement on the leader. The client updates its own context, and uses its SSH access to make the machine leave. */
+async function executeRetirement(context: Context, plan: Retirement, o: RetireOptions): Promise<void> {
   const { client, globalOptions, print, warn } = context;
   const { node, name, successor, otherManager } = plan;
-  const [own, added] = [sshTargetOf(node), successor && sshTargetOf(successor)];
+  const [retiringTarget, successorTarget] = [sshTargetOf(node), successor && sshTargetOf(successor)];
   const body = {
     Retire: true,
     Successor: successor?.ID,
@@ -81,19 +81,19 @@ async function carryOut(context: Context, plan: Retirement, o: RetireOptions): P
     Timeout: o.timeout,
   };
   const started = await startDrain(client, node.ID, body);
-  // at once, so that the context has a manager even if this command is interrupted
-  if (added) changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(added)])]);
+  // Add the successor immediately, so that the context has a manager even if this command is interrupted.
+  if (successorTarget) changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(successorTarget)])]);
   if (started) requireSuccess(await followProcedure(context, started, { other: otherManager }));
   else await retireByClient(context, plan, o);
-  if (own) changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(own)));
-  const machine = otherManager ? client : own && node.Status.State === "ready" && new Client({ ssh: own });
-  const stays = machine ? await leave(machine, node.ID) : "it cannot be reached from here";
-  if (stays)
-    warn(`Warning: before ${name} can join a cluster again, run creel swarm leave --force there (${stays})`);
+  if (retiringTarget) changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(retiringTarget)));
+  const machine = otherManager ? client : retiringTarget && node.Status.State === "ready" && new Client({ ssh: retiringTarget });
+  const leaveFailure = machine ? await leave(machine, node.ID) : "it cannot be reached from here";
+  if (leaveFailure)
+    warn(`Warning: before ${name} can join a cluster again, run creel swarm leave --force there (${leaveFailure})`);
   print(`${name} is retired. Creel is still installed on it.`);
 }
 
-/** Has the machine forget the cluster. Returns why it could not. */
+/** Makes the machine leave the cluster. Returns the reason on failure. */
 async function leave(machine: Client, id: string): Promise<string | undefined> {
   try {
     // The address may lead to another machine by now.

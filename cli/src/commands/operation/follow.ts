@@ -11,57 +11,57 @@ export interface FollowOptions extends JsonOptions {
   detach?: boolean;
 }
 
-/** Adds the option not to wait. */
+/** Adds `--detach`. */
 export function followOptions(command: Command): Command {
   return command.option("-d, --detach", "print the operation numbers without waiting");
 }
 
-/** What an operation is about. */
+/** The name under which an operation is displayed. */
 export function subjectOf({ Kind, Volumes }: VolumeOperation): string {
   return Volumes.join(", ") || (Kind === "prune" ? "old backups" : "cluster state");
 }
 
-/** Shows the progress of operations until they have ended. If one fails, the exit status is 1. */
+/** Shows the progress of volume operations until they finish. Exits with code 1 if any fails. */
 export async function followOperations(
   context: Context,
   operations: VolumeOperation[],
   o: FollowOptions = {},
 ): Promise<void> {
   if (o.detach) return printReport(context, o, operations, [operations.map(({ ID }) => ID).join("\n")]);
-  const ended: VolumeOperation[] = [];
+  const finished: VolumeOperation[] = [];
   const print = o.json ? context.warn : context.print;
   const bySubject = Map.groupBy(operations, subjectOf);
   for (const started of operations) {
     const { ID: id, From } = started;
-    // each node has its own volume of a global service
+    // A global service has a volume of the same name on each node.
     const isAmbiguous = (bySubject.get(subjectOf(started)) ?? []).length > 1;
-    const nameOf = (now: VolumeOperation) => `${subjectOf(now)}${isAmbiguous ? ` on ${From}` : ""}`;
+    const nameOf = (current: VolumeOperation) => `${subjectOf(current)}${isAmbiguous ? ` on ${From}` : ""}`;
     const lines = new StatusLines(false);
-    const ask = () => context.client.call("GET /creel/operations/:id", { params: { id } });
-    let told = "";
+    const fetchOperation = () => context.client.call("GET /creel/operations/:id", { params: { id } });
+    let lastMessage = "";
     const operation = await follow(context, {
       afterwards: "the operation continues: see creel operation ls.",
-      states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
-      show(now) {
-        if (!now.EndedAt && process.stdout.isTTY && !o.json) lines.show(`${nameOf(now)}: ${now.Message}`, []);
-        else if (now.WaitsForMember && now.Message !== told) {
-          told = now.Message;
-          print(`${nameOf(now)}: ${told}`);
+      states: (signal) => polled(fetchOperation, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
+      show(current) {
+        if (!current.EndedAt && process.stdout.isTTY && !o.json) lines.show(`${nameOf(current)}: ${current.Message}`, []);
+        else if (current.WaitsForMember && current.Message !== lastMessage) {
+          lastMessage = current.Message;
+          print(`${nameOf(current)}: ${lastMessage}`);
         }
-        return Boolean(now.EndedAt);
+        return Boolean(current.EndedAt);
       },
     });
     const { State } = operation;
     const subject = nameOf(operation);
-    const stood =
+    const downtime =
       operation.StoppedMs > 0
         ? `; its tasks were stopped for ${(operation.StoppedMs / 1000).toFixed(1)} s`
         : "";
     lines.clear();
-    if (State === "succeeded") print(`${subject}: ${operation.Message}${stood}`);
+    if (State === "succeeded") print(`${subject}: ${operation.Message}${downtime}`);
     else context.warn(`${subject}: ${operation.Kind} failed: ${operation.Message}`);
-    ended.push(operation);
+    finished.push(operation);
   }
-  printReport(context, o, ended, []);
-  if (ended.some(({ State }) => State !== "succeeded")) throw new Exit(1);
+  printReport(context, o, finished, []);
+  if (finished.some(({ State }) => State !== "succeeded")) throw new Exit(1);
 }

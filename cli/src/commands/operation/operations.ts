@@ -10,7 +10,7 @@ import { followOperations, subjectOf } from "./follow.ts";
 import { followProcedure, requireSuccess } from "./procedures.ts";
 
 /** Operations on volumes have plain numbers; removals, drains and retirements have ids such as `drain-3`. */
-const isOfVolumes = (id: string): boolean => !id.includes("-");
+const isVolumeOperationId = (id: string): boolean => !id.includes("-");
 
 const view: ListView<VolumeOperation | Procedure> = {
   fields: {
@@ -48,10 +48,10 @@ export function wait(command: Command, bind: Bind): void {
   command.argument("<number...>").action(
     bind(async (context: Context, ids: string[]) => {
       const read = (id: string) => context.client.call("GET /creel/operations/:id", { params: { id } });
-      await followOperations(context, await Promise.all(ids.filter(isOfVolumes).map(read)));
+      await followOperations(context, await Promise.all(ids.filter(isVolumeOperationId).map(read)));
       await forEachName(
         context,
-        ids.filter((id) => !isOfVolumes(id)),
+        ids.filter((id) => !isVolumeOperationId(id)),
         async (id) => {
           const procedure = await context.client.call("GET /creel/procedures/:id", { params: { id } });
           requireSuccess(await followProcedure(context, procedure));
@@ -68,7 +68,7 @@ export function cancel(command: Command, bind: Bind): void {
   command.argument("<number...>").action(
     bind((context: Context, ids: string[]) =>
       forEachName(context, ids, async (id) => {
-        await context.client.call(`POST /creel/${isOfVolumes(id) ? "operations" : "procedures"}/:id/cancel`, {
+        await context.client.call(`POST /creel/${isVolumeOperationId(id) ? "operations" : "procedures"}/:id/cancel`, {
           params: { id },
         });
         return id;

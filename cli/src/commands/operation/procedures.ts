@@ -8,12 +8,12 @@ import type { Client } from "../../rest/client.ts";
 
 const POLL_MS = 100;
 
-interface Following {
+interface FollowProcedureOptions {
   /** The number of notes that were printed already. */
   printed?: number;
-  /** Ends the wait before the procedure has ended. */
+  /** Stops following early when it returns true. */
   until?(procedure: Procedure): boolean;
-  /** The node to ask first, if the command's own manager is about to leave. */
+  /** A manager to poll first, when the connected one is about to leave the cluster. */
   other?: Client | undefined;
 }
 
@@ -21,29 +21,29 @@ interface Following {
 export async function followProcedure(
   context: Context,
   { ID: id }: Procedure,
-  { until, other, printed: before = 0 }: Following = {},
+  { until, other, printed: before = 0 }: FollowProcedureOptions = {},
 ): Promise<Procedure> {
   const { client, print, warn } = context;
   const read = (manager: Client) => manager.call("GET /creel/procedures/:id", { params: { id } });
-  const ask = () => (other ? read(other).catch(() => read(client)) : read(client));
+  const fetchProcedure = () => (other ? read(other).catch(() => read(client)) : read(client));
   const lines = new StatusLines(!process.stdout.isTTY);
   let printed = before;
   return await follow<Procedure>(context, {
     afterwards: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
-    states: (signal) => polled(ask, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
+    states: (signal) => polled(fetchProcedure, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
     show(procedure) {
       const { Subject, State, Notes, Message } = procedure;
-      const isOver = State !== "running" || (until?.(procedure) ?? false);
-      if (isOver || Notes.length > printed) lines.clear();
+      const isDone = State !== "running" || (until?.(procedure) ?? false);
+      if (isDone || Notes.length > printed) lines.clear();
       for (const { Text, Warning } of Notes.slice(printed)) (Warning ? warn : print)(Text);
       printed = Notes.length;
-      if (!isOver && Message) lines.show(`${Subject}: ${Message}`, []);
-      return isOver;
+      if (!isDone && Message) lines.show(`${Subject}: ${Message}`, []);
+      return isDone;
     },
   });
 }
 
-/** Throws the cause of a procedure that has failed. */
+/** Throws if the procedure has failed. */
 export function requireSuccess({ ID, State, Message }: Procedure): void {
   if (State === "failed") throw invalid(`operation ${ID} failed: ${Message}`);
 }

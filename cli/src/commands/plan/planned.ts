@@ -1,3 +1,5 @@
+// Generic dry runs: a command runs with a client that records its writes, and the manager then simulates them.
+
 import type { PlannedRequest, PlanResponse } from "@creel/shared/api/plan";
 import type { Command } from "commander";
 import type { DefineCommand } from "../../command.ts";
@@ -26,7 +28,7 @@ const HIDDEN_OPTIONS = new Set([
 class PlanningClient extends Client {
   readonly requests: PlannedRequest[] = [];
 
-  /** Plans take no headers, and another client would make the change. */
+  /** Ignores extra headers: plans do not use them, and a derived client would really send the writes. */
   override with(): Client {
     return this;
   }
@@ -48,7 +50,7 @@ function stringValues(query: Query = {}): Record<string, string> {
   return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
 }
 
-/** Gives `--dry-run` to a command that changes services or nodes: its requests are then planned, not sent. */
+/** Adds `--dry-run` to a command that changes services or nodes. Its requests are then simulated instead of sent. */
 export function withDryRun(define: DefineCommand): DefineCommand {
   return (command, bind) => {
     define(command, (action) =>
@@ -75,7 +77,7 @@ export function planOnly(define: DefineCommand): DefineCommand {
   };
 }
 
-/** Gives a command the options of a plan in place of those for waiting. */
+/** Hides the options that do not affect a plan, and adds `--json`. */
 export function planOptions(command: Command): void {
   for (const option of command.options) if (HIDDEN_OPTIONS.has(option.long ?? "")) option.hideHelp();
   command.option("--json", "print the plan as JSON");
@@ -96,7 +98,7 @@ async function planRequests(
   );
 }
 
-/** Prints a plan after the lines `before`. `changes`: whether those tell of a change. */
+/** Prints the `before` lines and then the plan. `changes`: whether `before` already lists changes. */
 export function showPlan(
   { print, warn }: Context,
   plan: PlanResponse & { Ineffective?: string[] },

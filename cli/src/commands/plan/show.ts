@@ -21,16 +21,16 @@ const CHANGE_TEXTS: Record<string, string> = {
 };
 
 /** Formats a plan: a table for each service, then whether all tasks fit. */
-export function planLines(plan: PlanResponse, changesMore = false): string[] {
+export function planLines(plan: PlanResponse, hasOtherChanges = false): string[] {
   const lines = plan.Services.flatMap((service) => [...serviceLines(service), ""]);
-  if (plan.Services.length === 0 && !changesMore) lines.push("No services or tasks would change.", "");
+  if (plan.Services.length === 0 && !hasOtherChanges) lines.push("No services or tasks would change.", "");
   const routes = plan.Routes?.map(
     ({ ID, ServiceName, Change }) => `Route ${ID} of ${ServiceName} ${CHANGE_TEXTS[Change]}`,
   );
   if (routes) lines.push(routes.join("\n"), "");
   if (plan.Truncated) lines.push("The task list is truncated: see the counts for totals.", "");
   lines.push(`Fits: ${plan.Fits ? "yes" : "no"}`);
-  if (plan.Fits || plan.WithoutANode.Losses.length > 0) lines.push(...lossLines(plan.WithoutANode));
+  if (plan.Fits || plan.WithoutANode.Losses.length > 0) lines.push(...nodeFailureLines(plan.WithoutANode));
   if (!plan.Complete)
     lines.push("The plan is incomplete: the change takes longer than the simulated period.");
   return lines;
@@ -59,7 +59,7 @@ function serviceLines({ Name, Change, Counts, Tasks }: ServicePlan): string[] {
   return [head, ...text.split("\n").map((line) => `  ${line}`)];
 }
 
-function lossLines({ Checked, Nodes, Losses }: PlanResponse["WithoutANode"]): string[] {
+function nodeFailureLines({ Checked, Nodes, Losses }: PlanResponse["WithoutANode"]): string[] {
   const checkedText = Checked < Nodes ? ` (checked the ${Checked} most loaded of ${Nodes} nodes)` : "";
   if (Losses.length === 0) return [`Fits if any one node fails: yes${checkedText}`];
   const losses = Losses.flatMap(({ Node, Unplaced }) =>

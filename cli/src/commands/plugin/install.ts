@@ -9,7 +9,7 @@ import { showTransfer } from "../../output/transfer.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { confirm } from "../prune.ts";
 
-const WAIT_MS = 30 * 60_000;
+const INSTALL_TIMEOUT_MS = 30 * 60_000;
 
 interface InstallOptions {
   alias?: string;
@@ -36,7 +36,7 @@ export function install(command: Command, bind: Bind): void {
       bind(async (context: Context, remote: string, settings: string[], o: InstallOptions) => {
         if (o.cluster && o.disable) throw invalid("--disable cannot be used with --cluster");
         const client = clientWithAuth(context, remote);
-        const granted = await grant(context, remote, o);
+        const granted = await grantPrivileges(context, remote, o);
         if (o.cluster) {
           const body = { Remote: remote, Name: o.alias ?? null, Privileges: granted, Settings: settings };
           return waitForNodes(context, await client.call("POST /creel/plugins/install", { body }));
@@ -51,7 +51,7 @@ export function install(command: Command, bind: Bind): void {
           if (settings.length > 0) await client.call("POST /plugins/*name/set", { params, body: settings });
           if (!o.disable) await client.call("POST /plugins/*name/enable", { params });
         } catch (error) {
-          // the first error is the one to report
+          // Best-effort cleanup; the original error is rethrown.
           await client.call("DELETE /plugins/*name", { params }).catch(() => {});
           throw error;
         }
@@ -90,7 +90,7 @@ export function upgrade(command: Command, bind: Bind): void {
             throw invalid(`plugin ${name} was not pulled from a registry: specify the remote plugin`);
           if (!o.skipRemoteCheck && fullName(remote) !== before)
             await ask(`Plugin ${name} was not installed from ${remote}.`, "--skip-remote-check");
-          const request = { params, query: { remote }, body: await grant(context, remote, o) };
+          const request = { params, query: { remote }, body: await grantPrivileges(context, remote, o) };
           await showTransfer(
             await clientWithAuth(context, remote).open("POST /plugins/*name/upgrade", request),
             process.stdout,
@@ -102,8 +102,8 @@ export function upgrade(command: Command, bind: Bind): void {
   examples(command, "creel plugin upgrade rclone");
 }
 
-/** The privileges that a plugin asks for, once the user has granted them. */
-async function grant(context: Context, remote: string, o: InstallOptions): Promise<Privilege[]> {
+/** Fetches the privileges that a plugin requests, and asks the user to grant them. */
+async function grantPrivileges(context: Context, remote: string, o: InstallOptions): Promise<Privilege[]> {
   const privileges = await clientWithAuth(context, remote).call("GET /plugins/privileges", {
     query: { remote },
   });
@@ -123,7 +123,7 @@ async function ask(warning: string, option: string): Promise<void> {
 }
 
 async function waitForNodes({ client, print }: Context, { Name }: ClusterPlugin): Promise<void> {
-  const end = Date.now() + WAIT_MS;
+  const deadline = Date.now() + INSTALL_TIMEOUT_MS;
   const ask = async () => {
     const found = (await client.call("GET /creel/plugins")).find((plugin) => plugin.Name === Name);
     if (!found) throw invalid(`plugin ${Name} was removed from the cluster during installation`);
@@ -131,7 +131,7 @@ async function waitForNodes({ client, print }: Context, { Name }: ClusterPlugin)
   };
   const nodes = await until(
     polled(ask),
-    (all) => all.every(({ State }) => State !== "pending") || Date.now() > end,
+    (all) => all.every(({ State }) => State !== "pending") || Date.now() > deadline,
   );
   for (const { Hostname, State, Error: why } of nodes)
     print(

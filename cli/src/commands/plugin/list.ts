@@ -7,7 +7,7 @@ import { filterOption, filterQuery } from "../../options/filters.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { truncate } from "../../output/text-width.ts";
 
-const ofNode = (short: boolean): ListView<Plugin> => ({
+const nodeView = (short: boolean): ListView<Plugin> => ({
   fields: {
     ID: ({ Id }) => (short ? Id.slice(0, 12) : Id),
     Name: (plugin) => plugin.Name,
@@ -20,7 +20,7 @@ const ofNode = (short: boolean): ListView<Plugin> => ({
   columns: ["ID", "Name", "Description", "Enabled"],
 });
 
-const ofCluster: ListView<{ plugin: ClusterPlugin; node: ClusterPlugin["Nodes"][number] }> = {
+const clusterView: ListView<{ plugin: ClusterPlugin; node: ClusterPlugin["Nodes"][number] }> = {
   fields: {
     Name: ({ plugin }) => plugin.Name,
     PluginReference: ({ plugin }) => plugin.PluginReference,
@@ -40,7 +40,7 @@ export function ls(command: Command, bind: Bind): void {
       bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[]; cluster?: boolean }) => {
         if (!o.cluster) {
           const plugins = await client.call("GET /plugins", { query: filterQuery(o.filter) });
-          for (const line of await formatList(plugins, ofNode(o.trunc !== false), o)) print(line);
+          for (const line of await formatList(plugins, nodeView(o.trunc !== false), o)) print(line);
           return;
         }
         if (o.filter) throw invalid("--filter cannot be used with --cluster");
@@ -48,7 +48,7 @@ export function ls(command: Command, bind: Bind): void {
         const rows = plugins.flatMap((plugin) =>
           plugin.Nodes.slice(0, o.quiet ? 1 : undefined).map((node) => ({ plugin, node })),
         );
-        for (const line of await formatList(rows, ofCluster, o)) print(line);
+        for (const line of await formatList(rows, clusterView, o)) print(line);
       }),
     );
   examples(command, "creel plugin ls --filter capability=volumedriver", "creel plugin ls --cluster");

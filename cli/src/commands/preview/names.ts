@@ -1,13 +1,16 @@
-// Projects can have previews of the same name, so a name identifies a preview only within its project. A stack name always does.
+// A preview name is unique only within its project, whereas a stack name is unique in the cluster.
 import type { Preview } from "@creel/shared/api/previews";
 import { invalid } from "@creel/shared/errors";
 
 type Named = Pick<Preview, "Name" | "Stack" | "Prefix">;
 
-/** The stack that an argument of `preview rm` means. `own`: the stack prefix of the current project's previews, with its dash. */
-export function stackOf(all: Named[], own: string | undefined, text: string): string {
+/**
+ * Resolves an argument of `preview rm` to a stack name. `projectPrefix` is the current project's preview prefix, including the
+ * dash.
+ */
+export function stackOf(all: Named[], projectPrefix: string | undefined, text: string): string {
   const [found, second] = all.filter(
-    ({ Name, Prefix, Stack }) => Stack === text || (Name === text && `${Prefix}-` === own),
+    ({ Name, Prefix, Stack }) => Stack === text || (Name === text && `${Prefix}-` === projectPrefix),
   );
   if (found && second)
     throw invalid(

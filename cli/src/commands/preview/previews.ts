@@ -32,7 +32,7 @@ const view: ListView<Preview> = {
   columns: ["Name", "Stack", "State", "Address", "Commit", "Age", "Expires"],
 };
 
-/** In a project with previews, and unless the command line names a cluster: the context of theirs. */
+/** Switches to the cluster that runs the project's previews, unless the command line selects a cluster or environment. */
 export function atPreviews(context: Context): Context {
   const { host, context: chosen } = context.globalOptions;
   const previews =
@@ -49,9 +49,9 @@ export function ls(command: Command, bind: Bind): void {
     .option("--json", "print one JSON array with all fields")
     .action(
       bind(async (context: Context, o: ListOptions & { all?: boolean; json?: boolean }) => {
-        const own = o.all ? undefined : allPreviews(process.cwd())?.stack;
+        const projectPrefix = o.all ? undefined : allPreviews(process.cwd())?.stack;
         const all = await atPreviews(context).client.call("GET /creel/previews");
-        const found = all.filter(({ Prefix }) => own === undefined || own === `${Prefix}-`);
+        const found = all.filter(({ Prefix }) => projectPrefix === undefined || projectPrefix === `${Prefix}-`);
         for (const line of o.json ? [JSON.stringify(found)] : await formatList(found, view, o))
           context.print(line);
       }),
@@ -69,9 +69,9 @@ export function rm(command: Command, bind: Bind): void {
         const context = atPreviews(given);
         const all = await context.client.call("GET /creel/previews");
         await forEachName(context, stacks, async (name) => {
-          // a stack name needs no creel.yaml
-          const own = all.some(({ Name }) => Name === name) ? allPreviews(process.cwd())?.stack : undefined;
-          if ((await removePreview(context, stackOf(all, own, name), o)) !== "absent") return name;
+          // Read creel.yaml only for a preview name; a stack name does not need it.
+          const projectPrefix = all.some(({ Name }) => Name === name) ? allPreviews(process.cwd())?.stack : undefined;
+          if ((await removePreview(context, stackOf(all, projectPrefix, name), o)) !== "absent") return name;
           throw invalid(`no such preview: ${name}; see creel preview ls`);
         });
       }),

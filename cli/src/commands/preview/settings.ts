@@ -54,8 +54,8 @@ export function settings(command: Command, bind: Bind): void {
           MaxLifetime: o.maxLifetime,
           Reserve: o.reserve,
           Unreserve: o.unreserve,
-          AllowCopies: o.allowCopy?.map(copyOf),
-          DenyCopies: o.denyCopy?.map(copyOf),
+          AllowCopies: o.allowCopy?.map(parseCopyRule),
+          DenyCopies: o.denyCopy?.map(parseCopyRule),
         };
         const { client } = atPreviews(context);
         const current = Object.values(body).some((value) => value !== undefined)
@@ -72,7 +72,7 @@ export function settings(command: Command, bind: Bind): void {
   );
 }
 
-function copyOf(text: string): PreviewSettings["Copies"][number] {
+function parseCopyRule(text: string): PreviewSettings["Copies"][number] {
   const [Prefix, Stack, ...rest] = text.split("=");
   if (Prefix && Stack && rest.length === 0) return { Prefix, Stack };
   throw invalid(`"${text}" is not PREFIX=STACK, such as notes-preview=notes-staging`);

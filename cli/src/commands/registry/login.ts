@@ -23,8 +23,8 @@ export function login(command: Command, bind: Bind): void {
       bind(async (context: Context, address: string | undefined, o: LoginOptions) => {
         const server = serverName(address ?? "");
         const credentials = new Credentials();
-        const known = o.username === undefined && !o.passwordStdin ? credentials.find(server) : undefined;
-        const auth = known && !o.password ? known : await promptCredentials(server, o, known);
+        const stored = o.username === undefined && !o.passwordStdin ? credentials.find(server) : undefined;
+        const auth = stored && !o.password ? stored : await promptCredentials(server, o, stored);
         const reply = await context.client.call("POST /auth", {
           body: {
             ...auth,
@@ -59,21 +59,21 @@ export function logout(command: Command, bind: Bind): void {
   examples(command, "creel logout", "creel logout registry.example.com:5000");
 }
 
-async function promptCredentials(server: string, o: LoginOptions, known?: AuthConfig): Promise<AuthConfig> {
+async function promptCredentials(server: string, o: LoginOptions, stored?: AuthConfig): Promise<AuthConfig> {
   if (o.passwordStdin) {
     if (o.password !== undefined) throw invalid("--password and --password-stdin are mutually exclusive");
     if (o.username === undefined) throw invalid("Must provide --username with --password-stdin");
     return { username: o.username, password: (await readText(process.stdin)).replace(/\r?\n$/, "") };
   }
-  const username = o.username ?? known?.username ?? (await ask(`Username for ${displayName(server)}: `));
-  const password = o.password ?? (await ask("Password: ", true));
+  const username = o.username ?? stored?.username ?? (await promptOnTerminal(`Username for ${displayName(server)}: `));
+  const password = o.password ?? (await promptOnTerminal("Password: ", true));
   if (username === "" || password === "") throw invalid("username and password are required");
   return { username, password };
 }
 
 const displayName = (server: string) => (server === HUB ? "Docker Hub" : server);
 
-function ask(question: string, isSecret = false): Promise<string> {
+function promptOnTerminal(question: string, isSecret = false): Promise<string> {
   if (!process.stdin.isTTY)
     throw invalid("cannot prompt for credentials without a terminal: use -u and --password-stdin");
   return prompt(question, isSecret);

@@ -1,3 +1,5 @@
+// Translates a project's Traefik labels into Creel route labels, and prints them as a compose file.
+
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { parse, stringify } from "yaml";
@@ -27,8 +29,8 @@ export function convert(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, o: FileOptions & { middlewares?: string[] }) => {
         const stack = loadFiles(context, o, { namesOnly: true, profiles: ["*"] });
-        const elsewhere = (o.middlewares ?? []).flatMap((path) => middlewaresIn(context, path));
-        const converted = convertServices(stack.model.services, elsewhere);
+        const externalMiddlewares = (o.middlewares ?? []).flatMap((path) => middlewaresIn(context, path));
+        const converted = convertServices(stack.model.services, externalMiddlewares);
         if (converted.length === 0)
           throw invalid(`no service of ${stack.files.join(", ")} has a Traefik router`);
         for (const warning of stack.warnings.filter((text) => /is not set/.test(text))) context.warn(warning);
@@ -65,7 +67,7 @@ function middlewaresIn(context: Context, path: string): [string, string][] {
   return found;
 }
 
-/** The hosts of a service's rules as its file has them, with their variables. */
+/** Maps each interpolated host in a service's Traefik rules to its original text, so that variables are preserved. */
 function writtenHosts(service: Service | undefined, asWritten: Service | undefined): Map<string, string> {
   const quoted = (it: Service | undefined): string[] =>
     Object.entries(composeLabels(it))
@@ -75,7 +77,7 @@ function writtenHosts(service: Service | undefined, asWritten: Service | undefin
   return new Map(values.length === written.length ? values.map((it, i) => [it, written[i] ?? it]) : []);
 }
 
-/** A route that lacks something is only a comment. */
+/** Formats a service as YAML. A route that could not be fully translated is commented out. */
 function linesOf({ key, routes, notes }: ConvertedService, hosts: Map<string, string>): string[] {
   const comment = (text: string) => `# ${text.replace(/[\s\p{C}]+/gu, " ")}`;
   const written = ([label, value]: [string, string]): [string, string] => [

@@ -7,7 +7,7 @@ import { OUTAGE_MS, polled, until } from "../../live/follow.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 
-const FIRST_UPDATE_MS = 3 * 60_000;
+const FIRST_UPDATE_TIMEOUT_MS = 3 * 60_000;
 
 const view: ListView<PublishedHost> = {
   fields: {
@@ -50,7 +50,7 @@ export function publish(command: Command, bind: Bind): void {
             body: { Name: name, ...settings },
           });
           for (const warning of Warnings) context.warn(warning);
-          const { Addresses } = await firstUpdate(context, Name);
+          const { Addresses } = await waitForFirstUpdate(context, Name);
           context.print(`${Name} points at the healthy nodes: ${Addresses.join(", ")}`);
         }
       }),
@@ -62,14 +62,14 @@ export function publish(command: Command, bind: Bind): void {
   );
 }
 
-async function firstUpdate({ client }: Context, name: string): Promise<PublishedHost> {
+async function waitForFirstUpdate({ client }: Context, name: string): Promise<PublishedHost> {
   const { clock } = client;
-  const end = clock.now() + FIRST_UPDATE_MS;
-  const ask = async (): Promise<PublishedHost | undefined> =>
+  const deadline = clock.now() + FIRST_UPDATE_TIMEOUT_MS;
+  const fetchHost = async (): Promise<PublishedHost | undefined> =>
     (await client.call("GET /creel/routes/records")).find(({ Name }) => Name === name);
   const host = await until(
-    polled(ask, { outageMs: OUTAGE_MS, clock }),
-    (each) => each?.State !== "updating" || clock.now() > end,
+    polled(fetchHost, { outageMs: OUTAGE_MS, clock }),
+    (each) => each?.State !== "updating" || clock.now() > deadline,
   );
   if (!host) throw invalid(`${name} was unpublished during the update`);
   if (host.State === "synced") return host;

@@ -16,7 +16,7 @@ export function renew(command: Command, bind: Bind): void {
         const { client, print } = context;
         const host = hostName(given) ?? given;
         await client.call("POST /creel/routes/renew", { body: { Host: host, Revoke: o.revoke } });
-        const ask = async () => {
+        const fetchCertificates = async () => {
           const routes = (await client.call("GET /creel/routes", { query: {} })).filter(
             ({ Host }) => Host === host,
           );
@@ -25,8 +25,8 @@ export function renew(command: Command, bind: Bind): void {
         };
         const [certificate] = await follow(context, {
           afterwards: `the renewal continues: see creel why route ${host}.`,
-          states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS }),
-          // a new host has none in its first moments
+          states: (signal) => polled(fetchCertificates, { signal, outageMs: OUTAGE_MS }),
+          // A newly added host may not have a certificate yet.
           show: ([first]) => first !== undefined && !first.Renewing,
         });
         const { Failure, Issuer, NotAfter = "" } = certificate ?? {};

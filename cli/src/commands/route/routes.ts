@@ -73,7 +73,7 @@ export function logs(command: Command, bind: Bind): void {
   examples(command, "creel route logs shop.example", "creel route logs --tail 1000 --json");
 }
 
-/** Anybody can send a path, so it must not control the terminal. */
+/** Replaces control characters, because request paths are untrusted and could contain terminal escape sequences. */
 function entryText({
   Time,
   Node,

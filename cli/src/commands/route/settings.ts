@@ -13,7 +13,7 @@ export interface RouteSettings {
   trustedProxies?: string;
 }
 
-const NAMES = [
+const ROUTE_OPTION_NAMES = [
   "acmeEmail",
   "acmeDirectory",
   "acmeCa",
@@ -44,14 +44,14 @@ export function routeSettingOptions(command: Command, parseBoolean: (text: strin
     );
 }
 
-/** The names of the other options that were given. */
+/** The names of the given options that are not route settings. */
 export function withoutRouteSettings(o: object): string[] {
-  return Object.keys(o).filter((name) => !NAMES.includes(name));
+  return Object.keys(o).filter((name) => !ROUTE_OPTION_NAMES.includes(name));
 }
 
-/** Does nothing unless one of the options was given. */
+/** Updates the route settings, if any were given. */
 export async function changeRouteSettings({ client, print }: Context, o: RouteSettings): Promise<void> {
-  if (!NAMES.some((name) => name in o)) return;
+  if (!ROUTE_OPTION_NAMES.some((name) => name in o)) return;
   const { AcmeDirectory } = await client.call("POST /creel/routes/settings", {
     body: {
       AcmeEmail: o.acmeEmail,

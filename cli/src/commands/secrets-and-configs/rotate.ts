@@ -9,7 +9,7 @@ import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 
-const GIVE_UP_MS = 5 * 60_000;
+const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 
 interface Options {
   from: string;
@@ -46,43 +46,43 @@ export const rotate = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
   );
 };
 
-/** Shows the progress of a rotation; exits with status 1 and the cause if it is undone. */
+/** Shows a rotation's progress. Exits with code 1 if it is rolled back or times out. */
 async function waitForRotation(
   context: Context,
   kind: SecretOrConfigKind,
   started: Rotation,
   o: Options,
 ): Promise<void> {
-  const limit = (o.timeout ?? GIVE_UP_MS * 1e6) / 1e6;
-  const end = Date.now() + limit;
+  const limit = (o.timeout ?? DEFAULT_TIMEOUT_MS * 1e6) / 1e6;
+  const deadline = Date.now() + limit;
   const statusLines = new StatusLines(o.quiet ?? false);
   const fullName = `${kind} ${started.Name}`;
   const isComplete = ({ To, State }: Rotation) => To !== started.To || State === "completed";
-  const ask = () => context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
+  const fetchRotation = () => context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
   const last = await follow(context, {
     afterwards: "the rotation continues.",
     async *states(signal) {
       yield started;
-      yield* polled(ask, { signal });
+      yield* polled(fetchRotation, { signal });
     },
     show(rotation) {
-      if (isComplete(rotation) || rotation.State === "undone" || Date.now() > end) return true;
-      statusLines.show(`${fullName}: revision ${rotation.From} to ${rotation.To}`, servicesOf(rotation));
+      if (isComplete(rotation) || rotation.State === "undone" || Date.now() > deadline) return true;
+      statusLines.show(`${fullName}: revision ${rotation.From} to ${rotation.To}`, serviceLines(rotation));
       return false;
     },
   });
   if (isComplete(last))
-    return statusLines.finish([`${fullName} is at revision ${started.To}`, ...servicesOf(last)]);
-  const isUndone = last.State === "undone";
-  if (isUndone) statusLines.finish([`${fullName} was rolled back to revision ${last.Revision}`]);
-  const outcome = isUndone
+    return statusLines.finish([`${fullName} is at revision ${started.To}`, ...serviceLines(last)]);
+  const isRolledBack = last.State === "undone";
+  if (isRolledBack) statusLines.finish([`${fullName} was rolled back to revision ${last.Revision}`]);
+  const outcome = isRolledBack
     ? `was rolled back: ${last.Message ?? "no reason was given"}`
     : `is not complete after ${humanDuration(limit).toLowerCase()}; it continues.`;
   context.warn(`The rotation of ${fullName} ${outcome}`);
   throw new Exit(1);
 }
 
-function servicesOf({ Services }: Rotation): string[] {
+function serviceLines({ Services }: Rotation): string[] {
   return Services.map(
     ({ Name, UpdateState, UpdatedTasks, DesiredTasks }) =>
       `service ${Name}: ${UpdatedTasks} of ${DesiredTasks} tasks${UpdateState ? `, ${UpdateState}` : ""}`,

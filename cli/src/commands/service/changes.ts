@@ -1,3 +1,5 @@
+// Helpers that apply `--x-add` and `--x-rm` options to the lists and maps of a service spec.
+
 import { defined } from "@creel/shared/objects";
 import { keyValues } from "../../options/key-values.ts";
 
@@ -48,7 +50,7 @@ export function merge<T, K extends keyof T>(target: T, key: K, given: Partial<No
   if (result) target[key] = result;
 }
 
-/** `before` with the defined fields; undefined if there are none. */
+/** Merges the defined fields of `given` into a copy of `before`. Returns undefined if there are none. */
 export function merged<T>(before: T, given: Partial<NonNullable<T>>): T | undefined {
   const found = defined(given);
   return Object.keys(found).length === 0 ? undefined : { ...before, ...found };

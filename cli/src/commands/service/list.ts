@@ -26,7 +26,6 @@ export function ls(command: Command, bind: Bind): void {
   examples(command, "creel service ls", "creel service ls --format '{{.Name}} {{.Replicas}}'");
 }
 
-/** How services are listed. */
 export function serviceView(o: ListOptions): ListView<Service> {
   return {
     fields: {
@@ -54,7 +53,7 @@ function modeOf(spec: ServiceSpec): string {
   return spec.Mode.GlobalJob ? "global job" : "replicated";
 }
 
-/** The address of each node on which the port is published. */
+/** The host address that a published port is bound to, or `*` for all. */
 function addressOf({ HostIP }: PortConfig): string {
   if (!HostIP) return "*";
   return HostIP.includes(":") ? `[${HostIP}]` : HostIP;

@@ -45,45 +45,45 @@ function mapLines(to: Writable, mapLine: (line: string) => Promise<string>): Wri
   return lineSink(async (line) => await write(to, Buffer.from(`${await mapLine(line)}\n`)));
 }
 
-/** A stream that hands each complete line to `take`, one after the other. */
-export function lineSink(take: (line: string) => Promise<void>): Writable {
+/** A writable stream that passes each complete line to `onLine`, sequentially. */
+export function lineSink(onLine: (line: string) => Promise<void>): Writable {
   let rest = "";
   const sink = new Writable({
     write(chunk: Buffer, _, done) {
       const parts = (rest + chunk.toString()).split("\n");
       rest = parts.pop()!;
       const work = async () => {
-        for (const line of parts) await take(line);
+        for (const line of parts) await onLine(line);
       };
       work().then(() => done(), done);
     },
   });
-  // the writer receives the error by its callback
+  // The error reaches the writer through its write callback.
   return sink.on("error", () => {});
 }
 
-/** The name shown before a line: the service's name, the task's slot and id, the node. */
+/** Prefixes log lines with `SERVICE.SLOT.TASK@NODE`, and caches the lookups. */
 class TaskNames {
   readonly #client: Context["client"];
-  readonly #o: Options;
-  readonly #known = new Map<string, Promise<string>>();
+  readonly #options: Options;
+  readonly #namesByTask = new Map<string, Promise<string>>();
   readonly #hostnames = new Map<string, Promise<string>>();
   #width = 0;
   constructor(client: Context["client"], o: Options) {
     this.#client = client;
-    this.#o = o;
+    this.#options = o;
   }
 
   async prefixed(line: string): Promise<string> {
-    const at = this.#o.timestamps ? line.indexOf(" ") + 1 : 0;
+    const at = this.#options.timestamps ? line.indexOf(" ") + 1 : 0;
     const end = line.indexOf(" ", at);
     const { taskId: task, taskName, nodeId } = parseDetails(line.slice(at, end < 0 ? undefined : end));
     const text = end < 0 ? "" : line.slice(end + 1);
     if (task === undefined) return nodeId === undefined ? line : text;
-    let name = this.#known.get(task);
+    let name = this.#namesByTask.get(task);
     if (name === undefined) {
       name = this.#nameOf(task, nodeId ?? "", taskName);
-      this.#known.set(task, name);
+      this.#namesByTask.set(task, name);
     }
     const shown = await name;
     this.#width = Math.max(this.#width, shown.length);
@@ -91,13 +91,13 @@ class TaskNames {
   }
 
   async #nameOf(id: string, nodeId: string, taskName: string | undefined): Promise<string> {
-    const taskId = this.#o.trunc ? id.slice(0, 12) : id;
+    const taskId = this.#options.trunc ? id.slice(0, 12) : id;
     const unresolved = `${taskId}@${nodeId}`;
-    if (!this.#o.resolve || taskName === undefined) return unresolved;
+    if (!this.#options.resolve || taskName === undefined) return unresolved;
     try {
       const { service, slot } = splitTaskName(taskName);
       const hostname = await this.#hostnameOf(nodeId);
-      return `${service}.${slot ?? nodeId}${this.#o.taskIds ? `.${taskId}` : ""}@${hostname}`;
+      return `${service}.${slot ?? nodeId}${this.#options.taskIds ? `.${taskId}` : ""}@${hostname}`;
     } catch (error) {
       // the node has been removed
       if ((error as { status?: number }).status === 404) return unresolved;

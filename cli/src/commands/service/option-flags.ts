@@ -3,10 +3,10 @@ import { Option } from "commander";
 import { parseDevice } from "../../options/security.ts";
 import { collect, parseSize } from "../../options/values.ts";
 
-/** The flag of a service's option. */
+/** Builds the command-line flag for an entry of the service option table. */
 export function flagOf({ type, flag: [name, argument, help] }: ServiceOption): Option {
   const flag = new Option(`--${name} ${argument}`.trim(), help);
-  // commander would take `--no-x` for the opposite of an `--x` that is on by default
+  // Otherwise commander treats `--no-x` as negating an `--x` that defaults to true.
   flag.negate = false;
   return type === "bytes" ? flag.argParser(parseSize) : type === "devices" ? flag.argParser(collect) : flag;
 }

@@ -1,18 +1,18 @@
-// The managers' verdicts in words.
+// Formats the managers' convergence verdicts as progress and error messages.
 
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Wait } from "../../live/progress-log.ts";
 import { plural } from "../../output/format.ts";
 import type { StatusRow } from "../../output/status-lines.ts";
 
-/** How far a service has come: "2 of 3 tasks running, 1 updated". */
+/** A service's task counts, such as "2 of 3 tasks running, 1 updated". */
 export function countText({ Kind, Desired, Ready, Completed, Update }: ServiceVerdict): string {
   if (Kind !== "service") return `${Completed} of ${plural(Desired, "task")} done, ${Ready} running`;
   const count = `${Ready} of ${plural(Desired, "task")} running`;
   return Update ? `${count}, ${Update.Ready} ${Update.Rollback ? "rolled back" : "updated"}` : count;
 }
 
-/** The line of a service that is on its way. */
+/** The status row of a service that is still converging. */
 export function progressRow(verdict: ServiceVerdict, isNamed: boolean): StatusRow {
   return { text: `${isNamed ? `${verdict.Name}: ` : ""}${countText(verdict)}`, detail: verdict.Cause?.Text };
 }
@@ -24,17 +24,17 @@ export function convergedText({ Kind, Name }: Pick<ServiceVerdict, "Kind" | "Nam
     : `verify: Service ${Name} converged`;
 }
 
-/** A service's progress for a log, which prints it only if it lasts. */
+/** A service's entry for the progress log, which prints it only if the wait is long. */
 export function serviceWait(verdict: ServiceVerdict): Wait {
   return { ...progressRow(verdict, true), subject: verdict.Name, reason: verdict.Cause?.Code ?? "" };
 }
 
-/** Why waiting for a service has ended without success. */
+/** Describes why a service failed to converge. */
 export function failureText(verdict: ServiceVerdict): string {
   const { Name, State, Cause, UpdateFailure: update } = verdict;
   const cause = Cause ? `: ${Cause.Text}` : "";
   if (!update) return `service ${Name} ${State === "stuck" ? "cannot" : "did not"} converge${cause}`;
-  const what = State === "paused" ? `${update.Rollback ? "rollback" : "update"} paused` : "rolled back";
+  const outcome = State === "paused" ? `${update.Rollback ? "rollback" : "update"} paused` : "rolled back";
   const task = Cause?.TaskID ? `\n  ${Cause.Text}` : "";
-  return `service ${what}${update.Message && `: ${update.Message}`}${task}`;
+  return `service ${outcome}${update.Message && `: ${update.Message}`}${task}`;
 }

@@ -7,10 +7,10 @@ import { SCALE_LABEL } from "@creel/shared/labels";
 import { DEFAULT_REQUESTS, RULE_LABELS, type ScalingRule } from "@creel/shared/policy";
 import type { Command } from "commander";
 
-/** As a flag's value: removes that part of the rule. */
+/** The flag value that clears a setting. */
 const NONE = "none";
 
-/** By the end of their label: the value's name, and the help. */
+/** Each flag's argument placeholder and help text, keyed by label suffix. */
 const FLAGS = {
   min: ["<number>", "minimum replicas for autoscaling; 0 enables scale to zero (default: 1)"],
   max: ["<number>", "maximum replicas for autoscaling"],
@@ -44,7 +44,7 @@ export function ruleOptions(command: Command): Command {
   return command.option("--no-rule", `disable autoscaling; to clear a single setting, set it to ${NONE}`);
 }
 
-/** The labels that the flags set, and with `undefined` those that they remove. */
+/** The label changes that the flags request. An undefined value removes the label. */
 export function ruleChanges(o: RuleOptions): Map<string, string | undefined> {
   const changes = new Map<string, string | undefined>();
   for (const key of Object.keys(FLAGS)) {
@@ -63,7 +63,7 @@ export function ruleChanges(o: RuleOptions): Map<string, string | undefined> {
   return changes;
 }
 
-/** A label of the containers is only touched to remove it, since that replaces the tasks. */
+/** Sets labels on the service only. Container labels are at most removed, because changing them replaces the tasks. */
 export function withRuleChanges(spec: ServiceSpec, changes: Map<string, string | undefined>): ServiceSpec {
   const result = structuredClone(spec);
   const labels: Labels = { ...result.Labels };
@@ -77,7 +77,7 @@ export function withRuleChanges(spec: ServiceSpec, changes: Map<string, string |
   return { ...result, Labels: labels };
 }
 
-/** A rule in a sentence, without its subject. */
+/** Describes a rule as a phrase that follows the service's name. */
 export function ruleText(rule: ScalingRule | undefined): string {
   if (!rule) return "has no autoscaling rule";
   const { min, max, requests, cpu, metric, idleMs } = rule;

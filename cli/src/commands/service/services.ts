@@ -127,16 +127,16 @@ export function scale(command: Command, bind: Bind): void {
 
 async function scaleServices(context: Context, args: string[], o: WaitOptions & RuleOptions): Promise<void> {
   const changes = ruleChanges(o);
-  const numbers = new Map<string, number | undefined>();
+  const replicaCounts = new Map<string, number | undefined>();
   for (const arg of args) {
     const [, name, replicas] = /^(.+)=(\d+)$/.exec(arg) ?? [];
-    if (name !== undefined) numbers.set(name, numbers.get(name) ?? Number(replicas));
-    else if (changes.size > 0 && !arg.includes("=")) numbers.set(arg, numbers.get(arg));
+    if (name !== undefined) replicaCounts.set(name, replicaCounts.get(name) ?? Number(replicas));
+    else if (changes.size > 0 && !arg.includes("=")) replicaCounts.set(arg, replicaCounts.get(arg));
     else throw invalid(`invalid scale specifier '${arg}': use SERVICE=REPLICAS`);
   }
   const ids: string[] = [];
-  await forEachName(context, [...numbers.keys()], async (name) => {
-    const replicas = numbers.get(name);
+  await forEachName(context, [...replicaCounts.keys()], async (name) => {
+    const replicas = replicaCounts.get(name);
     const service = await findService(context, name);
     if (!service.Spec.Mode.Replicated && !service.Spec.Mode.ReplicatedJob)
       throw invalid(`${name}: scale can only be used with replicated or replicated-job mode`);
@@ -147,10 +147,10 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
     const rule = changes.size > 0 ? ruleText(policyOfSpec(spec).wantedScaling) : undefined;
     showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
     ids.push(service.ID);
-    // the managers cannot tell this from an update that leaves the number alone
-    const kept =
+    // Warn here, because the managers cannot distinguish scaling to the current count from an unrelated update.
+    const activeRule =
       replicas && replicas === service.Spec.Mode.Replicated?.Replicas && policyOfSpec(spec).wantedScaling;
-    if (kept && !rule) context.warn(goesOnText(name, replicas, kept));
+    if (activeRule && !rule) context.warn(goesOnText(name, replicas, activeRule));
     const stack = spec.Labels?.["com.docker.stack.namespace"];
     if (rule && stack !== undefined)
       context.warn(

@@ -61,7 +61,7 @@ export function container(before: ContainerSpec, o: SpecOptions): ContainerSpec 
   return result;
 }
 
-/** An added capability is removed from the dropped ones, and the other way round. */
+/** Adding a capability removes it from the drop list, and vice versa. */
 function capabilities(before: ContainerSpec, { capAdd, capDrop }: SpecOptions): Partial<ContainerSpec> {
   if (capAdd === undefined && capDrop === undefined) return {};
   const joined = (list: string[] = [], more: string[] = [], less: string[] = []) => [

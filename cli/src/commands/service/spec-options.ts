@@ -119,7 +119,7 @@ export interface SpecOptions extends HealthcheckOptions {
   force?: boolean;
 }
 
-/** Options of `service create` that set a value. */
+/** Adds the options specific to `service create`. */
 export function createOptions(command: Command): Command {
   return command
     .option("--name <name>", "name of the service")
@@ -169,7 +169,7 @@ export function createOptions(command: Command): Command {
     );
 }
 
-/** Options of `service update` that change a value. They come after {@link specOptions}, some of which they negate. */
+/** Adds the options specific to `service update`. Call it after {@link specOptions}, because it negates some of those. */
 export function changeOptions(command: Command): Command {
   command
     .option("--image <image>", "new image")

@@ -35,7 +35,7 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
     Reservations: merged(task.Resources?.Reservations, {
       NanoCPUs: o.reserveCpu,
       MemoryBytes: o.reserveMemory,
-      GenericResources: genericOf(task.Resources, o),
+      GenericResources: genericResourcesOf(task.Resources, o),
     }),
   });
   merge(task, "RestartPolicy", {
@@ -48,8 +48,8 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
     Constraints: changedList(task.Placement?.Constraints, o.constraint, o.constraintAdd, o.constraintRm),
     Preferences: changedByKey(
       o.placementPref ? undefined : task.Placement?.Preferences,
-      (o.placementPref ?? o.placementPrefAdd)?.map(preference),
-      o.placementPrefRm?.map((text) => preference(text).Spread.SpreadDescriptor),
+      (o.placementPref ?? o.placementPrefAdd)?.map(parsePreference),
+      o.placementPrefRm?.map((text) => parsePreference(text).Spread.SpreadDescriptor),
       ({ Spread }) => Spread?.SpreadDescriptor ?? "",
     ),
     MaxReplicas: o.replicasMaxPerNode,
@@ -62,8 +62,8 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
   const result: ServiceSpec = { ...spec, TaskTemplate: task };
   const labels = changedMap(spec.Labels, o.label ?? o.labelAdd, o.labelRm);
   if (labels !== undefined) result.Labels = labels;
-  if (o.replicas !== undefined) result.Mode = replicated(spec.Mode, o.replicas);
-  if (o.maxConcurrent !== undefined) result.Mode = concurrent(result.Mode, o.maxConcurrent);
+  if (o.replicas !== undefined) result.Mode = withReplicas(spec.Mode, o.replicas);
+  if (o.maxConcurrent !== undefined) result.Mode = withMaxConcurrent(result.Mode, o.maxConcurrent);
   for (const [key, name] of [
     ["UpdateConfig", "update"],
     ["RollbackConfig", "rollback"],
@@ -114,22 +114,22 @@ async function referencesOf(
   return { ...(secrets && { Secrets: secrets }), ...(configs && { Configs: configs }) };
 }
 
-function replicated(mode: ServiceSpec["Mode"], replicas: number): ServiceSpec["Mode"] {
+function withReplicas(mode: ServiceSpec["Mode"], replicas: number): ServiceSpec["Mode"] {
   if (mode.Global || mode.GlobalJob)
     throw invalid("replicas can only be used with replicated or replicated-job mode");
   if (!mode.ReplicatedJob) return { Replicated: { Replicas: replicas } };
   return { ReplicatedJob: { ...mode.ReplicatedJob, TotalCompletions: replicas } };
 }
 
-function concurrent(mode: ServiceSpec["Mode"], most: number): ServiceSpec["Mode"] {
+function withMaxConcurrent(mode: ServiceSpec["Mode"], maxConcurrent: number): ServiceSpec["Mode"] {
   if (!mode.ReplicatedJob) throw invalid("max-concurrent can only be used with replicated-job mode");
-  return { ReplicatedJob: { ...mode.ReplicatedJob, MaxConcurrent: most } };
+  return { ReplicatedJob: { ...mode.ReplicatedJob, MaxConcurrent: maxConcurrent } };
 }
 
-function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericResource[] | undefined {
+function genericResourcesOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericResource[] | undefined {
   const before = resources?.Reservations;
   const added = (o.genericResource ?? o.genericResourceAdd)?.map((text) => {
-    // a device's name may be a number, so one is reserved by its name only in compose files
+    // A device name can look like a count, so reserving a device by name is only possible in compose files.
     if (text.endsWith(`=${ALL_DEVICES}`) && isDeviceKind(text))
       return { NamedResourceSpec: { Kind: text.slice(0, text.lastIndexOf("=")), Value: ALL_DEVICES } };
     const [, Kind, n] = /^([^=]+)=(\d+)$/.exec(text) ?? [];
@@ -141,9 +141,9 @@ function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericRes
     before?.GenericResources,
     added,
     removed,
-    ({ DiscreteResourceSpec: any, NamedResourceSpec: one }) =>
-      any?.Kind ??
-      (one && isDeviceKind(one.Kind) && one.Value === ALL_DEVICES ? one.Kind : `${one?.Kind}=${one?.Value}`),
+    ({ DiscreteResourceSpec: discrete, NamedResourceSpec: named }) =>
+      discrete?.Kind ??
+      (named && isDeviceKind(named.Kind) && named.Value === ALL_DEVICES ? named.Kind : `${named?.Kind}=${named?.Value}`),
   );
 }
 
@@ -152,7 +152,7 @@ async function networksOf(
   o: SpecOptions,
   networkId: (name: string) => Promise<string>,
 ): Promise<Attachment[] | undefined> {
-  const added = (o.network ?? o.networkAdd)?.map(attachment);
+  const added = (o.network ?? o.networkAdd)?.map(parseAttachment);
   const byId = async (network: Attachment) => ({ ...network, Target: await networkId(network.Target) });
   return changedByKey(
     before,
@@ -163,7 +163,7 @@ async function networksOf(
 }
 
 /** A network's name, or `name=NETWORK,alias=NAME,driver-opt=KEY=VALUE`. */
-function attachment(text: string): Attachment {
+function parseAttachment(text: string): Attachment {
   if (!text.includes("=")) return { Target: text };
   const found: Attachment = { Target: "" };
   for (const field of text.split(",")) {
@@ -196,7 +196,7 @@ export function portConfigs(ports: PublishedPort[]): PortConfig[] {
   }));
 }
 
-function preference(text: string): { Spread: { SpreadDescriptor: string } } {
+function parsePreference(text: string): { Spread: { SpreadDescriptor: string } } {
   const [strategy, value] = text.split(/=(.*)/s);
   if (strategy !== "spread" || !value)
     throw invalid(`invalid placement preference "${text}": use spread=NAME`);

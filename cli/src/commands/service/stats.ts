@@ -8,7 +8,7 @@ import { binarySize, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
 
-const NOTHING: Usage = { CPU: 0, Memory: 0, NetworkIn: 0, NetworkOut: 0, DiskRead: 0, DiskWrite: 0 };
+const ZERO_USAGE: Usage = { CPU: 0, Memory: 0, NetworkIn: 0, NetworkOut: 0, DiskRead: 0, DiskWrite: 0 };
 
 interface Options extends ListOptions {
   tasks?: boolean;
@@ -58,9 +58,9 @@ async function showStats(context: Context, names: string[], o: Options): Promise
 }
 
 function view(o: Options): ListView<Row> {
-  const sum = ({ containers }: Row) => containers.reduce(addUsage, NOTHING);
+  const sum = ({ containers }: Row) => containers.reduce(addUsage, ZERO_USAGE);
   const rates = (a: number, b: number) => `${humanSize(a)}/s / ${humanSize(b)}/s`;
-  const numbers = Object.keys(NOTHING).map((name) => [name, (row: Row) => sum(row)[name as keyof Usage]]);
+  const numbers = Object.keys(ZERO_USAGE).map((name) => [name, (row: Row) => sum(row)[name as keyof Usage]]);
   return {
     fields: {
       ...Object.fromEntries(numbers),

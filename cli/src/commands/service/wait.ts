@@ -12,10 +12,10 @@ import { StatusLines } from "../../output/status-lines.ts";
 import { whyLines } from "../../output/why-lines.ts";
 import { convergedText, failureText, progressRow, serviceWait } from "./progress.ts";
 
-const GIVE_UP_MS = 60_000;
+const DEFAULT_TIMEOUT_MS = 60_000;
 const MAX_CAUSES = 8;
-/** Of one request, so that its URL stays short. */
-const MAX_SERVICES = 200;
+/** Keeps request URLs short. */
+const MAX_SERVICES_PER_REQUEST = 200;
 
 /** Options for waiting. */
 export interface WaitOptions {
@@ -27,10 +27,10 @@ export interface WaitOptions {
   progress?: ProgressLog;
 }
 
-/** What is waited for, if not a change that the user has asked for. */
-interface Waiting extends WaitOptions {
+/** Additional options for waiting on a rollback. */
+interface ConvergenceOptions extends WaitOptions {
   rollback?: boolean;
-  /** A failed deployment is being rolled back, so "converged" would read like its success. */
+  /** Suppresses "converged" while a failed deployment is rolled back, where it would read as success. */
   isUndo?: boolean;
 }
 
@@ -48,56 +48,56 @@ export function waitOptions(
 }
 
 /**
- * Waits until services have converged, showing progress and reasons. If one cannot converge, prints the cause and sets
- * the exit status to 1. An interrupt ends the waiting, not the change.
+ * Waits for services to converge, showing progress. If any fails, prints the cause and exits with code 1. Ctrl-C stops the
+ * waiting but not the update.
  */
-export async function waitFor(context: Context, ids: string[], o: Waiting): Promise<void> {
+export async function waitFor(context: Context, ids: string[], o: ConvergenceOptions): Promise<void> {
   if (context.planning || (o.detach && !o.wait)) return;
   const causes: string[] = [];
-  for (let from = 0; from < ids.length; from += MAX_SERVICES)
-    append(causes, await followServices(context, ids.slice(from, from + MAX_SERVICES), o));
+  for (let from = 0; from < ids.length; from += MAX_SERVICES_PER_REQUEST)
+    append(causes, await followServices(context, ids.slice(from, from + MAX_SERVICES_PER_REQUEST), o));
   for (const cause of causes) context.warn(cause);
   if (causes.length > 0) throw new Exit(1, causes.join("\n"));
 }
 
 /** Shows a line for each service until all have converged or failed; resolves with the causes of the failures. */
-async function followServices(context: Context, ids: string[], o: Waiting): Promise<string[]> {
-  const timeout = o.timeout === undefined ? GIVE_UP_MS : Math.ceil(o.timeout / 1e6);
+async function followServices(context: Context, ids: string[], o: ConvergenceOptions): Promise<string[]> {
+  const timeout = o.timeout === undefined ? DEFAULT_TIMEOUT_MS : Math.ceil(o.timeout / 1e6);
   const query = { service: ids, timeout, rollback: o.rollback ?? false };
   const lines = new StatusLines(o.quiet ?? false);
   const { progress } = o;
   const isNamed = ids.length > 1 || progress !== undefined;
   const finish = (line: string): void => (progress ? progress.milestone(line) : lines.finish([line]));
-  const open = new Set(ids);
+  const pending = new Set(ids);
   const causes: string[] = [];
   const show = async ({ Services }: Verdicts): Promise<boolean> => {
-    for (const id of open) {
+    for (const id of pending) {
       const verdict = Services.find(({ ID }) => ID === id);
       if (verdict?.State === "converging") continue;
-      open.delete(id);
+      pending.delete(id);
       if (!verdict) causes.push(`service ${id} was removed`);
       else if (isFailure(verdict.State)) {
         finish(progressRow(verdict, isNamed).text);
-        causes.push(await explained(context, verdict));
+        causes.push(await explainFailure(context, verdict));
       } else if (!o.isUndo) {
         finish(convergedText(verdict));
         if (verdict.Warning) context.warn(`Warning: ${verdict.Warning}`);
       }
     }
-    const waiting = Services.filter(({ ID }) => open.has(ID));
+    const waiting = Services.filter(({ ID }) => pending.has(ID));
     if (progress) progress.waiting(waiting.map(serviceWait));
     else lines.showRows(waiting.map((each) => progressRow(each, isNamed)));
-    return open.size === 0;
+    return pending.size === 0;
   };
   const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal);
   await follow(context, { afterwards: "the change continues: see creel service ps.", states, show });
   return causes;
 }
 
-/** A failure, and what `why` says if the verdict has not named the task. */
-async function explained({ client }: Context, verdict: ServiceVerdict): Promise<string> {
+/** Describes a failure. Adds the output of `creel why`, unless the verdict already names the task that failed an update. */
+async function explainFailure({ client }: Context, verdict: ServiceVerdict): Promise<string> {
   if (verdict.UpdateFailure && verdict.Cause?.TaskID) return failureText(verdict);
-  // the failure is worth telling also if the service is gone by now
+  // Report the failure even if the service has since been removed.
   const why = await client.call("GET /creel/why", { query: { service: verdict.ID } }).then(
     (all) => whyLines({ ...all, Causes: all.Causes.filter(({ Code }) => Code !== "risk") }),
     () => [],

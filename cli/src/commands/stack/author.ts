@@ -1,11 +1,11 @@
 import { hostname, userInfo } from "node:os";
 
-/** Who deploys, for a daemon that does not know. */
+/** The local `user@host`, recorded as the author when the daemon cannot identify the caller. */
 export function author(): string {
   try {
     return `${process.env.SUDO_USER || userInfo().username}@${hostname()}`.slice(0, 200);
   } catch {
-    // a user without a name, as in some containers
+    // The UID has no user name, as in some containers.
     return hostname();
   }
 }

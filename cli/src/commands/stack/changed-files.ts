@@ -11,25 +11,28 @@ import { filesInUse } from "./run-spec.ts";
 import { clusterPaths } from "./up/cluster-paths.ts";
 import { askForPaths } from "./up/inspect.ts";
 
-/** Under Compose, a restart picks up edited bind mounts. Here it does not, so this names them. It never fails. */
+/**
+ * Warns about bind-mounted files that changed since their upload: unlike in Compose, a restart does not pick them up. Never
+ * throws.
+ */
 export async function warnOfChangedFiles(
   context: Context,
   stack: string,
   services: Service[],
   o: FileOptions,
 ): Promise<void> {
-  const sentTo = ({ Spec }: Service) =>
+  const uploadedFilesOf = ({ Spec }: Service) =>
     (Spec.TaskTemplate.ContainerSpec.SentFiles ?? []).filter(({ Parts }) => Parts.length > 0);
   const sent = new Map(
     services
-      .filter((each) => sentTo(each).length > 0)
-      .map((each) => [shortName(stack, each.Spec.Name), sentTo(each)]),
+      .filter((each) => uploadedFilesOf(each).length > 0)
+      .map((each) => [shortName(stack, each.Spec.Name), uploadedFilesOf(each)]),
   );
   const [first] = sent.keys();
   try {
     const files = first && (await filesInUse(context, first, o));
     if (!files) return;
-    const local = await localParts(context, stack, files, [...sent.keys()]);
+    const local = await localChunkIds(context, stack, files, [...sent.keys()]);
     for (const [key, deployed] of sent) {
       const changed = deployed.filter(
         ({ Source, Parts }) => !isDeepStrictEqual(local.get(Source) ?? Parts, Parts),
@@ -52,8 +55,8 @@ function targetFlag({ environment }: Context): string {
   return environment.preview ? `--preview ${environment.name} ` : `-e ${environment.name} `;
 }
 
-/** By mounted path, the ids of the chunks that `creel up` would deploy. */
-async function localParts(
+/** The IDs of the chunks that `creel up` would upload, by mounted path. */
+async function localChunkIds(
   context: Context,
   stack: string,
   files: LoadedStack,

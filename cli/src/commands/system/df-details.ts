@@ -8,7 +8,7 @@ type Row = Record<string, string>;
 const size = (bytes: number | undefined): string =>
   bytes === undefined || bytes < 0 ? "N/A" : humanSize(bytes);
 
-/** The objects of each kind, with Docker's placeholders. */
+/** The rows of each section, with the field names of Docker's `--format` templates. */
 function rowsOf({
   Images,
   Containers,

@@ -39,7 +39,7 @@ function rows(usage: DiskUsage): Row[] {
   const running = containers.filter(({ State }) => State === "running" || State === "paused");
   const inUse = images.filter((image) => used.has(image.Id));
   const mounted = volumes.filter((volume) => (volume.UsageData?.RefCount ?? 0) > 0);
-  // what an image shares is counted there
+  // Cache entries shared with an image are already counted under Images.
   const cache = (usage.BuildCache ?? []).map((entry) => ({ ...entry, Size: entry.Shared ? 0 : entry.Size }));
   const usedCache = cache.filter(({ InUse }) => InUse);
   const size = (volume: (typeof volumes)[number]) => Math.max(0, volume.UsageData?.Size ?? 0);

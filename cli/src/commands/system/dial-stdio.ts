@@ -7,7 +7,10 @@ import { dial } from "../../rest/dial.ts";
 import { resolveHost } from "../../rest/host.ts";
 import { GREETING, serveTunnel } from "../../ssh/tunnel.ts";
 
-/** `creel system dial-stdio`: what `docker` and `creel` run on a machine for an address with `ssh://`. */
+/**
+ * `creel system dial-stdio`: relays stdin and stdout to the daemon. `docker` and `creel` run it remotely for `ssh://`
+ * addresses.
+ */
 export function dialStdio(command: Command, bind: Bind): void {
   command.action(bind(relay));
   examples(command, "creel system dial-stdio");
@@ -15,9 +18,9 @@ export function dialStdio(command: Command, bind: Bind): void {
 
 async function relay({ globalOptions: global }: Context): Promise<void> {
   const { stdin, stdout } = process;
-  // A client that logs in means this machine, whatever context its user has chosen here.
-  const here = process.env.SSH_CONNECTION && global.host === undefined && global.context === undefined;
-  const host = resolveHost(here ? { ...global, context: DEFAULT } : global);
+  // Over SSH, connect to this machine's daemon regardless of the login user's current context.
+  const usesLocalDaemon = process.env.SSH_CONNECTION && global.host === undefined && global.context === undefined;
+  const host = resolveHost(usesLocalDaemon ? { ...global, context: DEFAULT } : global);
   try {
     if (await readGreeting()) return await serveTunnel(stdin, stdout, () => dial(host));
     const socket = await dial(host);
@@ -29,7 +32,7 @@ async function relay({ globalOptions: global }: Context): Promise<void> {
   }
 }
 
-/** Whether the client asks for a tunnel. If not, its first bytes stay in standard input. */
+/** Returns whether stdin starts with the tunnel greeting. All other bytes read are pushed back. */
 function readGreeting(): Promise<boolean> {
   const { stdin } = process;
   let seen = Buffer.alloc(0);

@@ -36,14 +36,14 @@ async function run({ client, print }: Context, o: Options): Promise<void> {
   for await (const event of events) {
     print(
       o.format === undefined
-        ? line(event)
-        : await formatObject(o.format === "json" ? event : fields(event), o.format),
+        ? formatEvent(event)
+        : await formatObject(o.format === "json" ? event : templateFields(event), o.format),
     );
   }
 }
 
-/** Adds Docker's placeholders to the event's JSON fields. */
-function fields(event: Event): object {
+/** Adds the field names of Docker's `--format` templates. */
+function templateFields(event: Event): object {
   return {
     ...event,
     ID: event.Actor.ID,
@@ -54,7 +54,7 @@ function fields(event: Event): object {
   };
 }
 
-function line(event: Event): string {
+function formatEvent(event: Event): string {
   const attributes = Object.entries(event.Actor.Attributes ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => `${name}=${value}`)

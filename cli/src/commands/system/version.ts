@@ -15,7 +15,7 @@ const CLIENT = {
   NodeVersion: process.versions.node,
 };
 
-/** `creel version`: prints the client's part even if no daemon answers. */
+/** `creel version`: prints the client section even if the daemon is unreachable. */
 export function version(command: Command, bind: Bind): void {
   command
     .option("-f, --format <format>", "output format: json or a Go template")
@@ -25,18 +25,18 @@ export function version(command: Command, bind: Bind): void {
         if (o.short && o.format === undefined) return context.print(VERSION);
         const { client, globalOptions: global, print } = context;
         const { contextName } = await import("../../rest/host.ts");
-        const own = { ...CLIENT, Context: contextName(global) };
+        const clientInfo = { ...CLIENT, Context: contextName(global) };
         if (o.format !== undefined) {
           const server = await client.call("GET /version");
-          return print(await formatObject({ Client: own, Server: server }, o.format));
+          return print(await formatObject({ Client: clientInfo, Server: server }, o.format));
         }
         print(
           section("Client", [
-            ["Version", own.Version],
-            ["API version", own.ApiVersion],
-            ["Node version", own.NodeVersion],
-            ["OS/Arch", `${own.Os}/${own.Arch}`],
-            ["Context", own.Context],
+            ["Version", clientInfo.Version],
+            ["API version", clientInfo.ApiVersion],
+            ["Node version", clientInfo.NodeVersion],
+            ["OS/Arch", `${clientInfo.Os}/${clientInfo.Arch}`],
+            ["Context", clientInfo.Context],
           ]),
         );
         const server = await client.call("GET /version");

@@ -1,3 +1,5 @@
+// Keyboard handling for `creel top`.
+
 import type { Key } from "node:readline";
 import { printable } from "../../output/printable.ts";
 import type { Client } from "../../rest/client.ts";
@@ -5,20 +7,20 @@ import type { Model } from "./model.ts";
 import { keysPane, logPane, whyPane } from "./panes.ts";
 import { KINDS, SORTS, type SortKey } from "./tables.ts";
 
-const PAGE = 10;
-const FAR = 1e9;
+const PAGE_ROWS = 10;
+const ALL_ROWS = 1e9;
 const MOVES: Record<string, number> = {
   up: -1,
   k: -1,
   down: 1,
   j: 1,
-  pageup: -PAGE,
-  pagedown: PAGE,
-  home: -FAR,
-  end: FAR,
+  pageup: -PAGE_ROWS,
+  pagedown: PAGE_ROWS,
+  home: -ALL_ROWS,
+  end: ALL_ROWS,
 };
 
-/** What a key can act on. */
+/** The state and callbacks available to key handlers. */
 export interface Session {
   model: Model;
   client: Client;

@@ -1,31 +1,31 @@
 import { Overview } from "@creel/shared/overview";
 import { KINDS, type Kind, type Row, rowsOf, type SortKey, sortRows } from "./tables.ts";
 
-/** A text that takes the place of the tables: a log, `why`, or the keys. */
+/** A text view that replaces the tables: a log, `why` output or the key help. */
 export interface Pane {
   title: string;
   lines: string[];
-  /** A log shows its end, and `offset` counts from there. */
+  /** Whether the pane follows the end of its text, as for a log. `offset` then counts from the end. */
   follows: boolean;
   offset: number;
   close(): void;
 }
 
-/** What `creel top` shows. */
+/** The UI state of `creel top`. */
 export class Model {
   overview = new Overview();
-  /** Why the connection is lost; empty while it is not. */
+  /** The connection error; empty while connected. */
   lost = "";
   focus: Kind = "service";
   sort: SortKey = "s";
   filter = "";
   isTyping = false;
-  /** The node or service whose tasks alone are listed. */
+  /** Restricts the task table to this node or service. */
   owner: Row | undefined;
   pane: Pane | undefined;
   /** Shown until the next key. */
   notice = "";
-  /** The selection stays with its object when the order changes, and in its place when the object goes. */
+  /** The selection follows its object when rows are reordered, and keeps its position if the object disappears. */
   readonly #selection = new Map<Kind, { id: string; index: number }>();
 
   rows(kind: Kind): Row[] {
@@ -56,7 +56,7 @@ export class Model {
     this.#selection.set(this.focus, { id: rows[index]?.id ?? "", index });
   }
 
-  /** After a change of the order or of the filter, the first rows are those that are looked for. */
+  /** Selects the first rows after the sort order or filter has changed, and moves the focus off an empty table. */
   resetSelection(): void {
     this.#selection.clear();
     if (this.rows(this.focus).length > 0) return;

@@ -20,7 +20,7 @@ export function logPane(client: Client, { kind, id, name }: Row, service: string
   };
   const add = (lines: string[]) => {
     pane.lines = pane.lines.concat(lines).slice(-MAX_LOG_LINES);
-    // what a reader has scrolled to stays in its place
+    // Preserve the position if the user has scrolled up.
     if (pane.offset > 0) pane.offset += lines.length;
     redraw();
   };
@@ -46,14 +46,14 @@ export function whyPane(client: Client, { kind, id, name }: Row, redraw: () => v
     clearTimeout(timer);
   };
   const pane: Pane = { title: `creel why ${kind} ${name}`, lines: [], follows: false, offset: 0, close };
-  const ask = async () => {
-    const answer = client.call("GET /creel/why", { query: { [kind]: id } });
-    pane.lines = (await answer.then(whyLines, (error: Error) => [error.message])).map(printable);
+  const refresh = async () => {
+    const response = client.call("GET /creel/why", { query: { [kind]: id } });
+    pane.lines = (await response.then(whyLines, (error: Error) => [error.message])).map(printable);
     if (isClosed) return;
-    timer = setTimeout(ask, WHY_INTERVAL_MS);
+    timer = setTimeout(refresh, WHY_INTERVAL_MS);
     redraw();
   };
-  void ask();
+  void refresh();
   return pane;
 }
 

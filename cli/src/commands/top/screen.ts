@@ -1,3 +1,5 @@
+// Renders the state of `creel top` as lines of text.
+
 import { missingTexts } from "@creel/shared/overview";
 import { printable } from "../../output/printable.ts";
 import { paint } from "../../output/style.ts";
@@ -13,16 +15,16 @@ const MIN_NAME = 16;
 const MAX_NAME = 48;
 const KEYS = "Tab table  Enter tasks  l logs  w why  / filter  c m n s sort  ? keys  q quit";
 
-/** The lines of the whole screen, none wider than `width`. With an infinite `height` they are for a file. */
+/** Renders the whole screen within `width`. An infinite `height` produces non-interactive output with all rows. */
 export function screenLines(model: Model, width: number, height: number): string[] {
   const head = headLines(model, width);
   if (!Number.isFinite(height)) return [...head, ...tableLines(model, width, height)];
-  const room = Math.max(0, height - head.length - 1);
-  const body = (model.pane ? paneLines(model.pane, width, room) : tableLines(model, width, room)).slice(
+  const availableLines = Math.max(0, height - head.length - 1);
+  const body = (model.pane ? paneLines(model.pane, width, availableLines) : tableLines(model, width, availableLines)).slice(
     0,
-    room,
+    availableLines,
   );
-  const blank = Array<string>(room - body.length).fill("");
+  const blank = Array<string>(availableLines - body.length).fill("");
   return [...head, ...body, ...blank, footLine(model, width)].slice(0, height);
 }
 
@@ -54,17 +56,17 @@ function footLine({ pane, isTyping, filter, notice }: Model, width: number): str
   return paint(notice ? "yellow" : "dim", truncate(printable(notice) || keys, width));
 }
 
-function tableLines(model: Model, width: number, room: number): string[] {
+function tableLines(model: Model, width: number, availableLines: number): string[] {
   const tables = KINDS.map((kind) => ({ kind, rows: model.rows(kind) }));
   // each table has a heading, and a line before it
-  const heights = shareOut(
+  const heights = allocateHeights(
     tables.map(({ rows }) => rows.length),
-    room - 2 * tables.length,
+    availableLines - 2 * tables.length,
     KINDS.indexOf(model.focus),
   );
-  const columns = WIDTHS.filter((_, i) => MIN_NAME + 2 + spanOf(WIDTHS.slice(0, i + 1)) <= width);
-  const nameWidth = Math.max(1, Math.min(width - 2 - spanOf(columns), MAX_NAME));
-  const isLive = Number.isFinite(room);
+  const columns = WIDTHS.filter((_, i) => MIN_NAME + 2 + totalWidth(WIDTHS.slice(0, i + 1)) <= width);
+  const nameWidth = Math.max(1, Math.min(width - 2 - totalWidth(columns), MAX_NAME));
+  const isLive = Number.isFinite(availableLines);
   return tables.flatMap(({ kind, rows }, t) => {
     const height = heights[t]!;
     const index = model.indexIn(kind, rows);
@@ -87,11 +89,11 @@ function noteOf({ sort, filter, owner }: Model, kind: Kind): string {
   return kind === "node" ? `  sorted by ${SORTS[sort][0]}${filter && `, filter: ${filter}`}` : "";
 }
 
-function spanOf(widths: number[]): number {
+function totalWidth(widths: number[]): number {
   return widths.reduce((sum, each) => sum + each + 1, 0);
 }
 
-/** The three texts to the left, the numbers to the right. */
+/** Left-aligns the first three columns and right-aligns the numeric ones. */
 function align([name = "", ...cells]: string[], nameWidth: number, widths: number[]): string {
   const fit = (text: string, width: number, left: boolean) => {
     const shown = truncateMiddle(printable(text), width);
@@ -107,32 +109,32 @@ function rowLine({ trouble }: Row, text: string, isSelected: boolean): string {
   return isSelected ? paint("inverse", coloured) : coloured;
 }
 
-/** Gives the lines in turn to the tables that want more, two at a time to the favoured one. */
-function shareOut(wanted: number[], room: number, favoured: number): number[] {
-  if (!Number.isFinite(room)) return wanted;
-  const given = wanted.map(() => 0);
-  const turns = [favoured, ...wanted.keys()];
-  for (let left = room, before = -1; left !== before; ) {
+/** Distributes the available lines round-robin among the tables that need more. The focused table gets two per round. */
+function allocateHeights(wanted: number[], availableLines: number, focused: number): number[] {
+  if (!Number.isFinite(availableLines)) return wanted;
+  const heights = wanted.map(() => 0);
+  const turns = [focused, ...wanted.keys()];
+  for (let left = availableLines, before = -1; left !== before; ) {
     before = left;
     for (const i of turns) {
-      if (left <= 0 || given[i]! >= wanted[i]!) continue;
-      given[i]!++;
+      if (left <= 0 || heights[i]! >= wanted[i]!) continue;
+      heights[i]!++;
       left--;
     }
   }
-  return given;
+  return heights;
 }
 
-function paneLines(pane: Pane, width: number, room: number): string[] {
-  const lines = pane.lines.flatMap((line) => fold(line, width));
-  const height = Math.max(0, room - 1);
+function paneLines(pane: Pane, width: number, availableLines: number): string[] {
+  const lines = pane.lines.flatMap((line) => wrapLine(line, width));
+  const height = Math.max(0, availableLines - 1);
   const hidden = Math.max(0, lines.length - height);
   pane.offset = Math.max(0, Math.min(pane.offset, hidden));
   const first = pane.follows ? hidden - pane.offset : pane.offset;
   return [paint("bold", truncate(printable(pane.title), width)), ...lines.slice(first, first + height)];
 }
 
-function fold(line: string, width: number): string[] {
+function wrapLine(line: string, width: number): string[] {
   if (line.length <= width) return [line];
   return line.match(new RegExp(`.{1,${Math.max(1, width)}}`, "gsu")) ?? [];
 }

@@ -11,7 +11,7 @@ export interface Row {
   id: string;
   name: string;
   state: string;
-  /** 0: well; 1: worth a look; 2: in trouble. */
+  /** Severity. 0: healthy; 1: transitional or unusual; 2: failing. */
   trouble: number;
   /** The columns between the state and the usage. */
   details: [string, string];
@@ -26,11 +26,11 @@ export const HEADINGS: Record<Kind, [name: string, ...details: [string, string]]
   task: ["TASK", "NODE", "RESTARTS"],
 };
 
-const WELL = new Set(["ready", "running", "completed", "complete", "stopped", "asleep", "scheduled"]);
-const IN_TROUBLE = new Set(["down", "failed", "rejected", "unhealthy", "degraded"]);
+const HEALTHY_STATES = new Set(["ready", "running", "completed", "complete", "stopped", "asleep", "scheduled"]);
+const FAILING_STATES = new Set(["down", "failed", "rejected", "unhealthy", "degraded"]);
 
-function troubleOf(state: string): number {
-  return IN_TROUBLE.has(state) ? 2 : WELL.has(state) ? 0 : 1;
+function severityOf(state: string): number {
+  return FAILING_STATES.has(state) ? 2 : HEALTHY_STATES.has(state) ? 0 : 1;
 }
 
 export function rowsOf(overview: Overview, kind: Kind): Row[] {
@@ -45,7 +45,7 @@ export function rowsOf(overview: Overview, kind: Kind): Row[] {
     id: ID,
     name: Name,
     state,
-    trouble: troubleOf(state),
+    trouble: severityOf(state),
     details,
     usage: usage.get(ID),
     owners,
@@ -69,13 +69,13 @@ export function rowsOf(overview: Overview, kind: Kind): Row[] {
   }
   return [...overview.tasks.values()].map((task) => {
     const details: Row["details"] = [overview.nodes.get(task.NodeID)?.Name ?? "", String(task.Restarts)];
-    // a task that is ready has not started
+    // The task state "ready" means not started yet, which would be misleading here.
     const state = task.State === "ready" ? "waiting" : task.State;
     return row(task, state, details, overview.taskUsage, [task.NodeID, task.ServiceID]);
   });
 }
 
-/** The keys that sort, each with its name and the number by which the largest comes first. */
+/** Sort orders by keyboard key: a display name, and the value to sort by in descending order. */
 export const SORTS = {
   s: ["state", (row: Row) => row.trouble],
   n: ["name", () => 0],
@@ -86,11 +86,11 @@ export const SORTS = {
 } as const;
 export type SortKey = keyof typeof SORTS;
 
-const names = new Intl.Collator("en", { numeric: true });
+const collator = new Intl.Collator("en", { numeric: true });
 
 export function sortRows(rows: Row[], key: SortKey): Row[] {
   const value: (row: Row) => number = SORTS[key][1];
-  return rows.sort((a, b) => value(b) - value(a) || names.compare(a.name, b.name) || (a.id < b.id ? -1 : 1));
+  return rows.sort((a, b) => value(b) - value(a) || collator.compare(a.name, b.name) || (a.id < b.id ? -1 : 1));
 }
 
 export const USAGE_HEADINGS = ["CPU", "MEMORY", "NET/s", "DISK/s"];

@@ -6,15 +6,15 @@ import { pressKey } from "./keys.ts";
 import { Model } from "./model.ts";
 import { screenLines } from "./screen.ts";
 
-/** The other screen, without a cursor and without wrapping; and back. */
-const ENTER = "\x1b[?1049h\x1b[?25l\x1b[?7l";
-const LEAVE = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+/** Switches to the alternate screen, hides the cursor and disables line wrapping. */
+const ENTER_FULL_SCREEN = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE_FULL_SCREEN = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 const FRAME_MS = 30;
-/** After this time, an Esc is not the start of another key's sequence. */
+/** How long to wait before treating Esc as a key press instead of the start of an escape sequence. */
 const ESCAPE_MS = 50;
-const FILE_WIDTH = 110;
+const NON_TTY_WIDTH = 110;
 
-/** `creel top` without a container: the whole cluster, live on a terminal, else once. */
+/** `creel top` without a container: a live view of the cluster on a terminal, otherwise a single snapshot. */
 export async function topOfCluster(context: Context): Promise<void> {
   if (process.stdout.isTTY && process.stdin.isTTY) await showLive(context);
   else await printOnce(context);
@@ -27,14 +27,14 @@ async function printOnce({ client, print }: Context): Promise<void> {
     overview.apply(changes);
     if (overview.nodeUsage.size + overview.missing.length >= overview.status!.Nodes.Total) break;
   }
-  for (const line of screenLines(model, FILE_WIDTH, Number.POSITIVE_INFINITY)) print(line);
+  for (const line of screenLines(model, NON_TTY_WIDTH, Number.POSITIVE_INFINITY)) print(line);
 }
 
 async function showLive({ client }: Context): Promise<void> {
   const { stdin, stdout } = process;
   const model = new Model();
-  const over = new AbortController();
-  const quit = () => over.abort();
+  const closed = new AbortController();
+  const quit = () => closed.abort();
   let frame: NodeJS.Timeout | undefined;
   const draw = () => {
     frame = undefined;
@@ -42,29 +42,29 @@ async function showLive({ client }: Context): Promise<void> {
     stdout.write(lines.map((line, i) => `\x1b[${i + 1}H\x1b[2K${line}`).join(""));
   };
   const redraw = () => {
-    if (!over.signal.aborted) frame ??= setTimeout(draw, FRAME_MS);
+    if (!closed.signal.aborted) frame ??= setTimeout(draw, FRAME_MS);
   };
   const onKey = (_: unknown, key: Key) => {
     pressKey({ model, client, redraw, quit }, key);
     redraw();
   };
   const restore = () => {
-    if (stdin.isRaw) stdout.write(LEAVE);
+    if (stdin.isRaw) stdout.write(LEAVE_FULL_SCREEN);
     stdin.setRawMode(false).pause();
   };
   try {
-    for await (const news of watchForever(client, over.signal)) {
-      // only now, as ssh may have asked for a password
+    for await (const update of watchForever(client, closed.signal)) {
+      // Enter raw mode only after connecting, because ssh may prompt for a password.
       if (!stdin.isRaw) {
         emitKeypressEvents(stdin, { escapeCodeTimeout: ESCAPE_MS } as never);
         stdin.setRawMode(true).on("keypress", onKey).on("end", quit);
-        stdout.on("resize", redraw).write(ENTER);
+        stdout.on("resize", redraw).write(ENTER_FULL_SCREEN);
         process.on("SIGTERM", quit).on("exit", restore);
       }
-      model.lost = news instanceof Error ? news.message : "";
-      if (!(news instanceof Error)) {
-        if (news.Caller) model.overview = new Overview();
-        model.overview.apply(news);
+      model.lost = update instanceof Error ? update.message : "";
+      if (!(update instanceof Error)) {
+        if (update.Caller) model.overview = new Overview();
+        model.overview.apply(update);
       }
       redraw();
     }

@@ -5,17 +5,20 @@ import { sshAddress } from "../../ssh/address.ts";
 
 const MAX_ADDRESSES = 10;
 
-/** For managers in a private network: the public addresses at which ssh reaches them, then their own. Undefined if there are none. */
+/**
+ * The manager addresses for a user's context when the managers are on a private network: their public SSH addresses first, then
+ * the advertised ones. Undefined if no such public address exists.
+ */
 export async function outsideAddresses(client: Client): Promise<string[] | undefined> {
   if (!client.host.ssh) return undefined;
-  const [outside, own]: [string[], string[]] = [[], []];
+  const [external, advertised]: [string[], string[]] = [[], []];
   for (const node of await client.call("GET /nodes")) {
     const [host, port] = node.ManagerStatus?.Addr.split(":") ?? [];
     if (!host) continue;
     const target = sshTargetOf(node);
     const address = target && isPrivate(host) && (await sshAddress(target, { direct: true }));
-    if (address && isPublic(address)) outside.push(`${address}:${Number(port) + 1}`);
-    own.push(`${host}:${Number(port) + 1}`);
+    if (address && isPublic(address)) external.push(`${address}:${Number(port) + 1}`);
+    advertised.push(`${host}:${Number(port) + 1}`);
   }
-  return outside.length > 0 ? [...outside, ...own].slice(0, MAX_ADDRESSES) : undefined;
+  return external.length > 0 ? [...external, ...advertised].slice(0, MAX_ADDRESSES) : undefined;
 }

@@ -12,22 +12,22 @@ interface Options extends ListOptions {
   last: number;
 }
 
-/** Entries come from all nodes, and none of them gets to drive the terminal. */
-const shown = (text: string | undefined) => `${text ?? ""}`.replace(/\p{Cc}/gu, "?");
+/** Replaces control characters, so that no node can inject terminal escape sequences through its entries. */
+const sanitize = (text: string | undefined) => `${text ?? ""}`.replace(/\p{Cc}/gu, "?");
 
 const view: ListView<AuditEntry> = {
   fields: {
-    Time: (entry) => shown(entry.Time).replace(/\.\d+Z$/, "Z"),
-    User: (entry) => shown(entry.User),
-    Via: (entry) => shown(entry.Via),
-    From: (entry) => shown(entry.From),
-    Node: (entry) => shown(entry.Node),
-    Action: (entry) => shown(entry.Action),
-    Object: (entry) => shown(entry.Object),
-    Result: (entry) => shown(entry.Result),
-    Detail: (entry) => shown(entry.Detail),
-    What: (entry) => shown(`${entry.Action} ${entry.Object}`.trim()),
-    Outcome: ({ Result, Detail }) => shown(Detail ? `${Result}: ${Detail}` : Result),
+    Time: (entry) => sanitize(entry.Time).replace(/\.\d+Z$/, "Z"),
+    User: (entry) => sanitize(entry.User),
+    Via: (entry) => sanitize(entry.Via),
+    From: (entry) => sanitize(entry.From),
+    Node: (entry) => sanitize(entry.Node),
+    Action: (entry) => sanitize(entry.Action),
+    Object: (entry) => sanitize(entry.Object),
+    Result: (entry) => sanitize(entry.Result),
+    Detail: (entry) => sanitize(entry.Detail),
+    What: (entry) => sanitize(`${entry.Action} ${entry.Object}`.trim()),
+    Outcome: ({ Result, Detail }) => sanitize(Detail ? `${Result}: ${Detail}` : Result),
   },
   headings: { Outcome: "RESULT" },
   columns: ["Time", "User", "Via", "Node", "What", "Outcome"],
@@ -46,7 +46,7 @@ export function audit(command: Command, bind: Bind): void {
         const query = { since: absoluteTime(o.since), user: o.user, limit: o.last };
         const { Entries, Warnings } = await client.call("GET /creel/audit", { query });
         for (const line of await formatList(Entries, view, o)) print(line);
-        for (const warning of Warnings) warn(`WARNING: ${shown(warning)}`);
+        for (const warning of Warnings) warn(`WARNING: ${sanitize(warning)}`);
       }),
     );
   examples(command, "creel audit --since 24h", "creel audit --user ci --last 1000 --format json");

@@ -52,7 +52,7 @@ export function grantsOf(o: GrantOptions): Partial<Grants> | undefined {
 
 /** `creel user grant` */
 export function grant(command: Command, bind: Bind): void {
-  grantOptions(command.argument("<name>")).action(bind(change("Add")));
+  grantOptions(command.argument("<name>")).action(bind(changeGrants("Add")));
   examples(
     command,
     "creel user grant ci --image acme/shop --path /srv/media:ro",
@@ -62,16 +62,16 @@ export function grant(command: Command, bind: Bind): void {
 
 /** `creel user revoke` */
 export function revoke(command: Command, bind: Bind): void {
-  grantOptions(command.argument("<name>")).action(bind(change("Remove")));
+  grantOptions(command.argument("<name>")).action(bind(changeGrants("Remove")));
   examples(command, "creel user revoke ci --path /srv/media:ro");
 }
 
-function change(how: "Add" | "Remove") {
+function changeGrants(operation: "Add" | "Remove") {
   return async ({ client, print }: Context, name: string, o: GrantOptions): Promise<void> => {
     const grants = grantsOf(o);
     if (!grants && !o.stack)
       throw invalid("specify --stack, --image, --path, --capability, --hostname or --volume");
-    const body = { [how]: { ...grants, Stacks: o.stack } };
+    const body = { [operation]: { ...grants, Stacks: o.stack } };
     print(describe(await client.call("POST /creel/users/:name/grants", { params: { name }, body })));
   };
 }
@@ -100,13 +100,13 @@ const ROLE_RIGHTS: Record<User["Role"], string> = {
 };
 
 function describe({ Name, Role, Stacks, Grants: granted, ExpiresAt }: User): string {
-  const own = Stacks.flatMap((stack) => [stack.toLowerCase(), `${stack.toLowerCase()}_NAME`]);
+  const ownImages = Stacks.flatMap((stack) => [stack.toLowerCase(), `${stack.toLowerCase()}_NAME`]);
   const rows: [string, string[] | undefined][] = [
     ["Name", [Name]],
     ["Role", [`${Role}: ${ROLE_RIGHTS[Role]}`]],
     ["Expires", [ExpiresAt.slice(0, 10)]],
     ["Stacks", Stacks],
-    ["Own images", own.length > 0 ? [...own, "and other unused names that start with a stack name"] : []],
+    ["Own images", ownImages.length > 0 ? [...ownImages, "and other unused names that start with a stack name"] : []],
     ...Object.entries<string[]>({ ...granted }),
   ];
   return rows

@@ -34,7 +34,7 @@ export function add(command: Command, bind: Bind): void {
     .option(
       "--expires <duration>",
       "lifetime of the certificate, such as 12h or 90d (default: 365d)",
-      seconds,
+      parseLifetimeSeconds,
     )
     .option(
       "--address <host[:port]>",
@@ -106,7 +106,7 @@ function checkWritable(path: string, replace: boolean): void {
   }
 }
 
-/** An archive as `docker context export` writes it. Docker's client knows only the first manager. */
+/** Builds an archive in the format of `docker context export`. Docker's client uses only the first manager address. */
 function contextFile(user: UserCredentials, key: string): Promise<Buffer> {
   const context = {
     Name: user.Name,
@@ -125,7 +125,7 @@ function describeRole({ Role, Stacks }: User): string {
   return Stacks.length > 0 ? `${Role} of ${Stacks.join(", ")}` : Role;
 }
 
-function seconds(text: string): number {
+function parseLifetimeSeconds(text: string): number {
   const days = /^(\d{1,5})d$/.exec(text)?.[1];
   const value = days === undefined ? Math.floor(parseDuration(text) / 1e9) : Number(days) * 86_400;
   if (value < 1) throw new InvalidArgumentError("expected a duration of at least one second (12h, 90d)");

@@ -12,8 +12,8 @@ import { type CpOptions, copyIn, copyOptions, copyOut } from "../container/cp/cp
 import { parseCopyPath, statInContainer } from "../container/cp/paths.ts";
 import { findNode } from "../node/find.ts";
 
-/** The name of a volume into which `creel up` has sent a path, for managers that do not tell. */
-const OF_SENT_PATH = /_[a-zA-Z0-9-]+-[0-9a-f]{6}-sent$/;
+/** Matches the names of volumes that hold a path uploaded by `creel up`, for managers that do not report `Sent`. */
+const UPLOAD_VOLUME_NAME = /_[a-zA-Z0-9-]+-[0-9a-f]{6}-sent$/;
 
 /** `creel volume cp` */
 export function cp(command: Command, bind: Bind): void {
@@ -37,17 +37,17 @@ async function copy(
   const volume = remote.container;
   if (volume === undefined || (from.container !== undefined && to.container !== undefined))
     throw invalid("specify one local path and one VOLUME:PATH");
-  const { NodeID, Activity, Sent = OF_SENT_PATH.test(volume) } = await findVolume(context, volume, o.node);
+  const { NodeID, Activity, Sent = UPLOAD_VOLUME_NAME.test(volume) } = await findVolume(context, volume, o.node);
   if (remote === to && Activity !== "")
     throw invalid(`volume ${volume} is busy (${Activity}): try again when that has finished`);
   const root = Sent ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
   const isRoot = remote.path === "/" || remote.path === "/.";
-  const on = { client: context.client.ofVolume(volume, NodeID), warn: context.warn };
+  const volumeContext = { client: context.client.ofVolume(volume, NodeID), warn: context.warn };
   const container = copyContainerOf(volume);
-  // the root has no name of its own, and may be a single file
-  const isFolder = isRoot && (await statInContainer(on.client, { container, path: root })).folder;
+  // The volume's root has no name, so a directory's contents are copied. The root can also be a single file.
+  const isFolder = isRoot && (await statInContainer(volumeContext.client, { container, path: root })).folder;
   const inside = { container, path: root + (isRoot ? (isFolder ? "/." : "") : remote.path) };
-  const copied = await (remote === to ? copyIn(on, from, inside, o) : copyOut(on, inside, to, o)).catch(
+  const copied = await (remote === to ? copyIn(volumeContext, from, inside, o) : copyOut(volumeContext, inside, to, o)).catch(
     (error: Error) => {
       error.message = error.message
         .replaceAll(`container ${container}`, `volume ${volume}`)
@@ -59,7 +59,7 @@ async function copy(
   if (copied !== undefined && !o.quiet) context.warn(`Successfully copied ${humanSize(copied)} to ${target}`);
 }
 
-/** The volume of that node; else the one with the data of services, or the only one. */
+/** Finds a volume instance by name and optional node, preferring one that holds service data. Throws if that is ambiguous. */
 async function findVolume(context: Context, name: string, node: string | undefined): Promise<ClusterVolume> {
   const all = await context.client.call("GET /creel/volumes");
   const id = node === undefined ? undefined : (await findNode(context, node)).ID;

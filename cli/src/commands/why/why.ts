@@ -14,23 +14,23 @@ interface Options {
 }
 
 export const service = (command: Command, bind: Bind) =>
-  why(command, bind, "service", ["creel why service web", "creel why service --json web"]);
+  defineWhyCommand(command, bind, "service", ["creel why service web", "creel why service --json web"]);
 export const task = (command: Command, bind: Bind) =>
-  why(command, bind, "task", ["creel why task web.3", "creel why task --json 3tfrlfqgqbyx"]);
+  defineWhyCommand(command, bind, "task", ["creel why task web.3", "creel why task --json 3tfrlfqgqbyx"]);
 export const node = (command: Command, bind: Bind) =>
-  why(command, bind, "node", ["creel why node node2", "creel why node self"]);
+  defineWhyCommand(command, bind, "node", ["creel why node node2", "creel why node self"]);
 export const route = (command: Command, bind: Bind) =>
-  why(command, bind, "route", ["creel why route shop.example", "creel why route --json shop.example"]);
+  defineWhyCommand(command, bind, "route", ["creel why route shop.example", "creel why route --json shop.example"]);
 export const endpoint = (command: Command, bind: Bind) =>
-  why(command, bind, "endpoint", ["creel why endpoint web", "creel why endpoint 10.0.1.5"]);
+  defineWhyCommand(command, bind, "endpoint", ["creel why endpoint web", "creel why endpoint 10.0.1.5"]);
 
-function why(command: Command, bind: Bind, kind: string, lines: string[]): void {
+function defineWhyCommand(command: Command, bind: Bind, kind: string, lines: string[]): void {
   command
     .argument(`<${kind}>`)
     .option("--json", "print the causes as JSON")
     .action(
       bind(async (context: Context, name: string, o: Options) =>
-        show(context, await ask(context, kind, name), o),
+        printExplanation(context, await fetchExplanation(context, kind, name), o),
       ),
     );
   examples(command, ...lines);
@@ -55,13 +55,16 @@ export function any(command: Command, bind: Bind): void {
     );
 }
 
-/** A name of any kind counts before the start of an id. False if there is neither. */
+/**
+ * Explains a service, task, node or stack. A matching name takes precedence over an ID prefix. Returns false if nothing
+ * matches.
+ */
 async function explainAny(context: Context, name: string, o: Options): Promise<boolean> {
   let byId: Explanation | DaemonError | undefined;
   for (const kind of ["service", "task", "node"]) {
-    const found = await ask(context, kind, name).catch((error: unknown) => {
+    const found = await fetchExplanation(context, kind, name).catch((error: unknown) => {
       if (error instanceof DaemonError && error.status === 404) return undefined;
-      // several ids begin so
+      // An ambiguous ID prefix.
       if (error instanceof DaemonError && error.status === 400) return error;
       throw error;
     });
@@ -69,16 +72,16 @@ async function explainAny(context: Context, name: string, o: Options): Promise<b
       byId ??= found;
       continue;
     }
-    await show(context, found, o);
+    await printExplanation(context, found, o);
     return true;
   }
   if (await explainStack(context, name, o)) return true;
   if (byId instanceof DaemonError) throw byId;
-  if (byId) await show(context, byId, o);
+  if (byId) await printExplanation(context, byId, o);
   return byId !== undefined;
 }
 
-async function ask({ client }: Context, kind: string, name: string): Promise<Explanation> {
+async function fetchExplanation({ client }: Context, kind: string, name: string): Promise<Explanation> {
   const [explanation, problems] = await Promise.all([
     client.call("GET /creel/why", { query: { [kind]: name } }),
     kind === "route" ? exposureProblems(client) : [],
@@ -89,7 +92,7 @@ async function ask({ client }: Context, kind: string, name: string): Promise<Exp
   return explanation;
 }
 
-async function show(context: Context, explanation: Explanation, o: Options): Promise<void> {
+async function printExplanation(context: Context, explanation: Explanation, o: Options): Promise<void> {
   if (o.json) return context.print(JSON.stringify(explanation, undefined, 2));
   for (const line of whyLines(explanation)) context.print(line);
   const id = explanation.Causes.find(({ FailedTaskID }) => FailedTaskID)?.FailedTaskID;
