@@ -12,7 +12,10 @@ interface Failure {
   words: string[];
 }
 
-/** Runs a command line, and prints its error. Returns the exit code if it has failed. */
+/**
+ * Runs a command line, retrying it as `creel compose …` where that applies. On failure, prints the error and returns the exit
+ * code.
+ */
 export async function runCommandLine(args: string[]): Promise<number | undefined> {
   const failure = await attempt(args);
   if (!failure) return undefined;

@@ -1,3 +1,5 @@
+// The table of all CLI commands. A command's module is imported only when it is used, to keep startup fast.
+
 import type { DefineCommand } from "./command.ts";
 import { EQUIVALENTS } from "./conventions/compose-verbs.ts";
 import type { Syntax } from "./scope/arguments.ts";
@@ -11,7 +13,7 @@ export interface CommandEntry {
   hidden?: boolean;
   /** Its section in the help of its group. */
   heading?: string;
-  /** It runs if its group is given no command that it knows. */
+  /** Runs when the arguments match no other command of the group. */
   isDefault?: boolean;
   load(): Promise<DefineCommand>;
 }
@@ -41,7 +43,7 @@ const nearMiss = (name: string, example: string, advice: string): CommandEntry =
   hidden: true,
 });
 
-/** Stands for a file of commands: each of its names is a function that loads the file, and returns that export. */
+/** A proxy for a command module: each property is a function that imports the module and returns that export. */
 function lazy<File extends object>(load: () => Promise<File>): { [K in keyof File]: () => Promise<File[K]> } {
   return new Proxy({} as never, { get: (_, name) => async () => Reflect.get(await load(), name) });
 }

@@ -6,7 +6,7 @@ export type Bind = <A extends unknown[]>(
   action: (context: Context, ...args: A) => Promise<void> | void,
 ) => (...args: A) => Promise<void>;
 
-/** What the file of a command exports: a function that adds arguments, options, examples and the action. */
+/** The export of a command module: adds the arguments, options, examples and action to a command. */
 export type DefineCommand = (command: Command, bind: Bind) => void;
 
 /** Commands and groups whose definition has not been loaded yet. */

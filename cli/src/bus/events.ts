@@ -31,7 +31,7 @@ export async function* readEvents(o: EventOptions): AsyncGenerator<Event> {
     const event = JSON.parse(body) as Event;
     const { Type: type, Action: action, Actor, scope = "local", timeNano } = event;
     const time = timeNano / 1e6;
-    // Docker's clients do not know events of tasks
+    // Task events are opt-in, because Docker clients do not know them.
     if (time < from || time > to || (type === "task" && !tasks)) continue;
     if (eventMatches(filters, { type, action, scope, id: Actor.ID, attributes: Actor.Attributes }))
       yield event;

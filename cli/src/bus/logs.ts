@@ -5,7 +5,7 @@ import { logOutput } from "../output/log-output.ts";
 import { write } from "../rest/frames.ts";
 import { dateOf, readMessages } from "./read.ts";
 
-/** A line of a log, as the driver json-file writes it. */
+/** A log line in the format of the json-file driver. */
 interface Entry {
   log: string;
   stream: string;
@@ -22,7 +22,7 @@ export async function printLogs(name: string, o: LogOptions & BusFlags): Promise
       ...(slot === undefined ? [] : [subjects.taskLogs(cluster, service, slot)]),
       subjects.containerLogs(cluster, undefined, name),
     ],
-    // without --follow there is only the past
+    // Read the whole history, except with `--follow --tail 0`.
     since: o.since ?? (follow && o.tail === "0" ? undefined : "0"),
     until: o.until,
     follow,
@@ -50,7 +50,7 @@ export async function printLogs(name: string, o: LogOptions & BusFlags): Promise
   for (const print of past) await print();
 }
 
-/** The task's name before lines of services. */
+/** The task name that prefixes a service's log lines; empty for standalone containers. */
 function prefixOf(subject: string): string {
   const [, , kind, service = "", slot = ""] = subject.split(".");
   return kind === "logs" ? `${tokenName(service)}.${tokenName(slot)}    | ` : "";

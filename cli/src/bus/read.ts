@@ -4,7 +4,6 @@ import { invalid } from "@creel/shared/errors";
 import type { BusFlags } from "../options/bus.ts";
 import { absoluteTime } from "../options/logs.ts";
 
-/** Which messages to read. */
 export interface Wanted {
   /** The subjects for the cluster of `--bus-opt cluster=NAME`, or for all clusters. */
   subjects(cluster: string | undefined): string[];
@@ -34,7 +33,7 @@ export async function* readMessages(
   try {
     const messages = await readBus(connection, {
       subjects: subjects(options.cluster || undefined),
-      // no new message comes before a time that has passed
+      // If `until` is in the past, only the history can match.
       since: since !== undefined ? dateOf(since) : isPast ? new Date(0) : undefined,
       follow: follow && !isPast,
     });
@@ -49,7 +48,7 @@ export async function* readMessages(
   }
 }
 
-/** A time as Docker's options take it: a duration back, seconds since the epoch, or a date. */
+/** Parses a time in Docker's formats: a duration before now, seconds since the epoch, or a date. */
 export function dateOf(text: string): Date {
   const absolute = absoluteTime(text) ?? "";
   const date = new Date(/^\d+(\.\d+)?$/.test(absolute) ? Number(absolute) * 1000 : absolute);

@@ -7,7 +7,10 @@ import { hasOneTask } from "./replicas.ts";
 const NAME = /^[a-zA-Z0-9._-]+$/;
 const MAX_NAME = 200;
 
-/** Checks a stack as a whole: names, references to undefined objects, keys that exclude each other. `declared`: also inactive services. */
+/**
+ * Validates the merged stack: names, references to undefined objects, and conflicting keys. `declared` lists all services,
+ * including inactive ones.
+ */
 export function checkModel(
   model: Model,
   positions: ReadonlyMap<string, SourcePosition>,
@@ -25,7 +28,7 @@ export function checkModel(
         fail(`${kind}.${name}`, "a name can contain only letters, digits, dots, dashes and underscores");
   if (Object.keys(model.services).length === 0) fail("services", "at least one service is needed");
   for (const [name, service] of Object.entries(model.services)) {
-    checkUses(`services.${name}`, service, model, fail);
+    checkReferences(`services.${name}`, service, model, fail);
     checkService(`services.${name}`, service, fail);
     checkVolumesFrom(`services.${name}`, service, model, fail);
     const warn = (path: string, text: string) =>
@@ -56,13 +59,13 @@ export function checkModel(
         `services.${name}.healthcheck.start_interval`,
         "applies only during start_period, which is not set here: set it, unless the image does",
       );
-    const twin = Object.keys(model.services).find(
+    const firstWithSameName = Object.keys(model.services).find(
       (other) => service.container_name && model.services[other]?.container_name === service.container_name,
     );
-    if (twin !== undefined && twin !== name)
+    if (firstWithSameName !== undefined && firstWithSameName !== name)
       note(
         `services.${name}.container_name`,
-        `is also used by ${twin}: on a shared network, ${service.container_name} resolves to either service`,
+        `is also used by ${firstWithSameName}: on a shared network, ${service.container_name} resolves to either service`,
       );
     const joined = joinedBy(service, model.services).map(([key]) => key);
     for (const key of JOINING_KEYS)
@@ -103,7 +106,7 @@ function checkVolumesFrom(path: string, service: Service, { services }: Model, f
 
 type Fail = (path: string, message: string, hint?: string) => void;
 
-function checkUses(path: string, service: Service, model: Model, fail: Fail): void {
+function checkReferences(path: string, service: Service, model: Model, fail: Fail): void {
   const checkDefined = (
     kind: "networks" | "volumes" | "secrets" | "configs" | "services",
     name: string,

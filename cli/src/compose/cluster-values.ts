@@ -1,23 +1,23 @@
-// Where the values of `creel env` may stand in a stack's files: only in what is hidden from those who may not read them.
+// Restricts cluster values (`creel env`) to the compose keys that are hidden from users who may not read those values.
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { isObject } from "@creel/shared/objects";
 import type { Model } from "./model.ts";
 import { type Problems, positionOf, type SourcePosition } from "./problems.ts";
 
-const OF_SERVICE =
+const ALLOWED_SERVICE_KEYS =
   /^services\..+?\.(environment|command|entrypoint|healthcheck\.test|(post_start|pre_start|pre_stop)\[\d+\]\.(command|environment))($|[.[])/;
-const OF_FILE = /^(secrets|configs)\..+\.content$/;
-/** What an extension holds is judged where an alias puts it. */
+const ALLOWED_CONTENT_KEYS = /^(secrets|configs)\..+\.content$/;
+/** Extension fields (`x-`) are validated where a YAML alias uses them. */
 const EXTENSION = /^(services\.[^.]+\.)?x-/;
-/** These have keys of any name. */
+/** Mappings with user-defined keys, where a key named `environment` or `command` must not match. */
 const OPEN_MAPS = /^services\.[^.]+\.(build|deploy|labels|logging|networks|sysctls)\./;
 
-/** Whether the key, such as `services.web.environment.URL`, can take a value of the cluster. */
+/** Whether a key, such as `services.web.environment.URL`, may contain a cluster value. */
 export function takesClusterValues(path: string): boolean {
-  return EXTENSION.test(path) || OF_FILE.test(path) || (OF_SERVICE.test(path) && !OPEN_MAPS.test(path));
+  return EXTENSION.test(path) || ALLOWED_CONTENT_KEYS.test(path) || (ALLOWED_SERVICE_KEYS.test(path) && !OPEN_MAPS.test(path));
 }
 
-/** Reports a value of the cluster in the text of a key that cannot take one. Returns whether there is one. */
+/** Reports a problem if `text` contains a cluster value, and returns whether it does. Call it for keys that allow none. */
 export function refuseClusterValue(
   text: string,
   path: string,
@@ -35,7 +35,9 @@ export function refuseClusterValue(
   return true;
 }
 
-/** Reports the values that have come to such keys by other ways: by a name alone, a file of labels, or a build's secret. */
+/**
+ * Reports cluster values that reached a forbidden key indirectly: through a bare variable name, a label file or a build secret.
+ */
 export function checkClusterValues(
   model: Model,
   secrets: ReadonlyMap<string, Buffer>,

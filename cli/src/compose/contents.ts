@@ -3,7 +3,7 @@ import type { FileObject, Model } from "./model.ts";
 import { originOf, type Problems, type SourcePosition } from "./problems.ts";
 import type { Lookup } from "./variables.ts";
 
-/** Data by name in the compose file. */
+/** The data of secrets and configs, by their keys in the compose file. */
 export interface Contents {
   secrets: Map<string, Buffer>;
   configs: Map<string, Buffer>;
@@ -12,7 +12,7 @@ export interface Contents {
 /** The cluster's limits for one secret and one config. */
 const MAX_BYTES = { secrets: 500 << 10, configs: 1000 << 10 };
 
-/** Reads the data of a stack's secrets and configs, without external ones. `needed`: the services that are deployed, if not all are. */
+/** Reads the data of a stack's non-external secrets and configs. `needed` lists the services of a partial deployment. */
 export function readContents(
   model: Model,
   positions: ReadonlyMap<string, SourcePosition>,

@@ -2,7 +2,7 @@ import { readTextFile } from "../options/files.ts";
 import { parseEnvFile } from "./env-file.ts";
 import { Problems } from "./problems.ts";
 
-/** The variables of a file that a shell can also read, for restic or lego themselves: with `export` and quotes or without. */
+/** Reads a credentials file. `export` and quotes are accepted, so a shell can source the same file for restic or lego. */
 export function credentialsIn(path: string, warn: (text: string) => void): Record<string, string> {
   const problems = new Problems();
   const found = parseEnvFile(path, readTextFile(path), (name) => process.env[name], problems);

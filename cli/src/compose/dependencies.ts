@@ -28,7 +28,7 @@ export function volumesSource(
 export const JOINING_KEYS = ["network_mode", "pid", "ipc"] as const;
 type Join = [key: (typeof JOINING_KEYS)[number], service: string];
 
-/** The services whose namespaces a service shares, by its key. It cannot be in those of a service that is in its own. */
+/** The services whose namespaces `service` joins, each with the compose key that says so. Cyclic joins are omitted. */
 export function joinedBy(service: Service, services: Model["services"]): Join[] {
   const named = (each: Service) =>
     JOINING_KEYS.flatMap((key): Join[] => {
@@ -36,10 +36,10 @@ export function joinedBy(service: Service, services: Model["services"]): Join[] 
       return other !== undefined && Object.hasOwn(services, other) ? [[key, other]] : [];
     });
   const next = (each: Service) => named(each).map(([, name]) => name);
-  return named(service).filter(([, name]) => !leadsTo(service, name, services, next));
+  return named(service).filter(([, name]) => !isReachable(service, name, services, next));
 }
 
-function leadsTo(
+function isReachable(
   service: Service,
   from: string,
   services: Model["services"],
@@ -50,7 +50,7 @@ function leadsTo(
   return [...reached].some((each) => services[each] === service);
 }
 
-/** What a service waits for. */
+/** The services that `service` waits for, excluding dependency cycles. */
 export function dependenciesOf(service: Service, services: Model["services"]): Map<string, Dependency> {
   const found = declaredDependencies(service, services);
   for (const name of startedTogether(service, services)) found.delete(name);
@@ -62,7 +62,7 @@ export function startedTogether(service: Service, services: Model["services"]): 
   const next = (each: Service) => declaredDependencies(each, services).keys();
   const joined = joinedBy(service, services).map(([, name]) => name);
   return [...next(service)].filter(
-    (name) => !joined.includes(name) && leadsTo(service, name, services, next),
+    (name) => !joined.includes(name) && isReachable(service, name, services, next),
   );
 }
 
@@ -76,7 +76,7 @@ function declaredDependencies(service: Service, services: Model["services"]): Ma
   return new Map([...found].filter(([name]) => Object.hasOwn(services, name)));
 }
 
-/** These services, and all that they wait for; with `requiredOnly`, not those that they can do without. */
+/** These services and their transitive dependencies. `requiredOnly` omits optional dependencies. */
 export function withDependencies(
   names: string[],
   services: Model["services"],

@@ -78,7 +78,7 @@ function readValue(source: string, start: number, expanded: Expand): Value {
   const quote = source[start];
   if (quote !== "'" && quote !== '"') {
     const end = lineEnd(source, start);
-    // a comment follows a blank, which may be the one before the value
+    // An inline comment must follow whitespace, which may be the character before the value.
     const text = source
       .slice(start - 1, end)
       .replace(/\s#.*$/s, "")

@@ -1,8 +1,8 @@
-/** What loading a stack needs of this machine. */
+/** The loader's access to the local machine. */
 export interface Environment {
   /** Reads a file, or standard input for `-`; throws as node:fs does. */
   read(path: string): Buffer;
   env: Record<string, string | undefined>;
-  /** The folder that relative paths start from. */
+  /** The base directory for relative paths. */
   folder: string;
 }

@@ -23,7 +23,10 @@ export interface StackObjects {
   configs: CurrentFile[];
 }
 
-/** Throws if an external object is missing. `only`: the names of the services that are deployed; what only others use may be. */
+/**
+ * Throws if an external object is missing. With `only` (the deployed services), objects that only other services use are not
+ * checked.
+ */
 export function checkExternal(
   { external, services }: StackSpecs,
   current: StackObjects,

@@ -16,8 +16,8 @@ export interface ServiceFile {
 }
 
 /**
- * Merges each service with the one that it extends. `open` reads another file; undefined if that failed, which it has
- * reported. `included`: the services of the files that this one includes.
+ * Merges each service with the one that it extends. `open` reads another file, or reports a problem and returns undefined.
+ * `included` holds the services of included files.
  */
 export function resolveExtends(
   file: ServiceFile,

@@ -1,4 +1,4 @@
-// Which compose files and files with variables a command means, by the rules of docker compose.
+// Locates a project's compose files and env files by the rules of docker compose.
 import { existsSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
@@ -12,30 +12,30 @@ import { Problems } from "./problems.ts";
 export const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 const overrideOf = (file: string): string => file.replace(/(\.ya?ml)$/, ".override$1");
 
-type Place = Pick<Environment, "env" | "folder">;
+type SearchContext = Pick<Environment, "env" | "folder">;
 
 /** The files of a project. */
 export interface FoundFiles {
   paths: string[];
-  /** In place of the first file's. */
+  /** The project directory, if it overrides the first file's directory. */
   folder: string | undefined;
-  /** In place of `.env`. */
+  /** Env files that replace `.env`. */
   envFiles: string[] | undefined;
-  /** The `.env` of the current folder, if it counts beside that of the first compose file. */
+  /** The working directory's `.env`, if it applies in addition to the one next to the first compose file. */
   ownEnvFile: string | undefined;
   warnings: string[];
 }
 
-/** Completes what the command line says by the environment, `.env`, and the files that exist. */
+/** Finds the files from the command line options, else from COMPOSE_FILE (environment or `.env`), else by their default names. */
 export function findFiles(
   given: { file?: string[]; envFile?: string[]; projectDirectory?: string },
-  place: Place,
+  context: SearchContext,
 ): FoundFiles {
   const folder =
-    given.projectDirectory === undefined ? undefined : resolve(place.folder, given.projectDirectory);
+    given.projectDirectory === undefined ? undefined : resolve(context.folder, given.projectDirectory);
   if (folder && !existsSync(folder)) throw invalid(`the project's folder ${folder} does not exist`);
-  const ownEnvFile = resolve(folder ?? place.folder, ".env");
-  const { COMPOSE_ENV_FILES: named, COMPOSE_DISABLE_ENV_FILE: disabled } = place.env;
+  const ownEnvFile = resolve(folder ?? context.folder, ".env");
+  const { COMPOSE_ENV_FILES: named, COMPOSE_DISABLE_ENV_FILE: disabled } = context.env;
   const envFiles =
     given.envFile ??
     (named ? named.split(",").map((path) => path.trim()) : isTrue(disabled) ? [] : undefined);
@@ -47,26 +47,26 @@ export function findFiles(
     warnings: [],
   };
   if (given.file) return found;
-  const variables = { ...variablesIn(envFiles ?? [ownEnvFile], place), ...place.env };
+  const variables = { ...variablesIn(envFiles ?? [ownEnvFile], context), ...context.env };
   if (variables.COMPOSE_FILE) {
     const paths = variables.COMPOSE_FILE.split(variables.COMPOSE_PATH_SEPARATOR || delimiter);
     return { ...found, paths, ownEnvFile: envFiles ? undefined : ownEnvFile };
   }
-  const { paths, warnings } = findByName(folder ?? place.folder);
-  // docker compose reads it too. It is often a part's own, with values that are not for the cluster.
-  if (!folder && !envFiles && dirname(paths[0] ?? "") !== place.folder && existsSync(ownEnvFile))
+  const { paths, warnings } = findByName(folder ?? context.folder);
+  // docker compose reads it too, but a subdirectory's `.env` often has values that are not meant for the cluster.
+  if (!folder && !envFiles && dirname(paths[0] ?? "") !== context.folder && existsSync(ownEnvFile))
     warnings.push(
       "the .env in this directory is ignored in favour of the one next to the compose file: to use both, pass each with --env-file",
     );
-  return { ...found, paths: paths.map((path) => relative(place.folder, path)), warnings };
+  return { ...found, paths: paths.map((path) => relative(context.folder, path)), warnings };
 }
 
-/** Whether a variable of docker compose is switched on. */
+/** Parses a boolean variable of docker compose. */
 export function isTrue(value: string | undefined): boolean {
   return /^(1|t|true|y|yes)$/i.test(value?.trim() ?? "");
 }
 
-function variablesIn(paths: string[], { env, folder }: Place): Record<string, string | null> {
+function variablesIn(paths: string[], { env, folder }: SearchContext): Record<string, string | null> {
   const variables: Record<string, string | null> = {};
   for (const path of paths) {
     let data: Buffer;
@@ -85,7 +85,7 @@ function variablesIn(paths: string[], { env, folder }: Place): Record<string, st
   return variables;
 }
 
-/** The compose file of a folder or its nearest parent, with an override file beside it: first the one that is named like it. */
+/** Finds the compose file in a directory or its nearest ancestor, and its override file, preferring one with a matching name. */
 function findByName(folder: string): Pick<FoundFiles, "paths" | "warnings"> {
   const existing = (names: string[]) => [...new Set(names)].filter((name) => existsSync(join(folder, name)));
   const files = existing(COMPOSE_FILES);

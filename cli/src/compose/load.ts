@@ -12,25 +12,28 @@ import { ignoredText } from "./read/schema.ts";
 import type { Lookup } from "./variables.ts";
 
 export interface LoadOptions {
-  /** Do not substitute variables. A value that has one may then be a text in place of its type, so the model is only for printing. */
+  /**
+   * Skips variable substitution. Values with variables may then be strings instead of their type, so the model is only for
+   * printing.
+   */
   raw?: boolean;
   /** Profiles whose services are included; by default those of COMPOSE_PROFILES. */
   profiles?: string[];
-  /** Services that are included whatever their profiles, with those that they wait for. */
+  /** Services to include regardless of their profiles, along with their dependencies. */
   services?: string[];
   /** The stack's name, if the command line has it. */
   project?: string | undefined;
   /** The base of relative paths, in place of the first file's folder. */
   folder?: string | undefined;
-  /** Files with variables, in place of `.env`. */
+  /** Env files that replace `.env`. */
   envFiles?: string[] | undefined;
-  /** A file with variables that come before those of `.env`. */
+  /** An env file that takes precedence over `.env`. */
   ownEnvFile?: string | undefined;
-  /** Services that have an image are to be built too. */
+  /** Also build services that have an `image`. */
   build?: boolean | undefined;
   /** Leaves out the data of secrets and configs, and the files that services name. */
   namesOnly?: boolean;
-  /** The variables whose values the cluster keeps. They get placeholders, whatever this machine has for them. */
+  /** Variables whose values are stored in the cluster. They expand to placeholders, overriding any local value. */
   clusterValues?: ReadonlySet<string>;
 }
 
@@ -48,14 +51,14 @@ export interface LoadedStack extends Pick<Sources, "localPaths" | "variables"> {
   isNameFromFurtherFile?: boolean;
   /** The stacks whose values the managers put in place of the placeholders. */
   valuesFrom?: string[];
-  /** A variable as the files see it. */
+  /** Looks up a variable as interpolation does. */
   lookup: Lookup;
   /** The services that the files have, but whose profiles are not selected. */
   inactive: string[];
-  /** Where each key is: services.web.ports[0]. */
+  /** Source positions by key path, such as services.web.ports[0]. */
   positions: ReadonlyMap<string, SourcePosition>;
   warnings: string[];
-  /** The keys that are wrong but only ignored, each with its warning. */
+  /** Warnings for invalid keys that are ignored, by key path. */
   ignored: Map<string, string>;
 }
 
@@ -68,10 +71,10 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     const known = o.clusterValues ?? new Set();
     if (!o.namesOnly || problems.missing.isSubsetOf(known)) throw error;
     try {
-      // the cluster may keep the required ones, and no name depends on such a value
+      // The missing variables may be cluster values, which names cannot depend on: retry with placeholders.
       return loadStack(paths, environment, { ...o, clusterValues: problems.missing.union(known) });
     } catch {
-      // a name does depend on one
+      // The retry failed too, for example because a name uses such a variable. Report the original error.
       throw error;
     }
   }
@@ -141,7 +144,9 @@ function readStack(
   };
 }
 
-/** Released versions deployed a service's image whatever its `build` was. */
+/**
+ * Removes invalid `build` sections. That is only a warning if the service's image can be deployed, as earlier releases allowed.
+ */
 function dropMalformedBuilds(services: Record<string, Service>, o: LoadOptions, problems: Problems): void {
   for (const [name, { build, ...rest }] of Object.entries(services)) {
     if (build?.error === undefined) continue;
@@ -158,7 +163,7 @@ function activeServices(
   problems: Problems,
 ): Record<string, Service> {
   const { profiles: given = [], services: named = [] } = o;
-  // those of the environment count beside the options, those of .env only without them
+  // COMPOSE_PROFILES from the environment adds to --profile; from .env it applies only without --profile.
   const byDefault =
     project.fromEnvironment("COMPOSE_PROFILES") ??
     (given.length > 0 ? "" : project.fromEnvFile("COMPOSE_PROFILES"));

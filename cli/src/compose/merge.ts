@@ -2,7 +2,7 @@ import { posix } from "node:path";
 import { isObject } from "@creel/shared/objects";
 import type { FileUse, Model, Mount, Port, Service } from "./model.ts";
 
-type Plain = Record<string, unknown>;
+type PlainObject = Record<string, unknown>;
 
 /** Lists that a later file replaces instead of appending to them. */
 const REPLACED = new Set(["command", "entrypoint", "test"]);
@@ -25,44 +25,44 @@ const KEYED_STRINGS: Record<string, (entry: string) => string | undefined> = {
 const SOURCES = ["file", "environment", "content", "driver", "external"] as const;
 
 /** Merges a later file into an earlier one: mappings are merged, lists appended, other values replaced. */
-export function mergeModels(base: Partial<Model>, over: Partial<Model>): Partial<Model> {
+export function mergeModels(base: Partial<Model>, override: Partial<Model>): Partial<Model> {
   const cleared = { ...base };
   for (const kind of ["secrets", "configs"] as const)
-    for (const [name, object] of Object.entries(over[kind] ?? {})) {
+    for (const [name, object] of Object.entries(override[kind] ?? {})) {
       const before = cleared[kind]?.[name];
       if (before === undefined || !SOURCES.some((source) => source in object)) continue;
       const rest = { ...before };
       for (const source of SOURCES) delete rest[source];
       cleared[kind] = { ...cleared[kind], [name]: rest };
     }
-  return mergeObjects(cleared as Plain, over as Plain) as Partial<Model>;
+  return mergeObjects(cleared as PlainObject, override as PlainObject) as Partial<Model>;
 }
 
 /** Merges a service into the one that it extends. */
-export function mergeServices(base: Service, over: Service): Service {
-  return mergeObjects(base, over) as Service;
+export function mergeServices(base: Service, override: Service): Service {
+  return mergeObjects(base, override) as Service;
 }
 
-function mergeObjects(base: Plain, over: Plain): Plain {
-  const result: Plain = { ...base };
-  for (const [key, value] of Object.entries(over))
+function mergeObjects(base: PlainObject, override: PlainObject): PlainObject {
+  const result: PlainObject = { ...base };
+  for (const [key, value] of Object.entries(override))
     result[key] = Object.hasOwn(base, key) ? mergeValues(key, base[key], value) : value;
   return result;
 }
 
-function mergeValues(key: string, base: unknown, over: unknown): unknown {
-  if (Array.isArray(base) && Array.isArray(over)) return mergeLists(key, base, over);
-  if (!isObject(base) || !isObject(over)) return over;
+function mergeValues(key: string, base: unknown, override: unknown): unknown {
+  if (Array.isArray(base) && Array.isArray(override)) return mergeLists(key, base, override);
+  if (!isObject(base) || !isObject(override)) return override;
   // options belong to a driver, so they are not merged with those of another one
-  if (key === "logging" && base.driver && over.driver && base.driver !== over.driver) return over;
-  return mergeObjects(base, over);
+  if (key === "logging" && base.driver && override.driver && base.driver !== override.driver) return override;
+  return mergeObjects(base, override);
 }
 
-function mergeLists(key: string, base: unknown[], over: unknown[]): unknown[] {
-  if (REPLACED.has(key)) return over;
+function mergeLists(key: string, base: unknown[], override: unknown[]): unknown[] {
+  if (REPLACED.has(key)) return override;
   const nameOf = (entry: unknown): string => entryKey(key, entry);
   const found = new Map(base.map((entry) => [nameOf(entry), entry]));
-  for (const entry of over) {
+  for (const entry of override) {
     const before = found.get(nameOf(entry));
     found.set(nameOf(entry), isObject(before) && isObject(entry) ? { ...before, ...entry } : entry);
   }
@@ -77,10 +77,10 @@ export function entryKey(list: string, entry: unknown): string {
 
 /** Removes the value at a path of keys. */
 export function withoutPath(model: Partial<Model>, path: string[]): Partial<Model> {
-  return remove(model as Plain, path) as Partial<Model>;
+  return remove(model as PlainObject, path) as Partial<Model>;
 }
 
-function remove(from: Plain, [key, ...rest]: string[]): Plain {
+function remove(from: PlainObject, [key, ...rest]: string[]): PlainObject {
   if (key === undefined || !Object.hasOwn(from, key)) return from;
   const { [key]: found, ...others } = from;
   if (rest.length === 0) return others;

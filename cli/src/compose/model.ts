@@ -16,7 +16,7 @@ export interface Model {
   [extension: `x-${string}`]: unknown;
 }
 
-/** The keys of the table of options. */
+/** The compose keys that are derived from the container options table. */
 type OptionKeys = {
   [N in OptionName as OptionRows[N]["composeKey"]]?: {
     flag: boolean;
@@ -142,7 +142,7 @@ export interface Build {
   additional_contexts?: Record<string, string>;
   entitlements?: string[];
   privileged?: boolean;
-  /** Why it could not be read. Only until the files are merged. */
+  /** The parse error of this section. Present only until the files are merged. */
   error?: string;
   dockerfile?: string;
   dockerfile_inline?: string;
@@ -154,7 +154,7 @@ export interface Build {
   pull?: boolean;
   secrets?: FileUse[];
   shm_size?: number;
-  /** The sockets of agents by id; empty: that of the user. */
+  /** SSH agent sockets by id. An empty value means the user's agent. */
   ssh?: Record<string, string>;
   tags?: string[];
   target?: string;
@@ -193,7 +193,7 @@ export interface NetworkUse {
   link_local_ips?: string[];
   mac_address?: string;
   interface_name?: string;
-  /** The network with the highest gets the service's `mac_address`. */
+  /** The network with the highest priority gets the service's `mac_address`. */
   priority?: number;
   aliases?: string[];
   driver_opts?: Record<string, string>;

@@ -15,7 +15,7 @@ export class Problems {
   readonly #found: { position: SourcePosition | undefined; text: string }[] = [];
   /** Warnings, such as ignored keys and unset variables. */
   readonly warnings = new Set<string>();
-  /** The keys that are wrong but only ignored, because released versions accepted them. Each with its warning. */
+  /** Warnings, by key path, for invalid keys that are ignored because earlier releases accepted them. */
   readonly ignored = new Map<string, string>();
   /** The variables that are required, and have no value. */
   readonly missing = new Set<string>();

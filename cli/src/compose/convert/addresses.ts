@@ -4,7 +4,7 @@ import type { Model } from "../model.ts";
 import { networkName } from "./names.ts";
 import type { StackServiceSpec, StackSpecs } from "./specs.ts";
 
-/** Makes `ipv4_address` or `ipv6_address` the service's virtual address. A new network of the stack keeps it free for that. */
+/** Makes `ipv4_address` or `ipv6_address` the service's virtual IP, and reserves it in the spec of the stack's network. */
 export function useFixedAddresses(
   spec: StackServiceSpec,
   key: string,
@@ -21,9 +21,9 @@ export function useFixedAddresses(
     const range = ranges.find(({ Subnet }) => Subnet?.includes("."));
     if (!range?.Subnet) continue;
     const subnet6 = ranges.find(({ Subnet }) => Subnet?.includes(":"))?.Subnet ?? "";
-    const kept = ipv4_address ?? ipv4Of({ subnet: range.Subnet, spec: { subnet6 } }, ipv6_address ?? "");
-    if (isInSubnet(kept, range.Subnet))
-      range.AuxiliaryAddresses = { ...range.AuxiliaryAddresses, [spec.Name]: kept };
+    const reserved = ipv4_address ?? ipv4Of({ subnet: range.Subnet, spec: { subnet6 } }, ipv6_address ?? "");
+    if (isInSubnet(reserved, range.Subnet))
+      range.AuxiliaryAddresses = { ...range.AuxiliaryAddresses, [spec.Name]: reserved };
   }
   Object.assign(spec.Labels, labelsFor({ addresses }));
 }

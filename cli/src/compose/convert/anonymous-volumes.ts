@@ -1,4 +1,4 @@
-// Volumes without a name get one for each replica, so that a new task has the data of the one before it.
+// Gives anonymous volumes a stable name per replica, so that a replacement task inherits its predecessor's data.
 
 import { posix } from "node:path";
 import { ANONYMOUS_LABEL, NOT_HANDED_ON } from "@creel/shared/volume-mounts";
@@ -13,7 +13,7 @@ export function sharedVolumeKey(service: string, target: string): string {
   return `${service}${target.replace(/[^a-zA-Z0-9.]+/g, "-")}`;
 }
 
-/** The volume of the first replica, if a deployment has named the anonymous one at this place. */
+/** The name of the first replica's volume, if an earlier deployment named the anonymous volume at `target`. */
 export function handedOnVolume(deployed: DeployedMount[], target: string): string | undefined {
   const mount = deployed.find(
     ({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === posix.resolve(target),
@@ -22,13 +22,13 @@ export function handedOnVolume(deployed: DeployedMount[], target: string): strin
 }
 
 /**
- * Names the service's anonymous volumes, and those of its image. `ofImage`: the VOLUME paths; undefined if they are not known, and
- * then those stay that it has. `deployed`: its mounts until now.
+ * Names the anonymous volumes of a service and its image. `imageVolumes` are the image's VOLUME paths; if they are unknown
+ * (undefined), the deployed anonymous volumes are retained. `deployed` are the service's current mounts.
  */
 export function handOnVolumes(
   spec: StackServiceSpec,
   { stack, key }: { stack: string; key: string },
-  ofImage: string[] | undefined,
+  imageVolumes: string[] | undefined,
   deployed: DeployedMount[],
 ): void {
   const container = spec.TaskTemplate.ContainerSpec;
@@ -36,20 +36,20 @@ export function handOnVolumes(
   const mounts = container.Mounts ?? [];
   const targets = [...mounts, ...(container.SentFiles ?? [])].map(({ Target }) => posix.resolve(Target));
   const earlier = deployed.flatMap(({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? []);
-  const added = [...new Set((ofImage ?? earlier).map((path) => posix.resolve("/", path)))]
+  const added = [...new Set((imageVolumes ?? earlier).map((path) => posix.resolve("/", path)))]
     .filter((path) => !targets.includes(path) && !NOT_HANDED_ON.test(path))
     .sort()
     .map((Target): MountSpec => ({ Type: "volume", Target }));
   const named = [...mounts, ...added].map((mount) => {
     const Target = posix.resolve(mount.Target);
     if (mount.Type !== "volume" || mount.Source || NOT_HANDED_ON.test(Target)) return mount;
-    const isOurs = ({ Source, VolumeOptions }: DeployedMount) =>
+    const isSameVolume = ({ Source, VolumeOptions }: DeployedMount) =>
       VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === Target ||
       Source === `${stack}_${sharedVolumeKey(key, mount.Target)}`;
     const Source =
-      deployed.find(isOurs)?.Source ??
+      deployed.find(isSameVolume)?.Source ??
       volumeName(stack, `${key}:${Target}`) + ("Global" in spec.Mode ? "" : SLOT);
-    // so that the node looks for an anonymous volume of the previous task
+    // This empty entry makes the node look for the previous task's anonymous volume.
     container.SentFiles = [...(container.SentFiles ?? []), { Source: `${key}:${Target}`, Target, Parts: [] }];
     return {
       ...mount,

@@ -8,7 +8,10 @@ import { bytes } from "../read/values.ts";
 import { clusterName } from "./names.ts";
 import type { StackServiceSpec } from "./specs.ts";
 
-/** Gives the spec of the service `key` the meaning of these keys in a cluster. `foreign`: the services of the containers outside the stack. */
+/**
+ * Applies these keys to the spec of the service `key`. `foreign` maps references to containers outside the stack to their
+ * services.
+ */
 export function applyComposeOnlyKeys(
   spec: StackServiceSpec,
   key: string,
@@ -85,7 +88,7 @@ function runOptionsOf(service: Service, joined: Map<string, string>, stack: stri
   return Object.fromEntries(Object.entries(options).filter(([, value]) => isSet(value)));
 }
 
-/** The links that give another name. */
+/** The links whose alias differs from the name, as [name, alias]. */
 function aliases(links: string[] = []): string[][] {
   return links.map((link) => link.split(":")).filter(([name, alias = name]) => alias !== name);
 }

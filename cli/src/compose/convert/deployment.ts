@@ -21,7 +21,10 @@ import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
 /** A service of a deployment, with its key in the compose file. */
 export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: StackServiceSpec };
 
-/** Adds what a compose file means beyond `docker stack` to the specs of these services. `handOn` names anonymous volumes. */
+/**
+ * Extends the `docker stack` specs of the services `keys` with Compose semantics: dependencies, jobs, bind mounts and more.
+ * `nameVolumes` names anonymous volumes.
+ */
 export function deployedServices(
   specs: StackSpecs,
   { model, positions, ignored }: LoadedStack,
@@ -29,7 +32,7 @@ export function deployedServices(
   places: ReadonlyMap<string, Place>,
   values: Values,
   foreign: ReadonlyMap<string, string> = new Map(),
-  handOn: (spec: StackServiceSpec, key: string) => void = () => {},
+  nameVolumes: (spec: StackServiceSpec, key: string) => void = () => {},
 ): DeployedService[] {
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
@@ -41,7 +44,7 @@ export function deployedServices(
     const isJob = role.kind === "job";
     if (isJob) useJobMode(Spec, key, model);
     usePlaces(Spec, places, values);
-    handOn(Spec, key);
+    nameVolumes(Spec, key);
     if (!isJob && mayOverlap(Spec, service, role)) {
       Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };
       Spec.RollbackConfig ??= Spec.UpdateConfig;
@@ -68,7 +71,7 @@ export function deployedServices(
   });
 }
 
-/** Whether a new task starts before the old one stops: for servers that are only built, and have nothing that two would fight for. */
+/** Whether updates default to start-first: true for servers without an `image` (built only) that use no exclusive resource. */
 function mayOverlap(
   { TaskTemplate: { ContainerSpec, Networks }, UpdateConfig }: StackServiceSpec,
   service: Service,
@@ -89,7 +92,10 @@ function mayOverlap(
   return !image && !UpdateConfig && isServer && !isExclusive;
 }
 
-/** The objects that these services need. Of a whole stack, all secrets and configs are created, also unused ones. */
+/**
+ * Builds the deploy request with the objects that these services need. Secrets and configs that no service uses are always
+ * included.
+ */
 export function deployBody(
   specs: StackSpecs,
   services: DeployedService[],
@@ -112,7 +118,7 @@ export function deployBody(
       .filter(({ Name }) => !isPartial || usedBy(chosen, Name) || !usedBy(specs.services, Name))
       .map(({ Data, ...spec }) => {
         const data = Buffer.from(Data ?? "", "base64");
-        // a value's id is the digest of its data, which only the managers can complete
+        // A value's id is the digest of its data, so data with placeholders is sent inline for the managers to complete.
         return placeholdersIn(data.toString()).length > 0
           ? { ...spec, Data }
           : { ...spec, Value: values.add(data) };

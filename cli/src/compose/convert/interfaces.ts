@@ -1,4 +1,4 @@
-// What a compose file says about the network interfaces of a service's tasks.
+// Converts the compose settings for a service's network interfaces.
 import { INTERFACE_NAME, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import type { Model } from "../model.ts";
 import { hasOneTask } from "../replicas.ts";

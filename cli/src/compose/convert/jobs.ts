@@ -31,7 +31,7 @@ export function roleOf(key: string, { services }: Model): Role {
   return policyOf(spec, { awaitedAs, looksOneOff }).role;
 }
 
-/** Gives a job its mode, unless the compose file has. */
+/** Converts the spec to a job, unless the compose file already sets a job mode. */
 export function useJobMode(spec: StackServiceSpec, key: string, model: Model): void {
   const { deploy, scale } = model.services[key] ?? {};
   if (deploy?.mode?.endsWith("-job")) return;
@@ -45,6 +45,6 @@ export function useJobMode(spec: StackServiceSpec, key: string, model: Model): v
   delete spec.UpdateConfig;
   delete spec.RollbackConfig;
   task.RestartPolicy ??= { Condition: "none" };
-  // The image's check is usually meant for the server in it, and would end a long job.
+  // The image's health check is usually meant for its server, and would kill a long job.
   task.ContainerSpec.Healthcheck ??= { Test: ["NONE"] };
 }

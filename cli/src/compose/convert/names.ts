@@ -20,7 +20,7 @@ export function clusterName(stack: string, key: string): string {
   return name.replaceAll(".", "-").slice(0, MAX_NAME - suffix.length) + suffix;
 }
 
-/** The name of a service's image: by default, one that only builds have is named after the service. */
+/** The name of a service's image. Without `image`, the built image is named after the service. */
 export function imageName(stack: string, key: string, image: string | undefined): string {
   return (
     image ||

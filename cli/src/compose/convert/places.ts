@@ -8,7 +8,7 @@ import { pathWithin } from "../paths/local.ts";
 import type { Place } from "../paths/places.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 
-/** The values of a deployment, by their ids. */
+/** The content-addressed blobs (secrets, configs, file chunks) that are uploaded with a deployment, by id. */
 export class Values extends Map<string, Buffer> {
   readonly stack: string;
 
@@ -24,71 +24,73 @@ export class Values extends Map<string, Buffer> {
     return id;
   }
 
-  /** Adds data of any size. */
+  /** Splits data into chunks, adds them, and returns their ids. */
   addParts(data: Buffer): string[] {
     return chunksOf(data).map((chunk) => this.add(chunk));
   }
 }
 
-/** Replaces a service's bind mounts by what their places need: volumes, sent files, constraints. */
-export function usePlaces(spec: StackServiceSpec, places: ReadonlyMap<string, Place>, values: Values): void {
+/** Rewrites a service's bind mounts to their resolved sources: node paths with constraints, volumes, or uploaded files. */
+export function usePlaces(spec: StackServiceSpec, resolvedPaths: ReadonlyMap<string, Place>, values: Values): void {
   const { ContainerSpec: container, Placement: placement = {} } = spec.TaskTemplate;
   if (!container.Mounts) return;
-  const all = withNested(container.Mounts, places);
+  const all = withNestedMounts(container.Mounts, resolvedPaths);
   const mounts: MountSpec[] = [];
   const sent: SentFiles[] = [];
   const isPerNode = "Global" in spec.Mode || "GlobalJob" in spec.Mode;
   for (const mount of all) {
     const { Target, ReadOnly = false } = mount;
-    const place = placeOf(mount, places);
-    if (!place) {
+    const resolved = resolvedPathOf(mount, resolvedPaths);
+    if (!resolved) {
       mounts.push(mount);
       continue;
     }
-    const { NodePath, Volume, Subpath } = place.record;
+    const { NodePath, Volume, Subpath } = resolved.record;
     if (NodePath) {
-      const created = place.isCreated && {
+      const created = resolved.isCreated && {
         BindOptions: { ...(mount.BindOptions as object), CreateMountpoint: true },
       };
       mounts.push({ ...mount, Source: NodePath, ...created });
-      if (place.constraints.length > 0 && !isPerNode)
-        placement.Constraints = [...new Set([...(placement.Constraints ?? []), ...place.constraints])];
+      if (resolved.constraints.length > 0 && !isPerNode)
+        placement.Constraints = [...new Set([...(placement.Constraints ?? []), ...resolved.constraints])];
       continue;
     }
-    const Labels = { [NAMESPACE]: values.stack, [PATH_LABEL]: place.root };
+    const Labels = { [NAMESPACE]: values.stack, [PATH_LABEL]: resolved.root };
     const VolumeOptions = { Labels, ...(Subpath && { NoCopy: true, Subpath }) };
     if (Volume)
       mounts.push({ Type: "volume", Source: Volume, Target, ...(ReadOnly && { ReadOnly }), VolumeOptions });
-    const Parts = Array.isArray(place.files) ? place.files : values.addParts(place.files);
+    const Parts = Array.isArray(resolved.files) ? resolved.files : values.addParts(resolved.files);
     const needsMountPoints = ReadOnly && all.some((other) => other.Target.startsWith(`${Target}/`));
-    if (Parts.length > 0 || needsMountPoints || place.isCreated)
-      sent.push({ Source: place.root, Target, Parts, ReadOnly });
+    if (Parts.length > 0 || needsMountPoints || resolved.isCreated)
+      sent.push({ Source: resolved.root, Target, Parts, ReadOnly });
   }
   container.Mounts = mounts;
   if (sent.length > 0) container.SentFiles = sent;
 }
 
-function placeOf({ Type, Source = "" }: MountSpec, places: ReadonlyMap<string, Place>): Place | undefined {
-  return Type === "bind" ? places.get(Source) : undefined;
+function resolvedPathOf({ Type, Source = "" }: MountSpec, resolvedPaths: ReadonlyMap<string, Place>): Place | undefined {
+  return Type === "bind" ? resolvedPaths.get(Source) : undefined;
 }
 
-/** Who mounts a folder also sees the data within it that is kept somewhere else. */
-function withNested(mounts: MountSpec[], places: ReadonlyMap<string, Place>): MountSpec[] {
+/**
+ * Adds mounts for data paths that are nested in a mounted directory but stored separately, so that the service still sees them.
+ */
+function withNestedMounts(mounts: MountSpec[], resolvedPaths: ReadonlyMap<string, Place>): MountSpec[] {
   const all = mounts.map((mount) =>
-    (placeOf(mount, places)?.kind ?? "nodes") === "nodes"
+    (resolvedPathOf(mount, resolvedPaths)?.kind ?? "nodes") === "nodes"
       ? mount
       : { ...mount, Target: posix.resolve(mount.Target) },
   );
   for (const outer of [...all]) {
-    const folder = placeOf(outer, places);
+    const folder = resolvedPathOf(outer, resolvedPaths);
     if (!folder || (folder.shown.startsWith("/") && isSystemPath(folder.shown))) continue;
-    for (const [path, { record, root, shown }] of places) {
-      const below = pathWithin(outer.Source ?? "", path);
-      const isOwn = root === record.Path && record.Kind !== "configuration";
-      if (!below || !isOwn || shown.startsWith("/") !== folder.shown.startsWith("/")) continue;
-      const isThere = folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, below);
-      const Target = posix.join(outer.Target, below);
-      if (!isThere && !all.some((other) => posix.resolve(other.Target) === Target))
+    for (const [path, { record, root, shown }] of resolvedPaths) {
+      const subpath = pathWithin(outer.Source ?? "", path);
+      const isStoredSeparately = root === record.Path && record.Kind !== "configuration";
+      if (!subpath || !isStoredSeparately || shown.startsWith("/") !== folder.shown.startsWith("/")) continue;
+      const isAlreadyVisible = folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, subpath);
+      const Target = posix.join(outer.Target, subpath);
+      if (!isAlreadyVisible && !all.some((other) => posix.resolve(other.Target) === Target))
         all.push({ ...outer, Source: path, Target });
     }
   }

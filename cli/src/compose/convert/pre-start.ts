@@ -8,7 +8,7 @@ import { clusterName } from "./names.ts";
 import { IMAGE, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 import { keepAsText } from "./text.ts";
 
-/** A job, with the image that its hook names instead of the service's. */
+/** `ownImage` is set if the hook overrides the service's image. */
 export type PreStartJob = DeployedService & { ownImage: string | undefined };
 
 /** The jobs of a service's hooks, in their order. The service is changed to wait for them, and to restart when one changes. */
@@ -29,14 +29,14 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
   const { ContainerSpec: container, Networks, Placement, LogDriver } = service.TaskTemplate;
   const { Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig } = structuredClone(container);
   const { NoNetwork, NetworkOf, Links, ApiSocket } = container.RunOptions ?? {};
-  const kept = Object.entries(service.Labels).filter(([name]) => [NAMESPACE, IMAGE].includes(name));
-  const own = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
-  const inherited = container.Env?.filter((line) => !own.some(([name]) => line.split("=")[0] === name));
+  const stackLabels = Object.entries(service.Labels).filter(([name]) => [NAMESPACE, IMAGE].includes(name));
+  const hookVariables = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
+  const inherited = container.Env?.filter((line) => !hookVariables.some(([name]) => line.split("=")[0] === name));
   const isPerNode = "Global" in service.Mode || "GlobalJob" in service.Mode;
   return {
     Name,
     Labels: {
-      ...Object.fromEntries(kept),
+      ...Object.fromEntries(stackLabels),
       ...(hook.image && { [IMAGE]: hook.image }),
       ...(policyOfSpec(service).data.isCache && { "creel.volumes": "anywhere" }),
       ...labelsFor({ isImpliedJob: true, preStartOf: service.Name }),
@@ -47,7 +47,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
         ...{ Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig },
         Labels: { [NAMESPACE]: service.Labels[NAMESPACE] ?? "" },
         Args: hook.command,
-        Env: [...(inherited ?? []), ...own.map((pair) => keepAsText(pair.join("=")))],
+        Env: [...(inherited ?? []), ...hookVariables.map((pair) => keepAsText(pair.join("=")))],
         User: hook.user ?? (hook.image ? undefined : container.User),
         Dir: hook.working_dir ?? container.Dir,
         Privileged: hook.privileged,

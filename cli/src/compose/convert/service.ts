@@ -46,7 +46,10 @@ export function serviceSpec(
   };
 }
 
-/** A text that is not among its option's choices, such as `pid: service:db`, has its meaning elsewhere. */
+/**
+ * Converts the keys in the container options table. Values outside an option's choices, such as `pid: service:db`, are handled
+ * elsewhere.
+ */
 function optionsOf(service: Service): OptionFields {
   return byOption<unknown>(({ name, type, composeKey, choice }) => {
     const value = service[composeKey];
@@ -172,17 +175,17 @@ function healthcheckOf(check: Healthcheck): object {
   });
 }
 
-/** The most that Linux allows. Without any limit, a task would get its node's default. */
+/** The Linux maximum, used for "unlimited": a task without a limit would get its node's default. */
 const MAX_PIDS = 4 << 20;
 
-/** The limits of `deploy`, and else those of the keys that only `docker compose` applies. */
+/** The limits under `deploy`, falling back to the Compose-only keys such as `mem_limit`. */
 function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_limit = 0 }: Service) {
-  const own = defined({
+  const composeLimits = defined({
     cpus: cpus ?? (cpu_quota > 0 ? `${cpu_quota / (cpu_period || DEFAULT_CPU_PERIOD)}` : undefined),
     memory: mem_limit === "-1" ? undefined : mem_limit,
     pids: pids_limit === -1 ? MAX_PIDS : pids_limit || undefined,
   });
-  return Object.keys(own).length > 0 ? { ...own, ...deploy?.resources?.limits } : deploy?.resources?.limits;
+  return Object.keys(composeLimits).length > 0 ? { ...composeLimits, ...deploy?.resources?.limits } : deploy?.resources?.limits;
 }
 
 function resourcesOf(service: Service): object | undefined {
@@ -223,10 +226,10 @@ function restartOf({ restart, deploy }: Service): object | undefined {
   const [condition, attempts] = restart?.split(":") ?? [];
   if (condition === undefined) return undefined;
   if (condition === "no") return { Condition: "none" };
-  const most = Number(attempts ?? 0);
+  const maxAttempts = Number(attempts ?? 0);
   return {
     Condition: condition === "on-failure" ? "on-failure" : "any",
-    ...(most > 0 && { MaxAttempts: most }),
+    ...(maxAttempts > 0 && { MaxAttempts: maxAttempts }),
   };
 }
 

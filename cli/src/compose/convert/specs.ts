@@ -40,7 +40,7 @@ export interface FileSpec {
   Templating?: { Name: string };
 }
 
-/** A reference to a secret, or with Config in place of Secret, to a config. The id is set when it is known. */
+/** A reference to a secret or config. The id is set once it is known. */
 export interface FileReference {
   File?: { Name: string; UID: string; GID: string; Mode: number };
   Runtime?: object;
@@ -50,7 +50,6 @@ export interface FileReference {
   ConfigName?: string;
 }
 
-/** A mount of a service. */
 export interface MountSpec {
   Type: string;
   Source?: string;

@@ -4,7 +4,6 @@ import { clusterName, type StackNames } from "./names.ts";
 import { serviceSpec } from "./service.ts";
 import { type FileSpec, NAMESPACE, type NetworkSpec, type StackSpecs } from "./specs.ts";
 
-/** What a stack's objects are called in the cluster, and their labels. */
 export function stackNames(name: string, model: Partial<Model>): StackNames {
   return {
     stack: name,
@@ -68,10 +67,10 @@ function externals(objects: Record<string, FileObject>): string[] {
 function networkSpec(name: string, network: Network, labels: StackNames["labels"]): NetworkSpec {
   const { internal, attachable, ipam } = network;
   const isBridge = network.driver === "bridge";
-  // the other options of a bridge are about its machine
-  const ofBridge = Object.entries(network.driver_opts ?? {}).filter(([option]) => option.endsWith(".mtu"));
+  // Keep only the MTU: the other bridge options are specific to one host.
+  const mtuOptions = Object.entries(network.driver_opts ?? {}).filter(([option]) => option.endsWith(".mtu"));
   const [driver, driver_opts] = isBridge
-    ? ["overlay", Object.fromEntries(ofBridge)]
+    ? ["overlay", Object.fromEntries(mtuOptions)]
     : [network.driver, network.driver_opts];
   const config = ipam?.config?.map(({ subnet, gateway, ip_range, aux_addresses }) => ({
     ...(ip_range !== undefined && { IPRange: ip_range }),

@@ -1,19 +1,19 @@
 import type { TemplateContext } from "@creel/shared/task-template";
 import { expandTemplate } from "@creel/shared/task-template";
 
-const SAMPLE = {
+const SAMPLE_CONTEXT = {
   task: { id: "t", serviceId: "s", serviceName: "s", serviceLabels: {}, slot: 1 },
   nodeId: "n",
   node: { hostname: "n" },
 } as TemplateContext;
 
-/** A value in which nodes replace placeholders. Unless its `{{…}}` are such placeholders, it stays the text that it is. */
+/** Escapes `{{` in a value unless it is a valid task template, so that nodes treat it as literal text. */
 export function keepAsText(value: string): string {
   try {
-    expandTemplate(value, SAMPLE, "");
+    expandTemplate(value, SAMPLE_CONTEXT, "");
     return value;
   } catch {
-    // these are no placeholders of ours
+    // Not a valid task template.
     return value.replaceAll("{{", '{{"{{"}}');
   }
 }

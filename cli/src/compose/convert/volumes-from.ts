@@ -5,32 +5,34 @@ import { hasOneTask } from "../replicas.ts";
 import { sharedVolumeKey } from "./anonymous-volumes.ts";
 
 /**
- * Gives services the mounts of those in their `volumes_from`. Volumes without a name get one, so that they are shared, also with
- * `pre_start`, and their users run on one node. `imageVolumes`: the VOLUME paths of a service's image. `handedOn`: the
- * volume that has a service's data at a place so far.
+ * Resolves `volumes_from` by copying mounts between services. Anonymous volumes are named, so that they can be shared (also
+ * with `pre_start` jobs) and their services run on one node.
+ *
+ * `imageVolumes` returns the VOLUME paths of a service's image. `deployedVolume` returns the volume that currently holds a
+ * service's data at a mount target.
  */
 export function shareVolumes(
   model: Model,
   imageVolumes: (service: string) => string[],
-  handedOn: (service: string, target: string) => string | undefined,
+  deployedVolume: (service: string, target: string) => string | undefined,
 ): void {
   const { services } = model;
-  const done = new Set<string>();
-  const take = (key: string) => {
+  const visited = new Set<string>();
+  const inheritMounts = (key: string) => {
     const service = services[key]!;
-    if (done.has(key)) return;
-    done.add(key);
+    if (visited.has(key)) return;
+    visited.add(key);
     for (const entry of service.volumes_from ?? []) {
       const { service: other, readOnly } = volumesSource(entry, services);
-      take(other!);
+      inheritMounts(other!);
       const isFree = ({ target }: Mount) => !service.volumes?.some((own) => own.target === target);
-      const shared = named(other!)
+      const shared = nameVolumes(other!)
         .filter(isFree)
         .map((mount) => (readOnly ? { ...mount, read_only: true } : mount));
       service.volumes = [...(service.volumes ?? []), ...shared];
     }
   };
-  const named = (key: string): Mount[] => {
+  const nameVolumes = (key: string): Mount[] => {
     const service = services[key]!;
     const own = service.volumes ?? [];
     const ofImage = imageVolumes(key).filter((path) => !own.some(({ target }) => target === path));
@@ -38,14 +40,14 @@ export function shareVolumes(
       (mount) => {
         if (mount.type !== "volume" || mount.source !== undefined) return mount;
         const source = sharedVolumeKey(key, mount.target);
-        const name = handedOn(key, mount.target);
+        const name = deployedVolume(key, mount.target);
         model.volumes[source] ??= name ? { name, labels: { [ANONYMOUS_LABEL]: mount.target } } : {};
         return { ...mount, source };
       },
     );
     return service.volumes.filter(({ type }) => type !== "tmpfs");
   };
-  for (const key of Object.keys(services)) take(key);
+  for (const key of Object.keys(services)) inheritMounts(key);
   for (const [key, service] of Object.entries(services))
-    if (service.pre_start?.length && hasOneTask(service)) named(key);
+    if (service.pre_start?.length && hasOneTask(service)) nameVolumes(key);
 }

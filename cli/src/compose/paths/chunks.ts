@@ -2,9 +2,9 @@
 import { hash } from "node:crypto";
 
 const MIN_BYTES = 64 << 10;
-/** Each chunk is an entry of the managers' log, and a large one holds up their heartbeats. */
+/** Each chunk is a Raft log entry, and large entries delay heartbeats. */
 const MAX_BYTES = 512 << 10;
-/** A boundary is where so many bits of the hash are zero: on average 64 KiB after the minimum. */
+/** A chunk ends where this many top bits of the hash are zero: on average 64 KiB after the minimum. */
 const BOUNDARY_BITS = 16;
 
 let gear: Int32Array | undefined;
@@ -32,7 +32,7 @@ function firstBoundary(data: Buffer): number {
   return data.length;
 }
 
-/** Whether these values hold the data in chunks of a fixed size, as clients up to 0.4.0 send it. */
+/** Whether `ids` are the ids of `data` split into fixed-size chunks, as clients up to 0.4.0 send it. */
 export function isInFixedChunks(data: Buffer, ids: string[]): boolean {
   return (
     ids.length === Math.ceil(data.length / MAX_BYTES) &&

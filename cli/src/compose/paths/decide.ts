@@ -1,4 +1,5 @@
-// What each path of a stack is, and where.
+// Classifies each bind-mounted path as configuration, data or mixed, and chooses its storage: a path on the nodes, a volume, or
+// a copy per task. A path that already has data in the cluster keeps its location unless the user resets it.
 import { basename, dirname, posix } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
@@ -9,32 +10,31 @@ import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
 import type { MountedPath, Mounting } from "./mounted.ts";
 
-/** What a path is, and where. */
+/** The kind and location that were chosen for a path. */
 export interface Decision {
   mounted: MountedPath;
   record: RecordedPath;
-  /** The cluster has no data under it yet. */
+  /** The cluster has no data for this path yet. */
   isNew: boolean;
-  /** The folder with data that it is a part of. */
+  /** The enclosing data directory whose storage this path shares. */
   outer?: Decision;
-  /** It is not certain which node has its data. */
+  /** A warning, if it is uncertain which node has the data. */
   doubt?: string | undefined;
 }
 
-/** What the decisions go by. */
 export interface Facts {
   name: string;
   stack: Mounting;
   cluster: ClusterPaths;
   known: KnownData;
-  /** The paths that are to be decided anew, as they are shown. */
+  /** The `--reset-path` paths, in `shown` form. Their recorded location is ignored. */
   reset: string[];
 }
 
-/** Decides on a path, after the folders above it. Undefined for one that is not mounted and has no data. */
-export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]): Decision | undefined {
-  const isReset = facts.reset.includes(mounted.shown);
-  const known = isReset ? undefined : facts.known.find(mounted);
+/** Classifies a path. `earlier` must include its ancestors. Returns undefined if the path is not mounted and has no data. */
+export function decide(context: Facts, mounted: MountedPath, earlier: Decision[]): Decision | undefined {
+  const isReset = context.reset.includes(mounted.shown);
+  const known = isReset ? undefined : context.known.find(mounted);
   const outer = earlier.findLast(
     (each) =>
       each.record.Kind !== "configuration" &&
@@ -44,18 +44,18 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
   const root = outer?.outer ?? outer;
   if (known && !isFileInPlaceOfFolder(mounted, known)) {
     const isPart = known.Volume && known.Volume === root?.record.Volume;
-    return { mounted, record: confirmed(mounted, known), isNew: false, ...(isPart && { outer: root }) };
+    return { mounted, record: withDeclaredKind(mounted, known), isNew: false, ...(isPart && { outer: root }) };
   }
   if (mounted.uses.length === 0) return undefined;
-  // what the stack has sent as configuration does not vanish into a folder around it
+  // A path that was uploaded as configuration is not absorbed into an enclosing data directory.
   const staysCopy =
     !isReset &&
-    facts.cluster.partsOf(mounted.shown) &&
-    (!mounted.hasContent || kindOf(facts, mounted) === "configuration");
-  const part = outer && !staysCopy && partOf(facts, outer, mounted);
+    context.cluster.partsOf(mounted.shown) &&
+    (!mounted.hasContent || kindOf(context, mounted) === "configuration");
+  const part = outer && !staysCopy && locateInParent(context, outer, mounted);
   if (part) return { mounted, record: part, isNew: false, ...(root && { outer: root }) };
-  const record = { Path: mounted.shown, ...placeAnew(facts, mounted, isReset) };
-  const { ids, doubt } = chooseHolders(facts, mounted, record, isReset);
+  const record = { Path: mounted.shown, ...locateNewPath(context, mounted, isReset) };
+  const { ids, doubt } = chooseDataNodes(context, mounted, record, isReset);
   if (ids) record.NodeIDs = ids;
   return {
     doubt,
@@ -66,8 +66,9 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
 }
 
 /**
- * What a path without data is. A writable file that is deployed as a copy stays one, because a volume would tie running replicas to one
- * node. So does one of a one-off task, which gets no record, without which its volume would later count as data.
+ * The kind of a path that has no data yet. A writable file that is deployed as a copy stays a copy, because a volume would pin
+ * running replicas to one node. A one-off task's file is also a copy: its path is not recorded, so its volume would later be
+ * mistaken for data.
  */
 function kindOf({ cluster, reset }: Facts, mounted: MountedPath): RecordedPath["Kind"] {
   const kind = mounted.guess();
@@ -76,7 +77,10 @@ function kindOf({ cluster, reset }: Facts, mounted: MountedPath): RecordedPath["
   return isCopy || !cluster.Memory.Recording ? "configuration" : kind;
 }
 
-/** A file that was missing at first has become an empty folder, which is of no use. */
+/**
+ * Detects a configuration file that was missing in an earlier deployment, and was therefore created as a useless empty
+ * directory.
+ */
 function isFileInPlaceOfFolder(mounted: MountedPath, { Volume, Subpath }: RecordedPath): boolean {
   return Boolean(Volume) && !Subpath && mounted.uses.length > 0 && isConfigurationFile(mounted);
 }
@@ -90,8 +94,8 @@ function isConfigurationFile(mounted: MountedPath): boolean {
   }
 }
 
-/** Data stays what it is; the file can only make more of a folder data. */
-function confirmed({ declared, shown }: MountedPath, known: RecordedPath): RecordedPath {
+/** Applies `x-creel-kind` to a path with existing data. It can turn mixed into data, but never data into configuration. */
+function withDeclaredKind({ declared, shown }: MountedPath, known: RecordedPath): RecordedPath {
   if (declared === "configuration")
     throw new Error(
       `as configuration it would hide what tasks have written to ${known.Volume ? `volume ${known.Volume}` : known.NodePath}: to stop using that data, use --reset-path ${shown}`,
@@ -99,16 +103,16 @@ function confirmed({ declared, shown }: MountedPath, known: RecordedPath): Recor
   return declared ? { ...known, Kind: declared } : known;
 }
 
-/** The place of a path within a folder that has data; undefined if it needs one of its own. */
-function partOf(facts: Facts, outer: Decision, mounted: MountedPath): RecordedPath | undefined {
+/** The location of a path inside the storage of an enclosing data directory; undefined if it needs separate storage. */
+function locateInParent(context: Facts, outer: Decision, mounted: MountedPath): RecordedPath | undefined {
   const { Kind, Volume, Subpath, NodePath, NodeIDs } = outer.record;
   if (mounted.declared === "configuration") return undefined;
   if (isConfigurationFile(mounted)) {
     const isTracked = trackedFiles(dirname(mounted.path))?.includes(basename(mounted.path));
-    if (Kind === "mixed" ? kindOf(facts, mounted) !== "mixed" : isTracked && Volume) return undefined;
+    if (Kind === "mixed" ? kindOf(context, mounted) !== "mixed" : isTracked && Volume) return undefined;
   }
   const isData = Kind === "data" || mounted.guess() === "data";
-  // so that the image can prepare it, as it does with a volume
+  // Use a separate volume, so that the image can initialize it.
   if (outer.isNew && Kind === "mixed" && isData) return undefined;
   const within = pathWithin(outer.mounted.path, mounted.path) ?? "";
   const place = NodePath
@@ -117,36 +121,37 @@ function partOf(facts: Facts, outer: Decision, mounted: MountedPath): RecordedPa
   return { Path: mounted.shown, Kind: isData ? "data" : "mixed", ...place };
 }
 
-function placeAnew(facts: Facts, mounted: MountedPath, isReset: boolean): Omit<RecordedPath, "Path"> {
-  const { name, stack, cluster, known } = facts;
+/** Chooses the kind and location of a path without known data. The first matching rule wins; existing node paths come first. */
+function locateNewPath(context: Facts, mounted: MountedPath, isReset: boolean): Omit<RecordedPath, "Path"> {
+  const { name, stack, cluster, known } = context;
   const { path, shown, uses, isLocal } = mounted;
-  const asked = cluster.Nodes.filter(({ Paths }) => Paths);
+  const respondingNodes = cluster.Nodes.filter(({ Paths }) => Paths);
   const nodesWith = (wanted: string) =>
-    asked.filter(({ Paths }) => Paths?.includes(wanted)).map(({ ID }) => ID);
-  const having = nodesWith(path);
+    respondingNodes.filter(({ Paths }) => Paths?.includes(wanted)).map(({ ID }) => ID);
+  const nodesWithPath = nodesWith(path);
   const onNodes = (NodePath: string, ids: string[]) => ({
     Kind: isDataOnNodes(mounted) ? ("data" as const) : ("configuration" as const),
     NodePath,
     NodeIDs: ids.length === cluster.Nodes.length ? [] : ids,
   });
-  const mayExist = having.length > 0 || asked.length < cluster.Nodes.length || cluster.Limited;
+  const mayExist = nodesWithPath.length > 0 || respondingNodes.length < cluster.Nodes.length || cluster.Limited;
   const isBound = cluster.mountsOf().some(({ Type, Source }) => Type === "bind" && Source === path);
-  if (isBound && mayExist && !(isReset && isLocal && having.length === 0))
-    return onNodes(path, [...having, ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID)]);
+  if (isBound && mayExist && !(isReset && isLocal && nodesWithPath.length === 0))
+    return onNodes(path, [...nodesWithPath, ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID)]);
 
-  const other = isReset ? undefined : known.ofOtherCopy(mounted);
-  const lacksIt = !mounted.hasContent && !cluster.partsOf(shown);
-  if (other && (lacksIt || isDataOnNodes(mounted)))
-    return onNodes(other, known.recordOf(mounted)?.NodeIDs ?? []);
+  const otherCheckoutPath = isReset ? undefined : known.ofOtherCopy(mounted);
+  const hasNoFiles = !mounted.hasContent && !cluster.partsOf(shown);
+  if (otherCheckoutPath && (hasNoFiles || isDataOnNodes(mounted)))
+    return onNodes(otherCheckoutPath, known.recordOf(mounted)?.NodeIDs ?? []);
   const isEverywhere =
-    having.length === asked.length && !(isLocal && cluster.partsOf(shown) && !mounted.hasContent);
+    nodesWithPath.length === respondingNodes.length && !(isLocal && cluster.partsOf(shown) && !mounted.hasContent);
   if (isEverywhere || /\.sock$|^\/(dev|proc|sys)\//.test(path) || (cluster.Limited && !isLocal))
-    return onNodes(path, having);
-  if (having.length > 0 && (isDataOnNodes(mounted) || lacksIt)) return onNodes(path, having);
-  if (mounted.maySend && mounted.local === "other") return onNodes(path, having);
+    return onNodes(path, nodesWithPath);
+  if (nodesWithPath.length > 0 && (isDataOnNodes(mounted) || hasNoFiles)) return onNodes(path, nodesWithPath);
+  if (mounted.maySend && mounted.local === "other") return onNodes(path, nodesWithPath);
 
   const isMissing = mounted.maySend ? mounted.local === "nothing" : !mounted.hasContent;
-  // configuration that an earlier client has sent
+  // Configuration that an earlier deployment uploaded, and that this machine lacks.
   if (!mounted.hasContent && cluster.partsOf(shown) && !isReset && mounted.declared !== "data") {
     const isFile =
       cluster.Memory.Sent.find(({ Source }) => Source === shown)?.Entries[0]?.Digest !== "folder";
@@ -161,7 +166,7 @@ function placeAnew(facts: Facts, mounted: MountedPath, isReset: boolean): Omit<R
   }
   if (isMissing && uses.every(({ mount }) => mount.bind?.create_host_path === false))
     throw new Error("it does not exist on this machine or on any node, and create_host_path is false");
-  const Kind = kindOf(facts, mounted);
+  const Kind = kindOf(context, mounted);
   if (Kind === "configuration" && !isMissing) return { Kind };
   if (mounted.declared === "configuration")
     throw new Error("it is configuration, but this machine does not have it");
@@ -170,7 +175,7 @@ function placeAnew(facts: Facts, mounted: MountedPath, isReset: boolean): Omit<R
   return { Kind: mounted.isWritten ? "data" : Kind, Volume: volumeName(name, shown) };
 }
 
-/** Nothing is sent to a folder of a node, so all that tasks can write to there is data. */
+/** Whether a node path counts as data. Nothing is uploaded to node paths, so they are never mixed. */
 function isDataOnNodes(mounted: MountedPath): boolean {
   if (mounted.declared) return mounted.declared === "data";
   return (
@@ -178,8 +183,11 @@ function isDataOnNodes(mounted: MountedPath): boolean {
   );
 }
 
-/** A path that is deployed on all nodes which have it stays so. A reset is how a user leaves the node with the files. */
-function chooseHolders(
+/**
+ * Narrows a node path to the nodes that have its files. Skipped if the path is already deployed without such a restriction, and
+ * on a reset, which is how a user moves off those nodes.
+ */
+function chooseDataNodes(
   { stack, cluster, known }: Facts,
   mounted: MountedPath,
   { NodePath }: RecordedPath,

@@ -1,9 +1,9 @@
-// What git knows of the project. Without git or a repository, it knows nothing.
+// Queries the project's git repository. Without git or a repository, the results are empty or undefined.
 import { spawnSync } from "node:child_process";
 import { debug } from "../../debug.ts";
 
 const TIMEOUT_MS = 10_000;
-const FOLDER = ", folder ";
+const SUBDIRECTORY_SEPARATOR = ", folder ";
 
 function git(folder: string, args: string[], input = ""): string | undefined {
   const options = { cwd: folder, input, encoding: "utf8", timeout: TIMEOUT_MS, maxBuffer: 64 << 20 } as const;
@@ -12,22 +12,22 @@ function git(folder: string, args: string[], input = ""): string | undefined {
   return status === 0 ? stdout : undefined;
 }
 
-const listOf = (text: string) => text.split("\0").filter((path) => path !== "");
+const splitOnNul = (text: string) => text.split("\0").filter((path) => path !== "");
 
-/** The files in a folder that git has, by their paths from there; undefined outside of a repository. */
+/** The tracked files in a directory, relative to it; undefined outside a repository. */
 export function trackedFiles(folder: string): string[] | undefined {
   const found = git(folder, ["ls-files", "-z", "--recurse-submodules"]);
-  return found === undefined ? undefined : listOf(found);
+  return found === undefined ? undefined : splitOnNul(found);
 }
 
-/** Those of these paths in a folder that git is told to ignore. */
+/** The subset of `paths` (relative to `folder`) that git ignores. */
 export function ignoredFiles(folder: string, paths: string[]): string[] {
   return paths.length === 0
     ? []
-    : listOf(git(folder, ["check-ignore", "-z", "--stdin"], paths.join("\0")) ?? "");
+    : splitOnNul(git(folder, ["check-ignore", "-z", "--stdin"], paths.join("\0")) ?? "");
 }
 
-/** `host/team/repository`, the same for SSH and HTTPS and without credentials, and then the folder within it. */
+/** Identifies a project as `host/team/repository` (the same for SSH and HTTPS, without credentials) plus its subdirectory. */
 export function repositoryOf(folder: string): string | undefined {
   const url = git(folder, ["config", "--get", "remote.origin.url"])?.trim();
   if (!url) return undefined;
@@ -37,10 +37,10 @@ export function repositoryOf(folder: string): string | undefined {
     .replace(/:(\d+\/|\/)?/, "/")
     .replace(/(\.git)?\/?$/, "");
   const within = git(folder, ["rev-parse", "--show-prefix"])?.trim().replace(/\/$/, "");
-  return within ? `${name}${FOLDER}${within}` : name;
+  return within ? `${name}${SUBDIRECTORY_SEPARATOR}${within}` : name;
 }
 
-/** The root of the checkout that a folder is in, the folder's path from there, and the branch that others are merged into. */
+/** The root of the checkout that contains `folder`, the folder's relative path, and the default branch. */
 export function checkoutOf(
   folder: string,
 ): { root: string; within: string; mainBranch: string | undefined } | undefined {
@@ -58,8 +58,8 @@ export function checkoutOf(
   };
 }
 
-/** The two parts of what {@link repositoryOf} returns. */
+/** Splits a result of {@link repositoryOf} into repository and subdirectory. */
 export function splitRepository(text: string): { name: string; within: string } {
-  const [name = "", ...within] = text.split(FOLDER);
-  return { name, within: within.join(FOLDER) };
+  const [name = "", ...within] = text.split(SUBDIRECTORY_SEPARATOR);
+  return { name, within: within.join(SUBDIRECTORY_SEPARATOR) };
 }

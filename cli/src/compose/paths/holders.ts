@@ -1,17 +1,18 @@
-// Which of several nodes with a path has its data. Docker creates a missing bind source, so empty ones are common.
+// Finds the nodes with the data of a path that exists on several. Docker creates missing bind sources, so empty copies are
+// common.
 
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { isSystemPath } from "@creel/shared/data-files";
 import { policyOfService } from "../../policy.ts";
 import type { MountedPath, Mounting } from "./mounted.ts";
 
-/** The nodes that count for a path, and what the user should know if that is not certain. */
+/** The eligible nodes, and a warning (`doubt`) if the choice is ambiguous. */
 export interface Holders {
   ids: string[];
   doubt?: string;
 }
 
-/** `nodes`: those that have the path. */
+/** Of the `nodes` that have the path, drops those where it is empty, unless the services control their own placement. */
 export function holdersOf(
   { path, shown, uses, isLocal, isWritten }: MountedPath,
   { model }: Mounting,
@@ -20,7 +21,7 @@ export function holdersOf(
   const ids = nodes.map(({ ID }) => ID);
   const services = uses.map(({ service }) => model.services[service]).filter((each) => each !== undefined);
   const constraints = services.flatMap(({ deploy }) => deploy?.placement?.constraints ?? []);
-  const usesEachNodes = services.some(
+  const usesPerNodeData = services.some(
     ({ deploy }) =>
       deploy?.mode?.startsWith("global") ||
       deploy?.placement?.max_replicas_per_node ||
@@ -31,15 +32,15 @@ export function holdersOf(
   if (
     contents.size < 2 ||
     contents.has(undefined) ||
-    usesEachNodes ||
+    usesPerNodeData ||
     isPinned ||
     (!isLocal && isSystemPath(path))
   )
     return { ids };
-  const filled = nodes.filter(({ Contents }) => Contents?.[path]);
-  const names = filled.map(({ Hostname }) => Hostname).join(", ");
+  const nonEmpty = nodes.filter(({ Contents }) => Contents?.[path]);
+  const names = nonEmpty.map(({ Hostname }) => Hostname).join(", ");
   const advice = "To choose the node, add the constraint node.hostname==NAME under deploy.placement";
-  // the user's constraints may mean a node on which it is empty
+  // The user's constraints may deliberately select a node where the path is empty.
   if (constraints.length > 0 && contents.has(""))
     return {
       ids,
@@ -47,7 +48,7 @@ export function holdersOf(
     };
   contents.delete("");
   return {
-    ids: filled.map(({ ID }) => ID),
+    ids: nonEmpty.map(({ ID }) => ID),
     ...(contents.size > 1 &&
       isWritten && {
         doubt: `${names} each have their own files in ${shown}, and a task gets those of only one. ${advice}`,

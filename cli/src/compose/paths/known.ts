@@ -1,4 +1,4 @@
-// The data that a stack has already: by its record, or else by the names and mounts that earlier releases have given it.
+// Locates a stack's existing data: from its path records, or else from the volume names and mounts of earlier releases.
 
 import { createHash } from "node:crypto";
 import { homedir } from "node:os";
@@ -22,19 +22,19 @@ export interface DeployedMount {
   VolumeOptions?: { Labels?: Record<string, string> | null } | null;
 }
 
-/** What the cluster has, and what the stack's services mount now. */
+/** The cluster's paths and volumes, and the current mounts of the stack's services. */
 export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Memory"> {
-  /** The user is told only of the paths that were granted to them. */
+  /** The user's role can see only granted paths. */
   Limited?: boolean;
-  /** Of a service by its key, or of all. */
+  /** The mounts of the service with this compose key, or of all services. */
   mountsOf(service?: string): DeployedMount[];
-  /** The values with the files that a service has of a path. */
+  /** The chunk ids of a path's deployed files. */
   partsOf(shown: string): string[] | undefined;
-  /** Whether a service can write to what was sent of a path. */
+  /** Whether a service mounts the path's uploaded files read-write. */
   isSentWritable?(shown: string): boolean;
 }
 
-/** The name of the volume for a path. That of one with sent files has them in {@link SENT_SUBPATH}. */
+/** The name of the volume that backs a path. Uploaded files (`isSent`) are in its {@link SENT_SUBPATH}. */
 export function volumeName(stack: string, shown: string, isSent = false): string {
   const slug =
     shown
@@ -45,7 +45,6 @@ export function volumeName(stack: string, shown: string, isSent = false): string
   return `${stack}_${slug}-${hash}${isSent ? "-sent" : ""}`;
 }
 
-/** Finds the places of a stack's data. */
 export class KnownData {
   readonly #name: string;
   readonly #stack: Mounting;
@@ -66,7 +65,7 @@ export class KnownData {
     );
   }
 
-  /** The paths that may have data although the files do not mount them: earlier ones, and the folders above those that they do. */
+  /** Unmounted paths that may still have data: previously mounted paths, and ancestors of the mounted ones. */
   otherPaths(mounted: MountedPath[]): MountedPath[] {
     const { folder } = this.#stack;
     const labelled = this.#cluster
@@ -78,10 +77,10 @@ export class KnownData {
       .map(
         (shown) => new MountedPath(this.#stack, resolve(folder, shown.replace(/^~/, homedir())), [], shown),
       );
-    const above = (path: string): string[] =>
-      dirname(path) === path ? [] : [dirname(path), ...above(dirname(path))];
+    const ancestorsOf = (path: string): string[] =>
+      dirname(path) === path ? [] : [dirname(path), ...ancestorsOf(dirname(path))];
     const parents = mounted.flatMap(({ path, isLocal }) =>
-      above(path)
+      ancestorsOf(path)
         .filter((each) => !isLocal || pathWithin(folder, each) !== undefined)
         .map((each) => new MountedPath(this.#stack, each, [])),
     );
@@ -89,7 +88,7 @@ export class KnownData {
     return [...byPath.values()].filter(({ path }) => !mounted.some((each) => each.path === path));
   }
 
-  /** The entry of the stack's record, whatever its kind. */
+  /** The stored record of a path, of any kind. */
   recordOf({ shown, path, isAbsolute }: MountedPath): RecordedPath | undefined {
     const isSame = ({ Path, Absolute, NodePath }: RecordedPath) => [Path, Absolute, NodePath].includes(path);
     const moved = this.#moved.get(path);
@@ -106,10 +105,10 @@ export class KnownData {
     if (record && record.Kind !== "configuration") return record;
     if (record && (mounted.declared === "configuration" || (!mounted.isWritten && !mounted.declared)))
       return undefined;
-    return this.#inVolume(mounted);
+    return this.#findInVolume(mounted);
   }
 
-  /** The folder of the nodes that a deployment from another copy of the project has mounted in this one's place. */
+  /** The node path that a deployment from another checkout of the project mounted for this path. */
   ofOtherCopy(mounted: MountedPath): string | undefined {
     const { uses, path, isLocal } = mounted;
     const record = this.recordOf(mounted);
@@ -125,7 +124,7 @@ export class KnownData {
       .find((source) => source !== path && posix.basename(source) === basename(path) && isFree(source));
   }
 
-  #inVolume(mounted: MountedPath): RecordedPath | undefined {
+  #findInVolume(mounted: MountedPath): RecordedPath | undefined {
     const { shown: Path, isWritten, uses } = mounted;
     const { Volumes, Memory, mountsOf } = this.#cluster;
     const [sent, created] = [volumeName(this.#name, Path, true), volumeName(this.#name, Path)];
@@ -136,7 +135,7 @@ export class KnownData {
       const isData = listing ? hasOnlyData(listing) : mounted.hasContent && mounted.isLocalFile;
       return { Path, Kind: isData ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
     }
-    // one that was only ever read is empty
+    // A volume that was only ever mounted read-only is empty.
     const mayHaveData =
       isWritten || uses.length === 0 || mountsOfVolume(created).some(({ ReadOnly }) => !ReadOnly);
     return (isUsed(created) || Volumes.includes(created)) && mayHaveData
@@ -145,7 +144,7 @@ export class KnownData {
   }
 }
 
-/** Whether what was sent into a volume is a single file, or a folder with nothing but databases and the like. */
+/** Whether the upload was a single file, or a directory of only data files such as databases. */
 function hasOnlyData({ Entries, Kept }: SentListing): boolean {
   const files = Entries.filter(({ Path, Digest }) => Digest !== "folder" && !isPlaceholder(Path));
   return (

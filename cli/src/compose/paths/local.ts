@@ -1,4 +1,4 @@
-// What the client has at a path.
+// Inspects and reads the client's local files for bind mounts.
 
 import { isUtf8 } from "node:buffer";
 import {
@@ -18,19 +18,18 @@ import { invalid } from "@creel/shared/errors";
 import type { TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES } from "@creel/shared/stack";
 
-/** What the client has at a path. An `empty folder` has at most placeholders. */
+/** The type of a local path. An `empty folder` may contain placeholders such as `.gitkeep`. */
 export type LocalKind = "nothing" | "file" | "empty file" | "folder" | "empty folder" | "other";
 
-/** What is left of the limits for the files of one stack. */
+/** The remaining upload quota of a stack. */
 export interface Budget {
   bytes: number;
   files: number;
 }
 
-/** The limits for the files of one stack. */
 export const newBudget = (): Budget => ({ bytes: MAX_SENT_BYTES, files: MAX_SENT_FILES });
 
-/** What this machine has at a path, or at the end of a link there. */
+/** The type of a local path, following symlinks. */
 export function localKind(path: string): LocalKind {
   let stats: Stats;
   try {
@@ -44,7 +43,7 @@ export function localKind(path: string): LocalKind {
   return readdirSync(path).every(isPlaceholder) ? "empty folder" : "folder";
 }
 
-/** A relative path with slashes; undefined unless `path` is within `folder`, or is it. */
+/** `path` relative to `folder`, with forward slashes: empty if they are equal, undefined if it is outside. */
 export function pathWithin(folder: string, path: string): string | undefined {
   const found = relative(folder, path);
   return found === ".." || found.startsWith(`..${sep}`) || isAbsolute(found)
@@ -52,7 +51,7 @@ export function pathWithin(folder: string, path: string): string | undefined {
     : found.split(sep).join("/");
 }
 
-/** Whether a file is a database or the like. Only its start is read. */
+/** Whether a file is a data file, such as a database, judging by its name and first bytes. */
 export function isLocalData(path: string): boolean {
   if (isDataFile(path, undefined)) return true;
   const start = Buffer.alloc(DATA_START_BYTES);
@@ -65,10 +64,10 @@ export function isLocalData(path: string): boolean {
   return isDataFile(path, start);
 }
 
-/** What {@link walk} does with a path within its root: goes on, or leaves it out with all that is in it. */
+/** The callback of {@link walk}. Returning false skips a directory's contents. */
 type Visit = (name: string, path: string, stats: Stats) => boolean;
 
-/** Visits a file or folder and what is in it, parents first, without `.git`. */
+/** Walks a tree in sorted order, parents first, skipping `.git`. */
 function walk(root: string, visit: Visit, path = root, stats = statSync(root)): void {
   if (!visit(pathWithin(root, path) ?? "", path, stats) || !stats.isDirectory()) return;
   const names = readdirSync(path, "buffer");
@@ -78,7 +77,7 @@ function walk(root: string, visit: Visit, path = root, stats = statSync(root)): 
     if (child !== ".git") walk(root, visit, join(path, child), lstatSync(join(path, child)));
 }
 
-/** The databases and the like in a folder, and whether it has other files than these and placeholders. */
+/** Finds data files and database directories in a tree. `hasMore` is true if it also has other files, placeholders aside. */
 export function findData(
   root: string,
   isSkipped: (name: string) => boolean,
@@ -86,7 +85,7 @@ export function findData(
   const found = { data: [] as string[], hasMore: false };
   let count = 0;
   walk(root, (name, path, stats) => {
-    // more cannot be sent
+    // Stop early in trees that are too large to upload anyway.
     if (isSkipped(name) || ++count > 2 * MAX_SENT_FILES) return false;
     const isData = stats.isDirectory()
       ? isDatabaseFolder(readdirSync(path))
@@ -104,41 +103,43 @@ export function findData(
  */
 export function readTree(root: string, isSkipped: (name: string) => boolean, budget: Budget): TreeEntry[] {
   const entries: TreeEntry[] = [];
-  const left = { ...budget };
+  const remaining = { ...budget };
   walk(root, (name, path, stats) => {
     if (isSkipped(name)) return false;
-    left.bytes -= stats.isFile() ? stats.size : 0;
-    if (left.bytes < 0 || --left.files < 0)
+    remaining.bytes -= stats.isFile() ? stats.size : 0;
+    if (remaining.bytes < 0 || --remaining.files < 0)
       throw invalid(
         `it is too large to send: the limit for a stack is ${MAX_SENT_BYTES >> 20} MiB and ${MAX_SENT_FILES} files`,
       );
     const add = (type: string, mode: number, data: Buffer) =>
       entries.push({ path: name, type, mode, data, tracked: false });
     if (stats.isSymbolicLink()) add("link", 0o777, Buffer.from(linkWithin(root, path)));
-    else if (stats.isDirectory()) add("folder", isOpen(stats) ? 0o777 : 0o755, Buffer.alloc(0));
+    else if (stats.isDirectory()) add("folder", isWorldWritable(stats) ? 0o777 : 0o755, Buffer.alloc(0));
     else if (stats.isFile()) {
       const data = readFileSync(path);
       add("file", modeOf(path, stats, data), data);
     }
     return true;
   });
-  Object.assign(budget, left);
+  Object.assign(budget, remaining);
   return entries;
 }
 
 const HAS_MODES = process.platform !== "win32";
-const isOpen = ({ mode }: Stats) => HAS_MODES && (mode & 0o002) !== 0;
+const isWorldWritable = ({ mode }: Stats) => HAS_MODES && (mode & 0o002) !== 0;
 
-/** Readable for any user, since many programs give up the container's; but programs refuse keys that others can read. */
+/**
+ * Files become world-readable, since many programs drop privileges. Private keys do not, because programs reject readable keys.
+ */
 function modeOf(path: string, stats: Stats, data: Buffer): number {
   const isPrivate = HAS_MODES && (stats.mode & 0o077) === 0;
   if (isPrivate && (data.length === 0 || data.includes("PRIVATE KEY") || /(acme\.json|pgpass)$/.test(path)))
     return 0o600;
-  const isProgram = HAS_MODES ? (stats.mode & 0o100) !== 0 : data.subarray(0, 2).toString() === "#!";
-  return (isProgram ? 0o755 : 0o644) | (isOpen(stats) ? 0o022 : 0);
+  const isExecutable = HAS_MODES ? (stats.mode & 0o100) !== 0 : data.subarray(0, 2).toString() === "#!";
+  return (isExecutable ? 0o755 : 0o644) | (isWorldWritable(stats) ? 0o022 : 0);
 }
 
-/** The target of a link, as a relative path. */
+/** The relative target of a symlink. Throws if it points outside `root`. */
 function linkWithin(root: string, path: string): string {
   const target = readlinkSync(path);
   const end = resolve(dirname(path), target);

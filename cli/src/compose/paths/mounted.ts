@@ -5,11 +5,11 @@ import type { Model, Mount } from "../model.ts";
 import { trackedFiles } from "./git.ts";
 import { findData, isLocalData, type LocalKind, localKind, pathWithin } from "./local.ts";
 
-/** The keys of a mount with which the file says what its path is, and that it is not to be sent. */
+/** Mount extension keys that declare a path's kind, and disable its upload. */
 export const KIND_KEY = "x-creel-kind";
 export const SEND_KEY = "x-creel-send";
 
-/** What the places of paths depend on: the services' mounts, and the folder of their project. */
+/** The part of a loaded stack that is needed to resolve bind mounts. */
 export interface Mounting extends Pick<LoadedStack, "folder" | "localPaths" | "positions"> {
   model: Pick<Model, "services">;
 }
@@ -34,16 +34,16 @@ export function boundPaths({ model }: Mounting): Map<string, Use[]> {
   return found;
 }
 
-/** A path as the file and this machine have it. The machine is only looked at when that is asked for. */
+/** A bind mount source, as the compose file and the local disk describe it. The disk is read lazily. */
 export class MountedPath {
-  /** On this machine. */
+  /** The absolute path on this machine. */
   readonly path: string;
-  /** The same on every client. */
+  /** The portable form, such as `./data`, which is the same on every client. Used in records and messages. */
   readonly shown: string;
   readonly uses: Use[];
-  /** Whether it is named from the project or the home folder: only then the client's is meant. */
+  /** Whether the path is project- or home-relative. Only such paths refer to the client's files. */
   readonly isLocal: boolean;
-  /** Whether the file has it as an absolute path. */
+  /** Whether the compose file writes it as an absolute path. */
   readonly isAbsolute: boolean;
   readonly isWritten: boolean;
   readonly #stack: Mounting;
@@ -71,7 +71,7 @@ export class MountedPath {
     return this.local === "file" || this.local === "empty file";
   }
 
-  /** Whether this machine has files there. One that it may not look into has. */
+  /** Whether the path has local files. An unreadable path is assumed to have some. */
   get hasContent(): boolean {
     try {
       return this.isLocalFile || this.local === "folder";
@@ -81,9 +81,9 @@ export class MountedPath {
     }
   }
 
-  /** What the file says that it is. Throws if that is no kind, or its mounts disagree. */
+  /** The kind that the compose file declares. Throws if it is invalid or the path's mounts disagree. */
   get declared(): "data" | "configuration" | undefined {
-    const [kind, other] = new Set(this.#values(KIND_KEY));
+    const [kind, other] = new Set(this.#extensionValues(KIND_KEY));
     if (other !== undefined) throw new Error(`its mounts have different values of ${KIND_KEY}`);
     if (kind === "configuration" && !this.maySend)
       throw new Error(`configuration has to be sent: leave out ${SEND_KEY}`);
@@ -93,13 +93,13 @@ export class MountedPath {
   }
 
   get maySend(): boolean {
-    const values = this.#values(SEND_KEY);
+    const values = this.#extensionValues(SEND_KEY);
     if (values.some((value) => value !== "true" && value !== "false"))
       throw new Error(`${SEND_KEY} must be true or false`);
     return !values.includes("false");
   }
 
-  /** What it is, if the stack has no record of it. */
+  /** Infers the kind of a path that has no record. */
   guess(): "data" | "configuration" | "mixed" {
     if (this.declared) return this.declared;
     if (!this.isWritten || (!this.isLocal && isSystemPath(this.path))) return "configuration";
@@ -108,18 +108,18 @@ export class MountedPath {
     if (this.local !== "folder") return "data";
     const tracked = trackedFiles(this.path);
     if (tracked?.some((name) => !isPlaceholder(name))) return "mixed";
-    // git keeps the folder, but none of what is in it
+    // Git tracks only placeholders here, so the contents are data.
     if (tracked?.length) return "data";
     const { data, hasMore } = findData(this.path, (name) => this.isCovered(name));
     return data.length > 0 && !hasMore ? "data" : "mixed";
   }
 
-  /** Whether it is within that folder, and not the folder itself. A node's root folder has nothing of the stack. */
+  /** Whether this path is strictly inside `folder`. A node's system directories, such as `/`, never count as parents. */
   isWithin(folder: MountedPath): boolean {
     return Boolean(pathWithin(folder.path, this.path)) && (folder.isLocal || !isSystemPath(folder.path));
   }
 
-  /** Whether none of its users would see this path within it, since each mounts something else there. */
+  /** Whether every service that mounts this path shadows the subpath `name` with another mount. */
   isCovered(name: string): boolean {
     const covers = ({ service, mount }: Use) =>
       this.#stack.model.services[service]?.volumes?.some(
@@ -128,7 +128,7 @@ export class MountedPath {
     return name !== "" && this.uses.length > 0 && this.uses.every(covers);
   }
 
-  #values(key: string): string[] {
+  #extensionValues(key: string): string[] {
     return this.uses.flatMap(({ mount }) => (key in mount ? String(Reflect.get(mount, key)) : []));
   }
 }

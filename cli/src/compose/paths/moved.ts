@@ -4,14 +4,14 @@ import { posix, resolve } from "node:path";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import { repositoryOf, splitRepository } from "./git.ts";
 
-/** Where the last deployment's compose file was, as a folder of this machine; undefined if that cannot be known. */
+/** The local directory that corresponds to the last deployment's project directory; undefined if unknown. */
 export function lastFolder(last: StackSource | undefined, folder: string): string | undefined {
   if (!last) return undefined;
-  const own = last.Repository && repositoryOf(folder);
-  if (last.Repository && own) {
-    const [was, is] = [splitRepository(last.Repository), splitRepository(own)];
-    return was.name === is.name
-      ? resolve(folder, posix.relative(`/${is.within}`, `/${was.within}`))
+  const repository = last.Repository && repositoryOf(folder);
+  if (last.Repository && repository) {
+    const [previous, current] = [splitRepository(last.Repository), splitRepository(repository)];
+    return previous.name === current.name
+      ? resolve(folder, posix.relative(`/${current.within}`, `/${previous.within}`))
       : undefined;
   }
   const host = `${hostname()}:`;

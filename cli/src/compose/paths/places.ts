@@ -1,3 +1,5 @@
+// Resolves a stack's bind mounts for a cluster: classifies each path (decide.ts), and collects the files to upload (send.ts).
+
 import { posix, resolve } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { invalid } from "@creel/shared/errors";
@@ -11,33 +13,33 @@ import { type DataNotice, type Sending, type SendOptions, sendingOf, WouldDestro
 
 const CANNOT_SEND = `put it into the image, or onto the nodes; if it is data, give its mount ${SEND_KEY}: false`;
 
-/** Where the tasks get a path from that the compose file mounts, or that is within one. */
+/** How tasks get a bind-mounted path, or a data path nested in one. */
 export interface Place extends Sending {
-  /** The path, the same on every client. */
+  /** The portable form of the path, the same on every client. */
   shown: string;
   record: RecordedPath;
   /** The keys of the services that mount it. */
   users: string[];
   kind: "nodes" | "sent" | "created";
-  /** The path that its volume and its files are for: its own, or that of the folder that it is a part of. */
+  /** The path that owns the volume and the files: this one, or the enclosing data directory. */
   root: string;
-  /** Whether the stack has to remember it. */
+  /** Whether the path needs its own entry in the stack's records. */
   isRecorded: boolean;
-  /** The record has it as something else, and is to forget that. */
+  /** The path's previous record must be discarded. */
   isReset: boolean;
   /** A node creates it as a folder if it is missing. */
   isCreated: boolean;
   constraints: string[];
 }
 
-/** What the user has said of paths, and which services are deployed; by default all. */
+/** `--overwrite`, `--reset-path`, and the keys of the services to deploy (default: all). */
 export interface PlaceOptions {
   overwrite?: string[] | undefined;
   resetPath?: string[] | undefined;
   keys?: string[];
 }
 
-/** Decides for each path what it is and where, and reads what has to be sent. Throws one error with all problems. */
+/** Resolves the paths, keyed by absolute local path, and reads the files to upload. Throws one error with all problems. */
 export function placePaths(
   name: string,
   stack: Mounting,
@@ -52,7 +54,7 @@ export function placePaths(
   };
   const known = new KnownData(name, stack, cluster);
   const mounted = [...boundPaths(stack)].map(([path, uses]) => new MountedPath(stack, path, uses));
-  // folders before what is in them
+  // Parents before children.
   const all = [...mounted, ...known.otherPaths(mounted)].sort(
     (a, b) => a.path.length - b.path.length || (a.path < b.path ? -1 : 1),
   );
@@ -72,15 +74,15 @@ export function placePaths(
 
   const options: SendOptions = { cluster, budget: newBudget(), decisions, overwrite };
   const needed = neededBy(decisions, isDeployed);
-  const sendings = new Map<Decision, Sending>();
+  const uploads = new Map<Decision, Sending>();
   for (const root of decisions.filter((each) => needed.has(each) && !each.outer && !each.record.NodePath)) {
     try {
-      sendings.set(root, sendingOf(root, options));
+      uploads.set(root, sendingOf(root, options));
     } catch (error) {
-      const having = cluster.Nodes.filter(({ Paths }) => Paths?.includes(root.mounted.path));
-      // configuration that cannot be sent, but that nodes have
-      if (!root.record.Volume && having.length > 0)
-        root.record = { ...root.record, NodePath: root.mounted.path, NodeIDs: having.map(({ ID }) => ID) };
+      const nodesWithPath = cluster.Nodes.filter(({ Paths }) => Paths?.includes(root.mounted.path));
+      // If configuration cannot be uploaded, fall back to the nodes that have the path.
+      if (!root.record.Volume && nodesWithPath.length > 0)
+        root.record = { ...root.record, NodePath: root.mounted.path, NodeIDs: nodesWithPath.map(({ ID }) => ID) };
       else report(root.mounted, error, error instanceof WouldDestroy ? "" : CANNOT_SEND);
     }
   }
@@ -91,12 +93,12 @@ export function placePaths(
   return new Map(
     [...needed].map((each) => [
       each.mounted.path,
-      { ...placeOf(each, sendings, cluster), isReset: isReset(each) },
+      { ...toResolvedPath(each, uploads, cluster), isReset: isReset(each) },
     ]),
   );
 }
 
-/** The paths that the deployed services mount, the folders that these are parts of, and the data within them. */
+/** The paths that the deployed services mount, their enclosing data directories, and data paths nested in them. */
 function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => boolean): Set<Decision> {
   const used = decisions.filter(({ mounted }) => isDeployed(mounted));
   const inner = decisions.filter(
@@ -108,7 +110,7 @@ function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => b
   return new Set([...used, ...used.flatMap(({ outer }) => outer ?? []), ...inner]);
 }
 
-/** The path that the value of an option means: as the file has it, or from the working directory. */
+/** Resolves an option's value to a mounted path. It may be relative to the project or to the working directory. */
 function pathNamed(text: string, { folder }: Mounting, all: MountedPath[]): string {
   const at = (path: string) => all.find((each) => each.path === path);
   const found = all.find(({ shown }) => shown === text) ?? at(resolve(folder, text)) ?? at(resolve(text));
@@ -120,9 +122,9 @@ function pathNamed(text: string, { folder }: Mounting, all: MountedPath[]): stri
   throw invalid(`the stack does not mount ${text}${hint && `; ${hint}`}`);
 }
 
-function placeOf(
+function toResolvedPath(
   decision: Decision,
-  sendings: Map<Decision, Sending>,
+  uploads: Map<Decision, Sending>,
   cluster: ClusterPaths,
 ): Omit<Place, "isReset"> {
   const { mounted, record, outer } = decision;
@@ -134,27 +136,27 @@ function placeOf(
     isRecorded: !outer || record.Kind !== outer.record.Kind,
     isCreated: outer !== undefined && !(mounted.hasContent && mounted.isLocalFile),
   };
-  const sending = sendings.get(outer ?? decision);
-  if (!sending) return { ...base, kind: "nodes", files: [], ...onNodes(decision, cluster, base.isCreated) };
+  const upload = uploads.get(outer ?? decision);
+  if (!upload) return { ...base, kind: "nodes", files: [], ...resolveNodePath(decision, cluster, base.isCreated) };
   const kind = record.Volume && !(outer ?? decision).record.Subpath ? "created" : "sent";
   const part = outer && {
     note: `is a part of ${outer.mounted.shown}, in volume ${record.Volume}`,
     notices: [],
   };
-  return { ...base, kind, constraints: [], ...sending, ...part };
+  return { ...base, kind, constraints: [], ...upload, ...part };
 }
 
-function onNodes(
+function resolveNodePath(
   { mounted, record, doubt }: Decision,
   cluster: ClusterPaths,
   isPart: boolean,
 ): Pick<Place, "note" | "notices" | "constraints" | "isCreated"> {
   const { Nodes, Memory } = cluster;
   const ids = record.NodeIDs ?? [];
-  const isOwn = record.NodePath === mounted.path;
-  const exists = isOwn && Nodes.some(({ Paths }) => Paths?.includes(mounted.path));
+  const isSamePath = record.NodePath === mounted.path;
+  const exists = isSamePath && Nodes.some(({ Paths }) => Paths?.includes(mounted.path));
   const isNowhere =
-    isOwn && !cluster.Limited && Nodes.every(({ Paths }) => Paths && !Paths.includes(mounted.path));
+    isSamePath && !cluster.Limited && Nodes.every(({ Paths }) => Paths && !Paths.includes(mounted.path));
   const deployed = cluster
     .mountsOf()
     .find(({ Type, Source }) => Type === "bind" && Source === record.NodePath);
@@ -169,18 +171,19 @@ function onNodes(
       ? mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
         ? `is created on ${names || "its task's node"}, and the task stays there`
         : "does not exist on any node: its tasks cannot start until it does"
-      : `is mounted from ${where}${isOwn ? "" : `, as ${record.NodePath}`}${isData && ids.length === 0 ? ", and a task is pinned to the node where it starts" : ""}`;
-  const isUnsent = !isOwn && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
+      : `is mounted from ${where}${isSamePath ? "" : `, as ${record.NodePath}`}${isData && ids.length === 0 ? ", and a task is pinned to the node where it starts" : ""}`;
+  const isUnsent = !isSamePath && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
   const notices: DataNotice[] = isUnsent
     ? [{ Kind: "not sent", Text: `${mounted.shown} ${note}: the files of this machine are not sent` }]
     : [];
   if (doubt) notices.push({ Kind: "unclear", Text: doubt });
-  // The managers place tasks by the record of data. A node that does not answer may have configuration.
+  // Recorded data needs no constraints: the managers place its tasks. An unresponsive node may have configuration, so it stays
+  // eligible.
   const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));
-  const isFree = ids.length === 0 || (isData && Memory.Recording);
+  const isUnconstrained = ids.length === 0 || (isData && Memory.Recording);
   const constraints =
     lacking.length === Nodes.length - 1 && ids.length === 1
       ? [`node.id==${ids[0]}`]
       : lacking.map(({ ID }) => `node.id!=${ID}`);
-  return { note, notices, isCreated, constraints: isFree ? [] : constraints };
+  return { note, notices, isCreated, constraints: isUnconstrained ? [] : constraints };
 }

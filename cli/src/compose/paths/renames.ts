@@ -6,8 +6,8 @@ import type { TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 const EMPTY_FILE = entryDigest("file", Buffer.alloc(0));
 
 /**
- * The old paths of the files that are sent again, unchanged, in a renamed directory. A directory was renamed if it is gone, and a
- * new one has most of its files. Fewer prove nothing: two packages may have the same licence, or the same empty file.
+ * The old paths of files that reappear unchanged in a renamed directory. A directory counts as renamed if it is gone and a new
+ * one has more than half of its files. Fewer matches prove nothing: two packages may share a licence or an empty file.
  */
 export function renamedFiles(before: SentListing["Entries"], entries: TreeEntry[]): Set<string> {
   const known = new Set(before.map(({ Path }) => Path));

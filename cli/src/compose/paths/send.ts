@@ -1,4 +1,4 @@
-// What a deployment sends of a path.
+// Computes which files a deployment uploads for a bind-mounted path.
 
 import { randomBytes } from "node:crypto";
 import { posix } from "node:path";
@@ -14,46 +14,44 @@ import type { ClusterPaths } from "./known.ts";
 import { type Budget, findData, pathWithin, readTree } from "./local.ts";
 import { renamedFiles } from "./renames.ts";
 
-const MAX_NAMED = 5;
+const MAX_LISTED_PATHS = 5;
 
 type SentEntry = SentListing["Entries"][number];
 
-/** Something that a deployment does to data, or leaves undone, and that its user has to be told. */
+/** Notifies the user of a change that a deployment makes to data, or skips. */
 export interface DataNotice {
   Kind: "sent" | "dropped" | "left behind" | "not sent" | "unclear";
   Text: string;
 }
 
-/** The files that the tasks get of a path. */
 export interface Sending {
-  /** A new tree, or the ids of the values with the one that is deployed. */
+  /** A newly encoded file tree, or the chunk ids of the deployed one. */
   files: Buffer | string[];
-  /** What follows the path in a sentence for the user. */
+  /** A description for the user, printed after the path. */
   note: string;
   notices: DataNotice[];
 }
 
-/** Why a deployment stops before it destroys something. */
+/** Stops a deployment that would destroy data. */
 export class WouldDestroy extends Error {}
 
-/** What is needed to send paths. */
 export interface SendOptions {
   cluster: ClusterPaths;
   budget: Budget;
   /** All paths of the stack. */
   decisions: Decision[];
-  /** The paths whose files the user lets this machine's replace, as they are shown. */
+  /** The `--overwrite` paths, in `shown` form: local files may replace their files in the cluster. */
   overwrite: string[];
 }
 
-/** What to send of a path that is neither on nodes nor a part of another. */
+/** Plans the upload of a path that is neither a node path nor stored inside another path. */
 export function sendingOf(decision: Decision, o: SendOptions): Sending {
-  return new Sender(decision, o).send();
+  return new UploadPlanner(decision, o).send();
 }
 
-class Sender {
+class UploadPlanner {
   readonly #decision: Decision;
-  readonly #o: SendOptions;
+  readonly #options: SendOptions;
   readonly #shown: string;
   readonly #listing: SentListing | undefined;
   readonly #deployed: string[];
@@ -62,10 +60,10 @@ class Sender {
   constructor(decision: Decision, o: SendOptions) {
     const { mounted, record, isNew } = decision;
     this.#decision = decision;
-    this.#o = o;
+    this.#options = o;
     this.#shown = mounted.shown;
     this.#overwrites = o.overwrite.includes(mounted.shown);
-    // a new volume has nothing of what was sent as a copy
+    // A new volume does not inherit files that were previously uploaded as a per-task copy.
     const continues = !isNew || !record.Volume;
     this.#listing = continues
       ? o.cluster.Memory.Sent.find(({ Source }) => Source === record.Path)
@@ -79,20 +77,20 @@ class Sender {
       throw new WouldDestroy(
         `it is data, which no deployment overwrites: copy files into it with creel volume cp FILE ${Volume}:/`,
       );
-    if (!Volume) return this.#copy();
-    return Kind === "mixed" ? this.#mixed() : this.#data();
+    if (!Volume) return this.#planConfiguration();
+    return Kind === "mixed" ? this.#planMixed() : this.#planData();
   }
 
-  /** Configuration, of which each task gets a copy. */
-  #copy(): Sending {
+  /** Configuration: each task gets its own copy. */
+  #planConfiguration(): Sending {
     const { mounted } = this.#decision;
     const hadFiles = this.#listing?.Entries.some(
       ({ Path, Digest }) => Digest !== "folder" && !isPlaceholder(Path),
     );
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && hadFiles && !this.#overwrites))
       return this.#unchanged();
-    const entries = this.#read((name) => this.#isElsewhere(name));
-    const canKeep = !mounted.declared && this.#o.cluster.Memory.Recording;
+    const entries = this.#read((name) => this.#isExcluded(name));
+    const canKeep = !mounted.declared && this.#options.cluster.Memory.Recording;
     const advice = canKeep ? ` (to keep that from now on, use --reset-path ${this.#shown})` : "";
     const lost = mounted.isWritten
       ? `; what a task writes to it is lost when the task is replaced${advice}`
@@ -102,12 +100,12 @@ class Sender {
     return { files, note: sentText(entries) + lost, notices: [] };
   }
 
-  #data(): Sending {
+  #planData(): Sending {
     const { mounted, record, isNew } = this.#decision;
     const { Volume, Subpath } = record;
-    const exists = this.#o.cluster.Volumes.includes(Volume ?? "");
+    const exists = this.#options.cluster.Volumes.includes(Volume ?? "");
     if (Subpath === SENT_SUBPATH && !exists && mounted.maySend && mounted.hasContent) {
-      const entries = this.#read((name) => this.#isElsewhere(name));
+      const entries = this.#read((name) => this.#isExcluded(name));
       const note = `${sentText(entries)}, once, into volume ${Volume}: it is data, which later deployments leave alone`;
       if (!this.#differs(entries, this.#listing?.Entries))
         return { files: this.#deployed, note, notices: [] };
@@ -128,21 +126,21 @@ class Sender {
     };
   }
 
-  /** A file or folder in a volume, whose sent files follow the client's. */
-  #mixed(): Sending {
+  /** A mixed path: stored in a volume, where uploaded files are synced from the client and data that tasks write is retained. */
+  #planMixed(): Sending {
     const { mounted, record } = this.#decision;
-    const { Volumes } = this.#o.cluster;
+    const { Volumes } = this.#options.cluster;
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && !this.#overwrites))
       return this.#unchanged();
-    const here = mounted.isLocalFile ? "file" : "folder";
-    const there = this.#listing?.Entries[0]?.Digest.split(" ")[0] ?? here;
-    if (here !== there)
-      throw new WouldDestroy(`it is a ${here} here, but a ${there} in volume ${record.Volume}`);
+    const localType = mounted.isLocalFile ? "file" : "folder";
+    const deployedType = this.#listing?.Entries[0]?.Digest.split(" ")[0] ?? localType;
+    if (localType !== deployedType)
+      throw new WouldDestroy(`it is a ${localType} here, but a ${deployedType} in volume ${record.Volume}`);
     const isFirst = !Volumes.includes(record.Volume ?? "");
-    const declared = this.#inner().flatMap(({ name, each }) =>
+    const declared = this.#nestedPaths().flatMap(({ name, each }) =>
       each.outer && each.record.Kind === "data" ? name : [],
     );
-    const isLeftOut = (name: string) => this.#isElsewhere(name) || declared.includes(name);
+    const isLeftOut = (name: string) => this.#isExcluded(name) || declared.includes(name);
     const known = this.#listing?.Kept ?? [];
     const found = findData(
       mounted.path,
@@ -150,7 +148,7 @@ class Sender {
     ).data;
     const kept = [...new Set([...known, ...declared, ...found])];
     const isKept = (name: string) => kept.some((each) => isWithin(each, name));
-    if (!isFirst && isKept("")) return { ...this.#data(), files: this.#deployed };
+    if (!isFirst && isKept("")) return { ...this.#planData(), files: this.#deployed };
     const entries = this.#read((name) => isLeftOut(name) || (!isFirst && isKept(name)));
     const tracked = new Set(mounted.isLocalFile ? [] : trackedFiles(mounted.path));
     for (const entry of entries) entry.tracked = tracked.has(entry.path);
@@ -163,11 +161,11 @@ class Sender {
       Tracked: false,
     }));
     const absent = [...(this.#listing?.Entries ?? []), ...leftEarlier].filter(({ Path }) => !names.has(Path));
-    const gone = absent.filter(({ Path }) => !isKept(Path) && !this.#isElsewhere(Path));
+    const gone = absent.filter(({ Path }) => !isKept(Path) && !this.#isExcluded(Path));
     const { remove, left, notices } = this.#removals(gone, entries);
     if (!isFirst && found.length > 0)
       notices.push(
-        this.#notice("not sent", `has data that is not sent (creel volume cp does that): ${named(found)}`),
+        this.#notice("not sent", `has data that is not sent (creel volume cp does that): ${formatPaths(found)}`),
       );
     const note = `${sentText(entries)}, into volume ${record.Volume}, which keeps what tasks write and ties them to its node (:ro avoids that)`;
     const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
@@ -176,9 +174,9 @@ class Sender {
     const secrets = entries
       .map(({ path }) => path)
       .filter((path) => /^(\.env(\..*)?|secrets?|\.ssh)$/.test(path));
-    const among = [...secrets, ...found];
+    const notable = [...secrets, ...found];
     if (isFirst)
-      notices.push(this.#notice("sent", note + (among.length > 0 ? `; among them ${named(among)}` : "")));
+      notices.push(this.#notice("sent", note + (notable.length > 0 ? `; among them ${formatPaths(notable)}` : "")));
     if (this.#overwrites)
       notices.push(
         this.#notice("dropped", "loses what tasks have changed in files that you have changed too"),
@@ -187,35 +185,36 @@ class Sender {
   }
 
   /**
-   * Which of the files that this machine lacks go: those that git had, and those of renamed directories. Of others nobody knows whether
-   * they were deleted, or were never in this checkout, so they are left. `entries`: what is sent.
+   * Chooses which locally missing files (`gone`) to delete from the volume: files that git tracked, and files of renamed
+   * directories. Others may never have been in this checkout, so they are retained unless `--overwrite` is given. `entries` are
+   * the files to upload.
    */
   #removals(
     gone: SentEntry[],
     entries: TreeEntry[],
   ): { remove: string[]; left: string[]; notices: DataNotice[] } {
     const renamed = renamedFiles(this.#listing?.Entries ?? [], entries);
-    const unsure = gone
+    const untracked = gone
       .filter(({ Path, Digest, Tracked }) => Digest !== "folder" && !Tracked && !isPlaceholder(Path))
       .map(({ Path }) => Path)
       .filter((path) => !renamed.has(path));
-    const left = this.#overwrites ? [] : unsure;
+    const left = this.#overwrites ? [] : untracked;
     const isNeeded = (path: string) => left.some((each) => isWithin(path, each));
-    const inTheWay = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
-    if (inTheWay)
+    const conflict = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
+    if (conflict)
       throw new WouldDestroy(
-        `${inTheWay.path} is a file here, and would replace a directory with files that git did not track: to do that, use --overwrite ${this.#shown}`,
+        `${conflict.path} is a file here, and would replace a directory with files that git did not track: to do that, use --overwrite ${this.#shown}`,
       );
     const remove = gone.map(({ Path }) => Path).filter((path) => !isNeeded(path));
-    if (unsure.length === 0) return { remove, left, notices: [] };
-    // what git ignores, another checkout is not meant to have
+    if (untracked.length === 0) return { remove, left, notices: [] };
+    // Git-ignored files are expected to be missing from other checkouts.
     const isExpected = () => ignoredFiles(this.#decision.mounted.path, left).length === left.length;
     const advice = `: to delete ${left.length > 1 ? "them" : "it"}, use --overwrite ${this.#shown}`;
     const notice = this.#overwrites
-      ? this.#notice("dropped", `loses ${named(unsure)}`)
+      ? this.#notice("dropped", `loses ${formatPaths(untracked)}`)
       : this.#notice(
           "not sent",
-          `keeps ${named(left)}, which only the cluster has${isExpected() ? "" : advice}`,
+          `keeps ${formatPaths(left)}, which only the cluster has${isExpected() ? "" : advice}`,
         );
     return { remove, left, notices: [notice] };
   }
@@ -236,17 +235,19 @@ class Sender {
   }
 
   /** The stack's paths within this one. */
-  #inner(): { name: string; each: Decision }[] {
-    return this.#o.decisions.flatMap((each) => {
+  #nestedPaths(): { name: string; each: Decision }[] {
+    return this.#options.decisions.flatMap((each) => {
       const name = pathWithin(this.#decision.mounted.path, each.mounted.path);
       return name ? { name, each } : [];
     });
   }
 
-  /** Whether no task gets this path within it from here. */
-  #isElsewhere(name: string): boolean {
+  /**
+   * Whether a subpath is excluded from the upload, because it is stored separately, shadowed by another mount, or not mounted.
+   */
+  #isExcluded(name: string): boolean {
     const { mounted } = this.#decision;
-    const inner = this.#inner();
+    const inner = this.#nestedPaths();
     const parts = inner.filter(({ each }) => each.outer === this.#decision && each.mounted.uses.length > 0);
     const hasOwnPlace = ({ outer, record }: Decision) =>
       outer !== this.#decision && record.Kind !== "configuration";
@@ -258,7 +259,7 @@ class Sender {
   }
 
   #read(isSkipped: (name: string) => boolean): TreeEntry[] {
-    return readTree(this.#decision.mounted.path, (name) => name !== "" && isSkipped(name), this.#o.budget);
+    return readTree(this.#decision.mounted.path, (name) => name !== "" && isSkipped(name), this.#options.budget);
   }
 
   #tree(tree: Partial<FileTree>): Buffer {
@@ -277,7 +278,7 @@ function sentText(entries: TreeEntry[]): string {
   return entries[0]?.type === "folder" ? `is sent, with ${plural(files, "file")}` : "is sent";
 }
 
-function named(paths: string[]): string {
-  const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : "";
-  return paths.slice(0, MAX_NAMED).join(", ") + more;
+function formatPaths(paths: string[]): string {
+  const more = paths.length > MAX_LISTED_PATHS ? ` and ${paths.length - MAX_LISTED_PATHS} more` : "";
+  return paths.slice(0, MAX_LISTED_PATHS).join(", ") + more;
 }
