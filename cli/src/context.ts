@@ -6,7 +6,7 @@ import { resolveHost } from "./rest/host.ts";
 import type { StackEnvironment } from "./stack-environment.ts";
 import { terminalText } from "./terminal-text.ts";
 
-/** What a command's action receives. */
+/** The context that is passed to a command's action. */
 export interface Context {
   /** The client of the daemon that the global options, the environment or the current context select. */
   readonly client: Client;
@@ -16,7 +16,7 @@ export interface Context {
   readonly environment?: StackEnvironment | undefined;
   /** Set by `creel plan`: changes are recorded, not made, so there is nothing to wait for. */
   readonly planning?: boolean;
-  /** Prints a line on standard output, without what would control a terminal. */
+  /** Prints a line on standard output, with terminal control sequences neutralized. */
   print(line: string): void;
   /** Prints a line on standard error. */
   warn(line: string): void;

@@ -1,6 +1,5 @@
 let enabled = false;
 
-/** What `--debug` does. */
 export function enableDebugging(): void {
   enabled = true;
 }

@@ -10,7 +10,7 @@ export class Exit extends Error {
   }
 }
 
-/** The project has environments, and the command names none. */
+/** The project defines environments, but the command selects none. */
 export class UnnamedEnvironment extends Error {}
 
 /** An error response of the daemon. Status 0: the daemon could not be reached. */
@@ -22,10 +22,13 @@ export class DaemonError extends Error {
   }
 }
 
-/** Where an error in dockerd's exact words, which Docker's clients match, advises a command that `creel` has too. */
-const DOCKERDS_ADVICE = /(?<=")docker(?= swarm \w+")|(?<=')docker(?= login')/g;
+/**
+ * Matches "docker" in suggested commands that creel also has. The daemon keeps dockerd's wording, which Docker clients match
+ * on.
+ */
+const DOCKER_COMMAND_HINT = /(?<=")docker(?= swarm \w+")|(?<=')docker(?= login')/g;
 /** Such as `ENOENT: no such file or directory, open 'a'`. */
-const NODES_FILE_ERROR = /^E[A-Z]+: ([^,]+), \w+ '([^']*)'$/;
+const NODEJS_FILE_ERROR = /^E[A-Z]+: ([^,]+), \w+ '([^']*)'$/;
 
 const FILE_ERRORS: Record<string, string> = {
   ENOENT: "no such file or directory",
@@ -36,25 +39,25 @@ const FILE_ERRORS: Record<string, string> = {
 /** The reason in `cannot read PATH: REASON`, without Node's error code and system call. */
 export function fileErrorText(error: unknown): string {
   const { code = "", message } = error as NodeJS.ErrnoException;
-  return FILE_ERRORS[code] ?? message.replace(NODES_FILE_ERROR, "$1");
+  return FILE_ERRORS[code] ?? message.replace(NODEJS_FILE_ERROR, "$1");
 }
 
 /** The text that is printed for an error: it shows whether the daemon or this program reports it. */
 export function errorText(error: unknown): string {
   const daemon = error instanceof DaemonError && error.status > 0;
   const { code } = error as NodeJS.ErrnoException;
-  // all that Node says of a response that is cut off
+  // This is how Node.js reports a truncated response.
   if (code === "ECONNRESET" && (error as Error).message === "aborted")
     return "creel: the connection to the node was lost: the output is incomplete";
-  // One error, and those of older daemons, have this prefix for the sake of Docker's clients.
+  // Some errors, mostly from older daemons, have a gRPC prefix for compatibility with Docker clients.
   const message = (error as Error).message
     .replace(/rpc error: code = \w+ desc = /, "")
-    .replace(DOCKERDS_ADVICE, "creel")
-    .replace(NODES_FILE_ERROR, (_, __, path) => `cannot access ${path}: ${fileErrorText(error)}`);
+    .replace(DOCKER_COMMAND_HINT, "creel")
+    .replace(NODEJS_FILE_ERROR, (_, __, path) => `cannot access ${path}: ${fileErrorText(error)}`);
   return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }
 
-/** Whether asking again would get the same answer. */
+/** Whether the daemon rejected the request (status below 500), so that a retry is pointless. */
 export function isRefusal(error: unknown): boolean {
   return error instanceof DaemonError && error.status > 0 && error.status < 500;
 }

@@ -1,4 +1,4 @@
-// In a project with one environment, a command that only reads needs no `-e`. A line that works without `-e` keeps its meaning.
+// In a project with one environment, read-only commands imply `-e`. A command line that works without `-e` keeps its meaning.
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import type { Model } from "./compose/model.ts";
@@ -16,7 +16,7 @@ export async function impliedEnvironment(
   context: Context,
   command: Command,
 ): Promise<StackEnvironment | undefined> {
-  if (!changesNothing(command)) return undefined;
+  if (!isReadOnlyCommand(command)) return undefined;
   if (findsItsStack(command)) return selectsStack(command) ? undefined : await onlyEnvironment(context);
   const names = namesOf(command);
   const environment = names.length > 0 ? await onlyEnvironment(context) : undefined;
@@ -27,12 +27,12 @@ export async function impliedEnvironment(
     const key = Object.keys(model?.[`${kind}s`] ?? {}).find(
       (each) => name === each || name.startsWith(`${each}.`),
     );
-    if (key === undefined || (await existsOutside(context, command, kind, key, name))) return undefined;
+    if (key === undefined || (await existsOnCurrentDaemon(context, command, kind, key, name))) return undefined;
   }
   return environment;
 }
 
-function changesNothing(command: Command): boolean {
+function isReadOnlyCommand(command: Command): boolean {
   const path = pathOf(command);
   if (/^backup (run|verify)$/.test(path)) return false;
   return onlyReads(command) || /^(top|(stack|compose) (services|config))$/.test(path);
@@ -87,8 +87,8 @@ async function modelOf(environment: StackEnvironment): Promise<Model | undefined
   }
 }
 
-/** Whether the current daemon has something of this very name. A laptop may have no daemon. */
-async function existsOutside(
+/** Whether the current daemon has an object with exactly this name. Errors count as no, since a laptop may have no daemon. */
+async function existsOnCurrentDaemon(
   { client }: Context,
   command: Command,
   kind: ObjectKind,

@@ -18,28 +18,28 @@ import { takeTags } from "./yaml/tags.ts";
 const MAX_FILES = 200;
 const KINDS = ["services", "networks", "volumes", "secrets", "configs"] as const;
 
-/** What all files of a stack share while they are read. */
+/** State that is shared by all projects of a stack while their files are read. */
 export interface Sources {
   environment: Environment;
   problems: Problems;
   /** Do not substitute variables. */
   raw: boolean;
-  /** The variables that were left as they are, by name. */
+  /** The unsubstituted variables of a `raw` load, by name. */
   variables: Map<string, VariableUse>;
   positions: Map<string, SourcePosition>;
-  /** The paths that were written relative to a file or to the home folder, each as it was written. */
+  /** Project- and home-relative paths: maps the absolute path to the form written in the file. */
   localPaths: Map<string, string>;
-  /** The files read so far. */
+  /** The number of files read so far. */
   count: number;
 }
 
 interface ProjectFiles {
   paths: string[];
-  /** Default: that of the first file. */
+  /** The project directory. Default: the first file's directory. */
   folder?: string | undefined;
   /** Default: `.env` in the folder, if it exists. */
   envFiles?: string[] | undefined;
-  /** A further one, if it exists, whose values come first. */
+  /** An optional extra env file that takes precedence over the others. */
   ownEnvFile?: string | undefined;
   name?: string | undefined;
 }
@@ -49,7 +49,7 @@ interface LoadedFile extends ServiceFile {
   cleared: string[][];
 }
 
-/** A name without the characters that a stack's cannot have. */
+/** Lowercases a name and strips the characters that stack names do not allow. */
 export function normalName(name: string): string {
   return name
     .toLowerCase()
@@ -57,29 +57,32 @@ export function normalName(name: string): string {
     .replace(/^[_-]+/, "");
 }
 
-/** Compose files that are merged, with their folder and variables: those of the command line, or those of one `include`. */
+/**
+ * A list of compose files to merge, with its own directory and variables. The command line is one project, and each `include`
+ * another.
+ */
 export class Project {
   readonly folder: string;
-  readonly #sources: Sources;
+  readonly #state: Sources;
   readonly #paths: string[];
   readonly #parent: Project | undefined;
   readonly #variables = new Map<string, string | null>();
   readonly #extendedFiles = new Map<string, LoadedFile | undefined>();
   /** The project of each service that was included. */
   readonly #owners = new Map<string, Project>();
-  /** Likewise of each secret and config, as `secrets.NAME`. */
+  /** The project of each included secret and config, by keys such as `secrets.NAME`. */
   readonly #fileOwners = new Map<string, Project>();
   readonly #givenName: string | undefined;
   #name: string;
 
   constructor(
-    sources: Sources,
+    state: Sources,
     { paths, folder, envFiles, ownEnvFile, name }: ProjectFiles,
     parent?: Project,
   ) {
-    const { environment } = sources;
+    const { environment } = state;
     const first = paths[0] ?? "compose.yaml";
-    this.#sources = sources;
+    this.#state = state;
     this.#paths = paths;
     this.#parent = parent;
     this.folder =
@@ -94,27 +97,27 @@ export class Project {
         if (!own.has(key)) this.#variables.set(key, value);
   }
 
-  /** A variable as the files see it. */
+  /** Looks up a variable for interpolation: in the environment, then in the env files. */
   readonly lookup: Lookup = (name) => {
     if (name !== "COMPOSE_PROJECT_NAME") return this.fromEnvironment(name) ?? this.fromEnvFile(name);
     return this.#givenName ?? (this.fromEnvironment(name) || this.fromEnvFile(name) || this.#name);
   };
 
-  /** A variable as the file sees it that has this secret or config. */
+  /** Looks up a variable in the project that defines the secret or config `key`. */
   readonly lookupFor = (key: string, name: string): string | undefined =>
     (this.#fileOwners.get(key) ?? this).lookup(name);
 
   fromEnvironment(name: string): string | undefined {
-    return this.#parent ? this.#parent.lookup(name) : this.#sources.environment.env[name];
+    return this.#parent ? this.#parent.lookup(name) : this.#state.environment.env[name];
   }
 
   fromEnvFile(name: string): string | undefined {
     return this.#variables.get(name) ?? undefined;
   }
 
-  /** Reads and merges the files, with what they include. */
+  /** Reads and merges the files, resolving `include` and `extends`. */
   read(position?: SourcePosition): Partial<Model> {
-    const { problems, positions } = this.#sources;
+    const { problems, positions } = this.#state;
     let model: Partial<Model> = {};
     for (const path of this.#paths) {
       const file = this.#readFile(path, this.folder, position);
@@ -136,7 +139,7 @@ export class Project {
     return model;
   }
 
-  /** The services, those that are `needed` with the values of their `env_file` and `label_file`, and of variables without a value. */
+  /** Resolves `env_file`, `label_file` and bare variable names in the `needed` services (default: all). */
   withEnvFiles(services: Record<string, Service>, needed: Set<string> | undefined): Record<string, Service> {
     return Object.fromEntries(
       Object.entries(services).map(([name, each]) => [
@@ -151,15 +154,15 @@ export class Project {
     { path, project_directory, env_file }: Include,
     position: SourcePosition | undefined,
   ): Partial<Model> {
-    const { problems, environment } = this.#sources;
+    const { problems, environment } = this.#state;
     for (let outer: Project | undefined = this; outer; outer = outer.#parent) {
-      const again = outer.#paths.find((each) => path.includes(resolve(environment.folder, each)));
-      if (again === undefined) continue;
-      problems.add(position, "include", `${again} includes itself`);
+      const cyclicPath = outer.#paths.find((each) => path.includes(resolve(environment.folder, each)));
+      if (cyclicPath === undefined) continue;
+      problems.add(position, "include", `${cyclicPath} includes itself`);
       return model;
     }
     const project = new Project(
-      this.#sources,
+      this.#state,
       { paths: path, folder: project_directory, envFiles: env_file },
       this,
     );
@@ -195,8 +198,8 @@ export class Project {
     position: SourcePosition | undefined,
     hasName = true,
   ): LoadedFile | undefined {
-    const { problems, environment, raw, localPaths } = this.#sources;
-    if (++this.#sources.count > MAX_FILES)
+    const { problems, environment, raw, localPaths } = this.#state;
+    if (++this.#state.count > MAX_FILES)
       return problems.add(position, "", `a stack can have at most ${MAX_FILES} compose files`);
     const text = this.#readText(path, position);
     const root = text === undefined ? undefined : parseYaml(path, text, problems);
@@ -211,7 +214,7 @@ export class Project {
       localPaths,
       keepsVariables: raw,
     });
-    if (raw) collectVariables(node, this.#sources.variables);
+    if (raw) collectVariables(node, this.#state.variables);
     const model = composeFile(raw ? node : substitute(node, this.lookup, problems), scope) ?? {};
     return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
   }
@@ -222,7 +225,7 @@ export class Project {
   }
 
   #readText(path: string, position: SourcePosition | undefined): string | undefined {
-    const { environment, problems } = this.#sources;
+    const { environment, problems } = this.#state;
     try {
       return this.#decode(path, environment.read(path === "-" ? path : resolve(environment.folder, path)));
     } catch (error) {
@@ -234,7 +237,7 @@ export class Project {
     const found = readText(data);
     if ("text" in found) return found.text;
     const { message, ...position } = found.problem;
-    return this.#sources.problems.add({ file, ...position }, "", message);
+    return this.#state.problems.add({ file, ...position }, "", message);
   }
 
   #withEnvFiles(name: string, service: Service): Service {
@@ -272,7 +275,7 @@ export class Project {
     lookup: Lookup,
     format?: string,
   ): Map<string, string | null> {
-    const { environment, problems, positions } = this.#sources;
+    const { environment, problems, positions } = this.#state;
     try {
       const text = this.#decode(path, environment.read(path)) ?? "";
       return format === "raw" ? rawValues(text) : parseEnvFile(path, text, lookup, problems);
@@ -285,7 +288,7 @@ export class Project {
   }
 }
 
-/** Lines of `NAME=value` in which quotes and dollar signs mean nothing. */
+/** Parses an env file with `format: raw`, in which quotes and dollar signs are literal. */
 export function rawValues(text: string): Map<string, string | null> {
   const lines = text
     .split(/\r?\n/)

@@ -6,6 +6,6 @@ export function hasOneTask({ deploy = {}, scale, labels }: Service): boolean {
   const startsFirst = [deploy.update_config, deploy.rollback_config].some(
     (each) => each?.order === "start-first",
   );
-  const most = policyOfService({ labels, deploy }).wantedScaling?.max ?? deploy.replicas ?? scale ?? 1;
-  return !deploy.mode?.startsWith("global") && most <= 1 && !startsFirst;
+  const maxReplicas = policyOfService({ labels, deploy }).wantedScaling?.max ?? deploy.replicas ?? scale ?? 1;
+  return !deploy.mode?.startsWith("global") && maxReplicas <= 1 && !startsFirst;
 }

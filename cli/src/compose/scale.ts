@@ -2,7 +2,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Model } from "./model.ts";
 import { didYouMean } from "./problems.ts";
 
-/** Gives services the replicas that `--scale SERVICE=NUMBER` asks for. */
+/** Applies `--scale SERVICE=NUMBER` options to the model. */
 export function applyScale({ services }: Model, options: string[] = []): void {
   for (const option of options) {
     const [, key = "", count] = /^(.+)=(\d{1,9})$/.exec(option) ?? [];

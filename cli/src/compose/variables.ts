@@ -31,16 +31,16 @@ export function substitute(root: Node, lookup: Lookup, problems: Problems): Node
 export interface VariableUse {
   Name: string;
   DefaultValue: string;
-  /** What stands in its place if it is set. */
+  /** The replacement in `${X:+replacement}`. */
   PresenceValue: string;
   Required: boolean;
 }
 
-/** The variables of a text, also those within the defaults of others. */
+/** The variables in a string, including those nested in default values. */
 export function variablesIn(text: string): VariableUse[] {
   const found: VariableUse[] = [];
   const open: ({ use: VariableUse; operator: string; start: number } | undefined)[] = [];
-  const pairs = pairsBraces(text);
+  const isBalanced = hasBalancedBraces(text);
   for (const match of text.matchAll(/\$\$|\$([_a-z]\w*)|\$\{([_a-z]\w*)(?::?([-?+]))?|[{}]/gi)) {
     const [token, bare, braced, operator = ""] = match;
     const Name = bare ?? braced;
@@ -49,7 +49,7 @@ export function variablesIn(text: string): VariableUse[] {
       found.push(use);
       if (braced) open.push({ use, operator, start: match.index + token.length });
     }
-    if (token === "{" && pairs) open.push(undefined);
+    if (token === "{" && isBalanced) open.push(undefined);
     const closed = token === "}" ? open.pop() : undefined;
     if (closed?.operator === "-") closed.use.DefaultValue = text.slice(closed.start, match.index);
     if (closed?.operator === "+") closed.use.PresenceValue = text.slice(closed.start, match.index);
@@ -73,7 +73,7 @@ export function collectVariables(root: Node, known: Map<string, VariableUse>): v
   });
 }
 
-/** The warning of a variable without a value, in the words that users of docker compose know. */
+/** The warning for an unset variable, in docker compose's wording. */
 export function unsetText(name: string): string {
   return `The "${name}" variable is not set. Defaulting to a blank string.`;
 }
@@ -112,7 +112,7 @@ export function expand(
   onUnset: (name: string) => void,
 ): string | ExpansionFailure {
   try {
-    const { value } = new Expander(lookup, onUnset, pairsBraces(text)).run(text, 0, false, 0);
+    const { value } = new Expander(lookup, onUnset, hasBalancedBraces(text)).run(text, 0, false, 0);
     if (value.length > MAX_LENGTH) return { why: `: longer than ${MAX_LENGTH} characters` };
     return value;
   } catch (error) {
@@ -122,7 +122,7 @@ export function expand(
 }
 
 /** Whether each `{` within a variable has its `}`, as in a default that is JSON. If not, the first `}` ends a variable. */
-function pairsBraces(text: string): boolean {
+function hasBalancedBraces(text: string): boolean {
   let open = 0;
   for (const [token] of text.matchAll(/\$\$|\$?\{|\}/g)) {
     if (token === "${" || (open > 0 && token === "{")) open++;
@@ -142,9 +142,9 @@ class ExpansionError extends Error {
 class Expander {
   readonly #lookup: Lookup;
   readonly #onUnset: (name: string) => void;
-  readonly #pairsBraces: boolean;
-  constructor(lookup: Lookup, onUnset: (name: string) => void, pairs: boolean) {
-    this.#pairsBraces = pairs;
+  readonly #hasBalancedBraces: boolean;
+  constructor(lookup: Lookup, onUnset: (name: string) => void, isBalanced: boolean) {
+    this.#hasBalancedBraces = isBalanced;
     this.#lookup = lookup;
     this.#onUnset = onUnset;
   }
@@ -157,7 +157,7 @@ class Expander {
     let open = 0;
     while (i < text.length && !(inBraces && open === 0 && text[i] === "}")) {
       if (text[i] !== "$") {
-        if (text[i] === "{" && this.#pairsBraces) open++;
+        if (text[i] === "{" && this.#hasBalancedBraces) open++;
         else if (text[i] === "}") open--;
         value += text[i++];
         continue;
@@ -191,19 +191,19 @@ class Expander {
     if (operator === undefined)
       throw new ExpansionError({ why: `: what follows ${name} must be one of } :- - :? ? :+ +` });
     const given = this.#lookup(name);
-    const isThere = given !== undefined && !(operator[0] === ":" && given === "");
-    const isUsed = operator.endsWith("+") ? isThere : !isThere;
+    const isSet = given !== undefined && !(operator[0] === ":" && given === "");
+    const isUsed = operator.endsWith("+") ? isSet : !isSet;
     const { value: word, end } = isUsed
       ? this.run(text, rest + operator.length, true, depth + 1)
       : new Expander(
-          // only its end is needed, and no variable in it is required
+          // The unused operand is parsed only to find its end, so treat all its variables as set.
           () => "unused",
           () => {},
-          this.#pairsBraces,
+          this.#hasBalancedBraces,
         ).run(text, rest + operator.length, true, depth + 1);
-    if (operator.endsWith("?") && !isThere)
+    if (operator.endsWith("?") && !isSet)
       throw new ExpansionError({ required: name, why: word === "" ? "" : `: ${word}` });
-    const value = operator.endsWith("+") ? (isThere ? word : "") : isThere ? given : word;
+    const value = operator.endsWith("+") ? (isSet ? word : "") : isSet ? given : word;
     return { value, end: end + 1 };
   }
 

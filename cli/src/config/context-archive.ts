@@ -49,7 +49,7 @@ export async function unpackContext(
 async function tarFiles(data: Buffer): Promise<Map<string, Buffer>> {
   const files = new Map<string, Buffer>();
   const entries = extract();
-  // docker does not fill up the last block.
+  // docker does not pad the last block.
   entries.end(Buffer.concat([data, Buffer.alloc((512 - (data.length % 512)) % 512)]));
   for await (const entry of entries)
     files.set(entry.header.name.replace(/^\.\//, ""), await buffer(entry as AsyncIterable<Buffer>));
@@ -57,7 +57,7 @@ async function tarFiles(data: Buffer): Promise<Map<string, Buffer>> {
   return files;
 }
 
-/** Reads the files of a context by the archive's central directory. */
+/** Reads a zip archive through its central directory. */
 async function zipFiles(data: Buffer): Promise<Map<string, Buffer>> {
   const files = new Map<string, Buffer>();
   const end = data.lastIndexOf("PK\x05\x06");

@@ -24,7 +24,7 @@ export interface Certificates {
 /** The files of a context's certificates. */
 export const TLS_FILES = { ca: "ca.pem", cert: "cert.pem", key: "key.pem" } as const;
 
-/** The key of `Metadata` with all managers of a context, separated by commas. Docker keeps it, and uses only `Host`. */
+/** The `Metadata` key that lists a context's managers, comma-separated. Docker preserves it but uses only `Host`. */
 const HOSTS = "creel.hosts";
 
 /** The addresses of a context, in the order in which they are tried. */
@@ -32,7 +32,7 @@ export function hostsOf({ Metadata, Endpoints }: StoredContext): string[] {
   const first = Endpoints.docker?.Host;
   const listed = Metadata?.[HOSTS];
   const all: string[] = typeof listed === "string" ? listed.split(",") : [];
-  // If docker has pointed the context elsewhere, the list is that of another cluster.
+  // If docker changed `Host` to an unlisted address, the list belongs to another cluster.
   return first ? [...new Set([first, ...(all.includes(first) ? all : [])])] : [];
 }
 
@@ -95,7 +95,7 @@ export class ContextStore {
 
   remove(name: string): void {
     this.get(name);
-    if (this.#shared() === name) this.use(DEFAULT);
+    if (this.#dockerContext() === name) this.use(DEFAULT);
     removeTreeSync(join(this.#dir, "contexts/meta", digest(name)));
     removeTreeSync(this.tlsPath(name));
   }
@@ -114,29 +114,29 @@ export class ContextStore {
 
   /** The current context's name. */
   current(): string {
-    const own = readJson<{ name: string; insteadOf: string }>(this.#ownChoice);
-    const shared = this.#shared();
-    return own?.insteadOf === shared && this.find(own.name) ? own.name : shared;
+    const override = readJson<{ name: string; insteadOf: string }>(this.#overridePath);
+    const dockerContext = this.#dockerContext();
+    return override?.insteadOf === dockerContext && this.find(override.name) ? override.name : dockerContext;
   }
 
   /**
-   * Makes a context the current one for creel alone, until the user chooses another with creel or docker. A docker that served the
-   * laptop must not turn to a new cluster unasked.
+   * Selects a context for creel only, until the user selects another with either tool. This keeps docker from silently
+   * switching from the local daemon to a new cluster.
    */
   useInCreel(name: string): void {
-    writeAtomically(this.#ownChoice, JSON.stringify({ name, insteadOf: this.#shared() }), 0o644);
+    writeAtomically(this.#overridePath, JSON.stringify({ name, insteadOf: this.#dockerContext() }), 0o644);
   }
 
-  #shared(): string {
+  #dockerContext(): string {
     return readConfig(this.#dir).currentContext || DEFAULT;
   }
-  get #ownChoice(): string {
+  get #overridePath(): string {
     return join(this.#dir, "contexts/creel.json");
   }
 
   use(name: string): void {
     if (name !== DEFAULT) this.get(name);
-    rmSync(this.#ownChoice, { force: true });
+    rmSync(this.#overridePath, { force: true });
     const { currentContext: _, ...config } = readConfig(this.#dir);
     writeConfig(name === DEFAULT ? config : { ...config, currentContext: name }, this.#dir);
   }

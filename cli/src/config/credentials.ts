@@ -131,9 +131,9 @@ function helperFor(config: ConfigFile, server: string): string {
 }
 
 function fromHelper(helper: string, server: string): AuthConfig | undefined {
-  const answer = runHelper(helper, "get", server);
-  if (answer === undefined) return undefined;
-  const { Username = "", Secret = "" } = JSON.parse(answer) as { Username?: string; Secret?: string };
+  const response = runHelper(helper, "get", server);
+  if (response === undefined) return undefined;
+  const { Username = "", Secret = "" } = JSON.parse(response) as { Username?: string; Secret?: string };
   return Username === TOKEN_USER ? { identitytoken: Secret } : { username: Username, password: Secret };
 }
 

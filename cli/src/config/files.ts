@@ -40,12 +40,12 @@ export function readJson<T>(path: string): T | undefined {
 /** Replaces a file atomically. */
 export function writeAtomically(path: string, data: string | Buffer, mode: number): void {
   makeDirectory(dirname(path));
-  // a symbolic link stays one: its target is replaced
+  // Preserve a symlink by replacing its target.
   const file = existsSync(path) ? realpathSync(path) : path;
-  const next = `${file}.${process.pid}`;
-  writeFileSync(next, data, { mode });
-  giveToSudoCaller(next);
-  renameSync(next, file);
+  const temporary = `${file}.${process.pid}`;
+  writeFileSync(temporary, data, { mode });
+  giveToSudoCaller(temporary);
+  renameSync(temporary, file);
 }
 
 function makeDirectory(path: string): void {
@@ -55,7 +55,7 @@ function makeDirectory(path: string): void {
   giveToSudoCaller(path);
 }
 
-/** `sudo -E` keeps HOME. A file of root's in the caller's ~/.docker would break docker and creel for the caller. */
+/** `sudo -E` keeps HOME. A root-owned file in the caller's ~/.docker would break docker and creel for the caller. */
 function giveToSudoCaller(path: string): void {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = statSync(dirname(path));

@@ -11,7 +11,7 @@ const VARIABLES = {
 
 type Proxies = Partial<Record<keyof typeof VARIABLES, string>>;
 
-/** The proxies that docker's configuration file sets for a daemon, or for all, as environment variables in both spellings. */
+/** A daemon's (or the default) proxy settings from docker's config.json, as upper- and lowercase environment variables. */
 export function proxyVariables(config: ConfigFile, daemon: string): Record<string, string> {
   const byDaemon = (config.proxies ?? {}) as Record<string, Proxies | undefined>;
   const proxies = byDaemon[daemon] ?? byDaemon.default ?? {};

@@ -1,20 +1,20 @@
-// Many commands exist in both Docker and Docker Compose. Docker's meaning comes first; this file handles the lines that fail with it.
+// Many commands exist in both Docker and Docker Compose. Docker's meaning is tried first; this file handles its failures.
 import { type Command, CommanderError } from "commander";
 import { loadCommand, subcommand } from "../command.ts";
 import { isInProject, servicesInProject } from "../environments/current-project.ts";
 import { Exit } from "../error.ts";
 import { EQUIVALENTS } from "./compose-verbs.ts";
 
-/** Only these run on the project unasked: `restart $NAMES` with an empty variable must not restart everything. */
+/** Only these are retried on the project implicitly: `restart $NAMES` with an empty variable must not restart everything. */
 const READ_ONLY = ["ps", "logs", "config"];
-/** These have only Compose's meaning. */
-const SAME = ["up", "down", "version"];
+/** These commands already have Compose's meaning. */
+const SAME_AS_COMPOSE = ["up", "down", "version"];
 const SYNTAX_ERRORS = /^commander\.(unknownOption|unknownCommand|missingArgument|excessArguments|help)$/;
 const PROJECT_OPTION = /unknown option '(-p|--project|--project-name|--project-directory)['=]/;
 /** The exit code of `run` if it could not create the container. */
 const NOT_CREATED = 125;
 
-/** What to do about a failed command: run it as `creel compose`, or print a hint after its error. */
+/** How to handle a failed command: retry it as `creel compose`, or print a hint after its error. */
 export interface Fallback {
   retry?: boolean;
   hint?: string;
@@ -23,7 +23,7 @@ export interface Fallback {
 /** Decides whether the user may have meant Compose's command. Only lines that did not parse, and so did nothing, are retried. */
 export async function composeFallback(program: Command, verb: string, error: unknown): Promise<Fallback> {
   const compose = subcommand(program, "compose");
-  if (!compose || SAME.includes(verb) || !subcommand(await loadCommand(compose), verb)) return {};
+  if (!compose || SAME_AS_COMPOSE.includes(verb) || !subcommand(await loadCommand(compose), verb)) return {};
   const command = subcommand(program, verb);
   const hint = `For the services of this Compose project, ${EQUIVALENTS.get(verb) ?? `use creel compose ${verb}`}`;
   if (error instanceof CommanderError) {

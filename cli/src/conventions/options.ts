@@ -13,7 +13,7 @@ const NOT_INPUTS = ["--output", "--cidfile", "--iidfile", "--package"];
 const find = (command: Command, flag: string): Option | undefined =>
   command.options.find(({ long }) => long === flag);
 
-/** Completes the options of a command. */
+/** Adds the conventional options, aliases and checks to a command. */
 export function applyConventions(command: Command): void {
   if (!find(command, "--environment") && isScoped(command)) environmentOption(command);
   addJsonSpellings(command);

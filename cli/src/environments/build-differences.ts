@@ -1,10 +1,10 @@
-// Whether two environments would build the same images.
+// Checks whether two environments would build the same images.
 import type { LoadedStack } from "../compose/load.ts";
 import type { Service } from "../compose/model.ts";
 import type { Lookup } from "../compose/variables.ts";
 import { differingPaths } from "../differences.ts";
 
-/** What decides the content of a service's image. `lookup` fills the build arguments that have only a name. */
+/** The settings that determine a service's image. `lookup` resolves build arguments that have no value. */
 export function buildSettings({ build, platform }: Service, lookup: Lookup): object {
   const args = Object.entries(build?.args ?? {}).map(([name, value]) => [name, value ?? lookup(name)]);
   return { platform, build: build && { ...build, tags: undefined, args: Object.fromEntries(args) } };

@@ -1,4 +1,4 @@
-// A project's environments, as its creel.yaml has them.
+// Finds and parses creel.yaml, which defines a project's environments and previews.
 
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
@@ -24,9 +24,8 @@ import { parseYaml } from "../compose/yaml/parse.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { hostOf, previewLabel } from "./preview-names.ts";
 
-/** The name of the file. */
 export const ENVIRONMENTS_FILE = "creel.yaml";
-/** With `-e`, the name for what all previews have in common. */
+/** The `-e` name that selects the values shared by all previews. */
 export const ALL_PREVIEWS = "previews";
 const NAME = /^[a-zA-Z0-9][\w.-]*$/;
 
@@ -34,7 +33,7 @@ const DEFAULT_IDLE = "15m";
 
 /** The environments of one project, by name. */
 export class Environments extends Map<string, StackEnvironment> {
-  /** What its previews are made from: `stack` is what theirs begin with, and `preview.label` is empty. */
+  /** The template for previews: `stack` is their name prefix, and `preview.label` is empty. */
   previews: Required<StackEnvironment> | undefined;
 }
 
@@ -99,11 +98,11 @@ const readFile = object<{ environments?: Record<string, Entry>; previews?: Previ
   previews: readPreviews,
 });
 
-/** Reads the text of a creel.yaml in `folder`. Throws one error with all problems. `shown`: the file's name in them. */
-export function parseEnvironments(text: string, folder: string, shown = ENVIRONMENTS_FILE): Environments {
+/** Parses a creel.yaml in `folder`. Throws one error with all problems. `displayName` is the file name in messages. */
+export function parseEnvironments(text: string, folder: string, displayName = ENVIRONMENTS_FILE): Environments {
   const problems = new Problems();
   const scope = new Scope(problems, { folder, home: process.env.HOME });
-  const root = parseYaml(shown, text, problems);
+  const root = parseYaml(displayName, text, problems);
   const { environments = {}, previews } = (root && readFile(root, scope)) ?? {};
   problems.throwIfAny();
   const fail = (key: string, message: string) => problems.add(scope.positions.get(key), key, message);
@@ -111,7 +110,7 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
   const read = (key: string, name: string, entry: Entry): StackEnvironment => {
     const { context, stack, files, env_files = [], profiles = [], variables = {} } = entry;
     if (files.length === 0) fail(key, "files is empty");
-    // it would go to whichever cluster is selected
+    // An empty context would deploy to whichever cluster is selected.
     if (!context && scope.positions.has(`${key}.context`))
       fail(`${key}.context`, "is empty: add an entry, or remove the key");
     const shared = (entry.shared ?? []).map((each) => (/^[./]/.test(each) ? resolve(folder, each) : each));
@@ -121,9 +120,9 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
   for (const [name, entry] of Object.entries(environments)) {
     const key = `environments.${name}`;
     if (!NAME.test(name)) fail(key, "a name can contain only letters, digits, dots, dashes and underscores");
-    const twin = [...found.values()].find((other) => other.stack === entry.stack && mayMeet(other, entry));
-    if (twin)
-      fail(key, `${twin.name} also uses the stack ${entry.stack}: give each its own stack or context`);
+    const duplicate = [...found.values()].find((other) => other.stack === entry.stack && mayMeet(other, entry));
+    if (duplicate)
+      fail(key, `${duplicate.name} also uses the stack ${entry.stack}: give each its own stack or context`);
     if (previews && name === ALL_PREVIEWS) fail(key, "this name is reserved for previews: choose another");
     if (previews && entry.stack.startsWith(`${previews.stack}-`) && mayMeet(previews, entry))
       fail(
@@ -139,7 +138,7 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
       fail("previews.copy_from", `there is no environment ${copy_from}`);
     found.previews = {
       ...read("previews", ALL_PREVIEWS, previews),
-      // no preview can have this name, and a deployer's pattern for them covers it
+      // No preview can have this name, yet a deployer's `PREFIX-*` pattern matches it.
       sharedValuesStack: `${prefix}-`,
       preview: {
         prefix,
@@ -155,12 +154,11 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
   return found;
 }
 
-/** Whether two may be on the same cluster. */
 export function mayMeet(a: { context?: string | undefined }, b: { context?: string | undefined }): boolean {
   return !a.context || !b.context || a.context === b.context;
 }
 
-/** The words with which all stacks begin, or else the first stack: a folder's name differs between checkouts. */
+/** The common word prefix of all stack names, or else the first name. The directory name would differ between checkouts. */
 function projectName(entries: Entry[]): string {
   const [first = [], ...others] = entries.map(({ stack }) => stack.split(/(?=[_.-])/));
   const end = first.findIndex((word, i) => others.some((words) => words[i] !== word));
@@ -173,7 +171,7 @@ export function findEnvironments(start: string): Environments | undefined {
   for (let folder = resolve(start); ; folder = dirname(folder)) {
     const found = environmentsIn(folder);
     if (found) {
-      // a compose file further down is a project of its own, unless an environment has files there
+      // A compose file in a subdirectory is a separate project, unless an environment has files there.
       const files = [...found.values(), found.previews].flatMap((each) => each?.files ?? []);
       const isOwn = !composeFolder || files.some((file) => dirname(file) === composeFolder);
       return isOwn && files.length > 0 ? found : undefined;
@@ -196,7 +194,7 @@ function environmentsIn(folder: string): Environments | undefined {
   return parseEnvironments(found.text, folder, relative(process.cwd(), file));
 }
 
-/** A compose file, or another program's, may have this name too. A misspelt or missing first key must not make it one of those. */
+/** Distinguishes an environments file from other files named creel.yaml, even if its top-level key is misspelt or missing. */
 function hasEnvironments(text: string): boolean {
   if (/^["']?(environments|previews)["']? *:/m.test(text)) return true;
   return !/^["']?services["']? *:/m.test(text) && /\bstack *:/.test(text) && /\bfiles *:/.test(text);
@@ -224,7 +222,7 @@ function previewsIn(folder: string): Required<StackEnvironment> {
   throw invalid(`previews are not configured: add a previews section to ${ENVIRONMENTS_FILE}`);
 }
 
-/** What stands for the values that all previews of a folder's project take; undefined if it has no previews. */
+/** A pseudo-environment that holds the values shared by all previews; undefined if the project has no previews. */
 export function allPreviews(folder: string): StackEnvironment | undefined {
   const previews = findEnvironments(folder)?.previews;
   if (!previews) return undefined;
@@ -241,14 +239,14 @@ export function previewNamed(name: string, folder: string): StackEnvironment {
   const previews = previewsIn(folder);
   const { prefix, hostTemplate } = previews.preview;
   const label = previewLabel(prefix, name);
-  const filled = (text: string) =>
+  const expandPlaceholders = (text: string) =>
     text.replaceAll("{host}", hostOf(hostTemplate, label)).replaceAll("{name}", label);
   return {
     ...previews,
     name,
     stack: `${prefix}-${label}`,
     variables: Object.fromEntries(
-      Object.entries(previews.variables).map(([key, text]) => [key, filled(text)]),
+      Object.entries(previews.variables).map(([key, text]) => [key, expandPlaceholders(text)]),
     ),
     preview: { ...previews.preview, label },
   };

@@ -1,4 +1,4 @@
-// The compose files of an environment.
+// Loads the compose files of an environment.
 
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -8,17 +8,17 @@ import type { StackEnvironment } from "../stack-environment.ts";
 import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
 import { makePreview } from "./preview-model.ts";
 
-/** The shell's variables that choose what an environment chooses itself. */
-const CHOOSING = /^COMPOSE_(FILE|ENV_FILES|PROFILES|PROJECT_NAME)$/;
+/** Shell variables that are ignored, because creel.yaml defines these settings. */
+const OVERRIDDEN_VARIABLES = /^COMPOSE_(FILE|ENV_FILES|PROFILES|PROJECT_NAME)$/;
 
 /** Reads an environment's files, and no others: neither an override file nor `.env`. */
 export function loadEnvironment(
   environment: StackEnvironment,
-  more: LoadOptions,
+  options: LoadOptions,
   { env, folder }: { env: NodeJS.ProcessEnv; folder: string } = { env: process.env, folder: process.cwd() },
 ): LoadedStack {
   const { name, stack: project, files, envFiles, profiles, variables, preview } = environment;
-  const ofShell = Object.entries(env).filter(([variable]) => !CHOOSING.test(variable));
+  const shellVariables = Object.entries(env).filter(([variable]) => !OVERRIDDEN_VARIABLES.test(variable));
   const paths = new Set<string>();
   const read = (path: string): Buffer => {
     const data = readFileSync(path);
@@ -27,20 +27,20 @@ export function loadEnvironment(
   };
   const stack = loadStack(
     files.map((file) => relative(folder, file)),
-    { read, folder, env: { ...Object.fromEntries(ofShell), ...variables } },
-    { ...more, project, envFiles, profiles: [...profiles, ...(more.profiles ?? [])] },
+    { read, folder, env: { ...Object.fromEntries(shellVariables), ...variables } },
+    { ...options, project, envFiles, profiles: [...profiles, ...(options.profiles ?? [])] },
   );
   const dotEnv = join(stack.folder, ".env");
   if (paths.has(dotEnv) && !envFiles.includes(dotEnv))
     stack.warnings.push(
       `WARNING: the Compose files reference .env, so ${preview ? "preview" : "environment"} ${name} gets values from it: give it a separate env_file, or list .env under its env_files`,
     );
-  if (preview && !more.namesOnly && !more.raw)
-    for (const note of makePreview(stack.model, project, preview, more.services)) stack.warnings.push(note);
+  if (preview && !options.namesOnly && !options.raw)
+    for (const note of makePreview(stack.model, project, preview, options.services)) stack.warnings.push(note);
   return { ...stack, nameInEnvFile: undefined };
 }
 
-/** Throws if the folder's project has environments: a command that names none would have to guess its files or its stack. */
+/** Throws if the project defines environments. Call it when none is selected, since the files and stack would be ambiguous. */
 export function refuseToGuess(folder = "."): void {
   const names = [...(findEnvironments(folder)?.keys() ?? [])];
   if (names.length > 0)

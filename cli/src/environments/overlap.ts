@@ -1,4 +1,4 @@
-// What two environments on one cluster would both use, although each is meant to have its own.
+// Detects resources that two environments on one cluster would share by accident.
 
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
@@ -7,13 +7,13 @@ import { composeLabels } from "../policy.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { loadEnvironment } from "./load.ts";
 
-/** Something of a cluster that a stack uses. */
+/** A cluster resource that a stack uses. */
 export interface Use {
   kind: "volume" | "device" | "path" | "network" | "secret" | "config" | "host";
   name: string;
-  /** Tells those of one name apart: a device's server, a host's paths. */
+  /** Distinguishes resources with the same name: a device's server, or a host's route paths. */
   detail?: string;
-  /** Of a path: nothing is written to it. */
+  /** Set for paths only. */
   isReadOnly?: boolean;
 }
 
@@ -24,7 +24,7 @@ interface Mount {
   VolumeOptions?: { DriverConfig?: { Options?: Record<string, string> } };
 }
 
-/** The parts of a service's spec that name things outside it. */
+/** The parts of a service spec that reference other resources. */
 export interface UsingSpec {
   Labels?: Record<string, string>;
   TaskTemplate: {
@@ -38,13 +38,13 @@ export interface UsingSpec {
   };
 }
 
-/** Paths that are the node's own, and no stack's data. */
-const OF_NODE = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
-/** A volume's name that differs between stacks when it is filled in. */
-const OF_SERVICE = /\{\{[^}]*\.(Service\.|Task\.(ID|Name))/;
+/** System paths of a node, which hold no stack's data. */
+const SYSTEM_PATH = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
+/** Matches templated volume names that expand differently in each stack. */
+const PER_SERVICE_TEMPLATE = /\{\{[^}]*\.(Service\.|Task\.(ID|Name))/;
 const NODE_NETWORKS = ["host", "bridge", "none"];
 
-/** What these services use. `networks`: the names of networks, by id. */
+/** The resources that these services use. `networks` maps network ids to names. */
 export function usesOf(specs: UsingSpec[], networks: Map<string, string>): Use[] {
   return specs.flatMap(({ Labels, TaskTemplate: { Networks = [], ContainerSpec: container } }): Use[] => [
     ...(container.Mounts ?? []).flatMap(usesOfMount),
@@ -59,13 +59,13 @@ export function usesOf(specs: UsingSpec[], networks: Map<string, string>): Use[]
 
 function usesOfMount({ Type, Source: name, ReadOnly: isReadOnly = false, VolumeOptions }: Mount): Use[] {
   if (!name) return [];
-  if (Type === "bind") return OF_NODE.test(name) ? [] : [{ kind: "path", name, isReadOnly }];
+  if (Type === "bind") return SYSTEM_PATH.test(name) ? [] : [{ kind: "path", name, isReadOnly }];
   if (Type !== "volume") return [];
   const { device = "", o = "" } = VolumeOptions?.DriverConfig?.Options ?? {};
   const uses: Use[] = [{ kind: "volume", name }];
   if (device.includes("/"))
     uses.push({ kind: "device", name: device, detail: /addr=[^,]*/.exec(o)?.[0] ?? "" });
-  return uses.filter((use) => !OF_SERVICE.test(use.name));
+  return uses.filter((use) => !PER_SERVICE_TEMPLATE.test(use.name));
 }
 
 function hostsIn(labels: Record<string, string>): Use[] {
@@ -77,10 +77,10 @@ function hostsIn(labels: Record<string, string>): Use[] {
     });
 }
 
-/** The files of another environment than the command's; undefined if they cannot be read. */
+/** Loads an environment other than the selected one; undefined if its files cannot be read. */
 function modelOf(environment: StackEnvironment, folder: string): Model | undefined {
   try {
-    // the shell's variables are meant for the environment that the command is about
+    // The shell's variables are meant only for the selected environment.
     return loadEnvironment(environment, { namesOnly: true }, { env: { HOME: process.env.HOME }, folder })
       .model;
   } catch (error) {
@@ -91,7 +91,7 @@ function modelOf(environment: StackEnvironment, folder: string): Model | undefin
   }
 }
 
-/** The volumes and hosts in an environment's files. They are its own also while it is not deployed. */
+/** The volumes and hosts that an environment's files declare. They are reserved even while it is not deployed. */
 export function writtenUses(environment: StackEnvironment, folder: string): Use[] {
   const { volumes = {}, services = {} }: Partial<Model> = modelOf(environment, folder) ?? {};
   return [
@@ -105,7 +105,7 @@ export function writtenUses(environment: StackEnvironment, folder: string): Use[
   ];
 }
 
-/** The files of these secrets from which another environment takes a secret too. */
+/** The source files of `secrets` that another environment also uses for secrets. */
 export function commonSecretFiles(
   secrets: Model["secrets"],
   other: StackEnvironment,
@@ -119,17 +119,17 @@ export function commonSecretFiles(
 
 const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
 
-function meet(a: Use, b: Use): boolean {
+function conflicts(a: Use, b: Use): boolean {
   if (a.kind !== b.kind || a.name === "") return false;
   if (a.kind !== "path") return a.name === b.name && a.detail === b.detail;
   return !(a.isReadOnly && b.isReadOnly) && (isWithin(a.name, b.name) || isWithin(b.name, a.name));
 }
 
-/** Those of `own` that `other` has too, such as "the volume data", except those with a name in `shared`. */
+/** Describes the resources in both lists, such as "the volume data", except the names in `shared`. */
 export function overlap(own: Use[], other: Use[], shared: string[]): string[] {
   const isShared = (use: Use) => shared.includes(use.name);
   const found = own.filter(
-    (use) => !isShared(use) && other.some((each) => !isShared(each) && meet(use, each)),
+    (use) => !isShared(use) && other.some((each) => !isShared(each) && conflicts(use, each)),
   );
   return [...new Set(found.map(({ kind, name }) => `the ${kind} ${name}`))];
 }

@@ -1,4 +1,4 @@
-// What a compose file means in a preview: nothing in it is shared with another stack, and it runs only while somebody looks.
+// Rewrites a compose model for a preview, so that it is isolated from other stacks and scales to zero when idle.
 
 import { ROUTE_LABEL, SCALE_LABEL } from "@creel/shared/labels";
 import { sectionOf } from "@creel/shared/policy";
@@ -16,7 +16,7 @@ const START_INTERVAL = "250ms";
 
 type Labels = Record<string, string>;
 
-/** Changes the model into that of the preview with this stack. `named`: the services that the user asks for. Returns notes for them. */
+/** Rewrites the model in place, and returns notes for the user. `named` lists the services on the command line. */
 export function makePreview(
   model: Model,
   stack: string,
@@ -24,21 +24,21 @@ export function makePreview(
   named: string[] = [],
 ): string[] {
   const notes = dropSchedules(model, named);
-  useOwnImages(model, stack);
+  isolateImages(model, stack);
   useOwnObjects(model);
   referByKeys(model);
   for (const service of Object.values(model.services)) {
-    keepToItself(service);
+    isolateService(service);
     hideHostname(service, model);
-    checkEarly(service);
+    speedUpStartupChecks(service);
   }
-  useOwnHosts(model, options);
+  assignPreviewHosts(model, options);
   const sites = Object.keys(model.services).filter((key) => isSite(model.services[key]));
   if (sites.length === 0)
     notes.push(
       `WARNING: no service has the label ${ROUTE_LABEL}hosts, so the preview has no URL and does not scale to zero`,
     );
-  else if (options.idle !== undefined) letSleep(model, stack, sites, options.idle);
+  else if (options.idle !== undefined) enableScaleToZero(model, stack, sites, options.idle);
   return notes;
 }
 
@@ -56,7 +56,7 @@ const isHostsLabel = (name: string): boolean => name.startsWith(ROUTE_LABEL) && 
 const isSite = (service: Service | undefined): boolean =>
   Object.keys(composeLabels(service)).some(isHostsLabel);
 
-/** A scheduled job is left out. One that the user asks for runs once. */
+/** Removes scheduled jobs. A job that is named on the command line runs once instead. */
 function dropSchedules({ services }: Model, named: string[]): string[] {
   for (const [key, service] of Object.entries(services)) {
     if (!named.includes(key) || !policyOfService(service).wantsSchedule) continue;
@@ -71,8 +71,8 @@ function dropSchedules({ services }: Model, named: string[]): string[] {
   return keys.length > 0 ? [`Previews do not run scheduled jobs: skipping ${keys.join(", ")}`] : [];
 }
 
-/** A build must not take the name of production's image. */
-function useOwnImages({ services }: Model, stack: string): void {
+/** Renames built images, so that a preview's build cannot overwrite production's tag. */
+function isolateImages({ services }: Model, stack: string): void {
   const renamed = new Map<string, string>();
   const plain = (image: string) => image.replace(/:latest$/, "");
   for (const [key, service] of Object.entries(services)) {
@@ -90,7 +90,10 @@ function useOwnImages({ services }: Model, stack: string): void {
   }
 }
 
-/** External networks, secrets and configs stay: the managers allow those that an admin has shared with previews. */
+/**
+ * Scopes volumes, networks, secrets and configs to the stack. External networks, secrets and configs are retained: the managers
+ * allow those that an admin has shared with previews.
+ */
 export function useOwnObjects(model: Model): void {
   for (const [key, { labels }] of Object.entries(model.volumes))
     model.volumes[key] = labels ? { labels } : {};
@@ -99,7 +102,10 @@ export function useOwnObjects(model: Model): void {
     for (const object of Object.values(objects)) if (!object.external) delete object.name;
 }
 
-/** Services lose their `container_name`, by which other stacks could mistake them for production's. */
+/**
+ * Rewrites `container:NAME` references to service keys. `container_name` is removed later, since it would collide with
+ * production's.
+ */
 function referByKeys({ services }: Model): void {
   for (const service of Object.values(services)) {
     for (const kind of JOINING_KEYS) {
@@ -114,8 +120,8 @@ function referByKeys({ services }: Model): void {
   }
 }
 
-function keepToItself(service: Service): void {
-  // these make it a server, and not a job
+function isolateService(service: Service): void {
+  // Without its published ports, the service needs `expose` and `restart` to count as a server instead of a job.
   const targets = (service.ports ?? []).map(({ target }) => String(target));
   if (targets.length > 0) service.expose = [...new Set([...(service.expose ?? []), ...targets])];
   if (targets.length > 0 && !service.deploy?.restart_policy) service.restart ??= "always";
@@ -135,13 +141,16 @@ function keepToItself(service: Service): void {
   const { deploy } = service;
   if (deploy?.mode?.startsWith("global")) deploy.mode = deploy.mode.replace("global", "replicated");
   dropLabels(service, (label) => label.startsWith(SCALE_LABEL));
-  // the members of a cluster need each other; the replicas of a site do not
+  // Only sites are reduced to one replica: other services may be clusters that need all members.
   if (!isSite(service)) return;
   if (deploy?.replicas) deploy.replicas = 1;
   if (service.scale) service.scale = 1;
 }
 
-/** A host name is a DNS name on every network, and production's task has the same. The managers keep an alias within the preview. */
+/**
+ * On an external network, `hostname` would collide with production's in DNS. Replace it with an alias, which the managers scope
+ * to the preview.
+ */
 function hideHostname(service: Service, model: Model): void {
   const { hostname, networks = { default: {} } } = service;
   if (
@@ -160,27 +169,27 @@ function hideHostname(service: Service, model: Model): void {
   );
 }
 
-/** Each wake starts the services one after the other, and a visitor would wait for the whole interval of each health check. */
-function checkEarly({ healthcheck }: Service): void {
+/** Waking starts the services in sequence, so without fast startup checks a visitor would wait a full interval for each. */
+function speedUpStartupChecks({ healthcheck }: Service): void {
   if (!healthcheck?.test || healthcheck.disable || healthcheck.test[0] === "NONE") return;
   healthcheck.start_period ??= START_PERIOD;
   healthcheck.start_interval ??= START_INTERVAL;
 }
 
 /**
- * The first host of the files becomes the template's, and each further one gets its first part after the preview's name. Hosts stay
- * that the files have made of `{host}` themselves.
+ * Replaces route hosts with preview hosts. The first gets the template's host; others get `LABEL--SITE`, where SITE is the
+ * first DNS label of the original. Hosts that are already derived from `{host}` are retained.
  */
-function useOwnHosts({ services }: Model, { hostTemplate, label }: PreviewOptions): void {
+function assignPreviewHosts({ services }: Model, { hostTemplate, label }: PreviewOptions): void {
   const main = hostOf(hostTemplate, label);
-  const isOwn = (host: string) => host === main || [".", "-"].some((sign) => host.endsWith(sign + main));
+  const isPreviewHost = (host: string) => host === main || [".", "-"].some((sign) => host.endsWith(sign + main));
   const hostsIn = (text: string) =>
     text
       .toLowerCase()
       .trim()
       .split(/[\s,]+/);
   const routes = Object.values(services).flatMap((service) => {
-    dropRedirects(service, isOwn);
+    dropRedirects(service, isPreviewHost);
     return labelSets(service).flatMap((labels) =>
       Object.entries(labels)
         .filter(([name]) => isHostsLabel(name))
@@ -188,30 +197,30 @@ function useOwnHosts({ services }: Model, { hostTemplate, label }: PreviewOption
     );
   });
   const isNamed = ({ name }: { name: string }) => Number(name !== `${ROUTE_LABEL}hosts`);
-  const given = new Map<string, string>();
-  const taken = new Set(routes.flatMap(({ hosts }) => hosts.filter(isOwn)));
+  const assigned = new Map<string, string>();
+  const taken = new Set(routes.flatMap(({ hosts }) => hosts.filter(isPreviewHost)));
   const newHost = (original: string): string => {
     const site = plainName(original.split(".")[0] ?? "", MAX_SITE_NAME) || "site";
     let host = main;
-    // no preview's name has two dashes in a row
+    // Preview labels never contain `--`, so this cannot collide with another preview.
     for (let n = 1; taken.has(host); n++) host = hostOf(hostTemplate, `${label}--${site}${n > 1 ? n : ""}`);
     taken.add(host);
     return host;
   };
   for (const { service, labels, name, hosts } of routes.sort((a, b) => isNamed(a) - isNamed(b))) {
-    if (hosts.some(isOwn)) {
-      labels[name] = hosts.filter(isOwn).join(",");
+    if (hosts.some(isPreviewHost)) {
+      labels[name] = hosts.filter(isPreviewHost).join(",");
       continue;
     }
-    const host = hosts.map((each) => given.get(each)).find(Boolean) ?? newHost(hosts[0] ?? "");
-    for (const each of hosts) given.set(each, given.get(each) ?? host);
+    const host = hosts.map((each) => assigned.get(each)).find(Boolean) ?? newHost(hosts[0] ?? "");
+    for (const each of hosts) assigned.set(each, assigned.get(each) ?? host);
     labels[name] = host;
     dropLabels(service, (each) => each === name.replace(/hosts$/, "certificate"));
   }
 }
 
-/** Drops the routes that lead visitors away from the preview, as from www to production's host. */
-function dropRedirects(service: Service, isOwn: (host: string) => boolean): void {
+/** Drops routes that redirect out of the preview, such as from www to production's host. */
+function dropRedirects(service: Service, isPreviewHost: (host: string) => boolean): void {
   const labels = composeLabels(service);
   const prefixes = Object.keys(labels)
     .filter(isHostsLabel)
@@ -220,26 +229,29 @@ function dropRedirects(service: Service, isOwn: (host: string) => boolean): void
     prefixes.filter((each) => name.startsWith(each)).sort((a, b) => b.length - a.length)[0];
   for (const prefix of prefixes) {
     const target = labels[`${prefix}redirect`];
-    if (target !== undefined && !isOwn(URL.parse(target)?.hostname ?? ""))
+    if (target !== undefined && !isPreviewHost(URL.parse(target)?.hostname ?? ""))
       dropLabels(service, (name) => prefixOf(name) === prefix);
   }
 }
 
-/** Each service sleeps with those that need it, also by way of a job; one that none needs sleeps with the sites. */
-function letSleep(model: Model, stack: string, sites: string[], idle: string): void {
+/**
+ * Each service scales to zero with its dependents, including those through a job. A service without dependents follows the
+ * sites.
+ */
+function enableScaleToZero(model: Model, stack: string, sites: string[], idle: string): void {
   const { services } = model;
-  const lasting = Object.keys(services).filter((key) => roleOf(key, model).kind !== "job");
+  const longRunning = Object.keys(services).filter((key) => roleOf(key, model).kind !== "job");
   const needs = (key: string): string[] =>
     [...dependenciesOf(services[key] ?? {}, services).keys()].flatMap((other) =>
-      lasting.includes(other) ? [other] : needs(other),
+      longRunning.includes(other) ? [other] : needs(other),
     );
   const shortName = (key: string) => clusterName(stack, key).slice(stack.length + 1);
-  const usersOf = (key: string): string[] => lasting.filter((other) => needs(other).includes(key));
-  const sitesAbove = (key: string): string[] =>
-    usersOf(key).flatMap((user) => (sites.includes(user) ? [user] : sitesAbove(user)));
-  for (const [key, service] of Object.entries(services).filter(([each]) => lasting.includes(each))) {
+  const dependentsOf = (key: string): string[] => longRunning.filter((other) => needs(other).includes(key));
+  const dependentSites = (key: string): string[] =>
+    dependentsOf(key).flatMap((user) => (sites.includes(user) ? [user] : dependentSites(user)));
+  for (const [key, service] of Object.entries(services).filter(([each]) => longRunning.includes(each))) {
     const isOwnSite = sites.includes(key);
-    const users = isOwnSite ? sitesAbove(key) : usersOf(key).length > 0 ? usersOf(key) : sites;
+    const users = isOwnSite ? dependentSites(key) : dependentsOf(key).length > 0 ? dependentsOf(key) : sites;
     const labels: Labels = {
       ...(isOwnSite && { [`${SCALE_LABEL}min`]: "0", [`${SCALE_LABEL}idle`]: idle }),
       ...(users.length > 0 && { [`${SCALE_LABEL}with`]: [...new Set(users)].map(shortName).join(",") }),

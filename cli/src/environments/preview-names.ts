@@ -2,14 +2,14 @@
 import { createHash } from "node:crypto";
 import type { Preview } from "@creel/shared/api/previews";
 
-/** With `_` and a hash, the names of its services still begin with it. */
+/** Short enough that a truncated service name (with `_` and a hash) still starts with the whole stack name. */
 const MAX_STACK = 55;
-/** Leaves room in a host name's part for the rest of the template, and for the name of a further site. */
+/** Leaves space in a DNS label for the rest of the template and a site suffix. */
 const MAX_LABEL = 32;
 const HASH_LENGTH = 8;
 const HASHED = new RegExp(`(^|-)[0-9a-f]{${HASH_LENGTH}}$`);
 
-/** Small letters and digits, with single dashes between them. */
+/** Reduces text to lowercase letters and digits, separated by single dashes. */
 export function plainName(text: string, maxLength: number): string {
   const words = text
     .normalize("NFKD")
@@ -19,12 +19,12 @@ export function plainName(text: string, maxLength: number): string {
   return (words ?? []).join("-").slice(0, maxLength).replace(/-$/, "");
 }
 
-/** The name in a preview's stack and hosts. Any other text has another one: what has to be changed for it gets a hash. */
+/** The label in a preview's stack name and hosts. A name that has to be altered gets a hash suffix, so labels stay unique. */
 export function previewLabel(prefix: string, text: string): string {
-  const room = Math.min(MAX_LABEL, MAX_STACK - prefix.length - 1);
-  if (plainName(text, room) === text && !HASHED.test(text)) return text;
+  const maxLength = Math.min(MAX_LABEL, MAX_STACK - prefix.length - 1);
+  if (plainName(text, maxLength) === text && !HASHED.test(text)) return text;
   const hash = createHash("sha256").update(text).digest("hex").slice(0, HASH_LENGTH);
-  return [plainName(text, room - HASH_LENGTH - 1), hash].filter(Boolean).join("-");
+  return [plainName(text, maxLength - HASH_LENGTH - 1), hash].filter(Boolean).join("-");
 }
 
 /** The template's host for this name. */

@@ -1,41 +1,43 @@
-// Which image each service gets from `creel up --from`.
+// Chooses each service's image for `creel up --from`.
 import type { Commit } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { digestOf, repositoryOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../compose/convert/names.ts";
 import type { Model } from "../compose/model.ts";
 
-/** What a deployment takes from another environment. */
+/** The images that a deployment promotes from another environment. */
 export interface Promotion {
-  /** In place of builds, by the key of each service. */
+  /** Images that replace builds, by service key. */
   built: Map<string, { id: string; inputs: undefined }>;
-  /** The image with its digest that a tag means for a service; undefined if the other environment does not run it. */
+  /** Resolves a service's tag to an image with a digest; undefined if the source environment does not run it. */
   pinned(service: string, tag: string): string | undefined;
-  /** What the images were deployed from. */
+  /** The commit that the source environment was deployed from. */
   commit: Commit | undefined;
 }
 
-/** What the environment runs that images are taken from. */
+/** The environment that images are promoted from. */
 export interface Source {
   name: string;
   stack: string;
-  /** By the name of each service. */
+  /** The running images, by service name. */
   images: ReadonlyMap<string, string>;
 }
 
-/** The images of a promotion, each with its digest and by the key of its service. */
+/** The promoted images with their digests, by service key. */
 export interface Choice {
-  /** Those that `creel up` would build. */
+  /** For services that `creel up` would build. */
   built: Map<string, string>;
-  /** Those that the files name. */
+  /** For services that use a prebuilt image. */
   named: Map<string, string>;
   warnings: string[];
 }
 
-/** Chooses the images of the services with these keys. Throws if one would have to be built, or be another than the files name. */
+/**
+ * Chooses the images for the services `keys`. Throws if an image would need a build, or its tag differs from the compose files.
+ */
 export function chooseImages(source: Source, stack: string, { services }: Model, keys: string[]): Choice {
   const choice: Choice = { built: new Map(), named: new Map(), warnings: [] };
-  const runs = (key: string) => source.images.get(clusterName(source.stack, key));
+  const runningImage = (key: string) => source.images.get(clusterName(source.stack, key));
   const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]?.image));
   const builders = Object.keys(services).filter((key) => services[key]?.build);
   const buildOf = (key: string) => JSON.stringify([services[key]?.build, services[key]?.platform]);
@@ -49,8 +51,8 @@ export function chooseImages(source: Source, stack: string, { services }: Model,
     const builder = builders.includes(key) ? key : builders.find((each) => nameOf(each) === nameOf(key));
     if (builder !== undefined) {
       // a service that only this environment has takes the image of one with the same build
-      const alike = builders.filter((each) => buildOf(each) === buildOf(builder));
-      const image = [key, ...alike].map(runs).find(Boolean);
+      const sameBuild = builders.filter((each) => buildOf(each) === buildOf(builder));
+      const image = [key, ...sameBuild].map(runningImage).find(Boolean);
       if (!image)
         throw invalid(
           `${source.name} has no image for ${key}, and --from does not build: deploy ${key} there first, or list only the other services`,
@@ -60,7 +62,7 @@ export function chooseImages(source: Source, stack: string, { services }: Model,
     }
     const wanted = nameOf(key);
     const isWanted = (image: string) => image === wanted || withDefaultTag(withoutDigest(image)) === wanted;
-    const image = runs(key) ?? [...source.images.values()].find(isWanted);
+    const image = runningImage(key) ?? [...source.images.values()].find(isWanted);
     if (image && isWanted(image)) choice.named.set(key, pinned(key, image));
     else if (image && repositoryOf(image) === repositoryOf(wanted))
       throw invalid(

@@ -1,4 +1,5 @@
-// The compose file that `creel init` adds to a project's own: a route, and the cluster's values in place of files that CI lacks.
+// Generates the override file of `creel init`. It adds a route, and replaces untracked files, which CI lacks, with cluster
+// values.
 import { existsSync } from "node:fs";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import type { Model, Service } from "../compose/model.ts";
@@ -11,21 +12,20 @@ const HEADING =
   "Creel merges this file with the other Compose files listed in creel.yaml. Docker Compose does not read it.";
 const TLS_PORT = 443;
 
-/** What a project's compose files lack. */
 export interface Additions {
-  /** A compose file; undefined if nothing is missing. */
+  /** The override file; undefined if none is needed. */
   text: string | undefined;
   /** The variable that has each environment's host name. */
   hostVariable: string | undefined;
-  /** For the user: what is different from running the files on this machine. */
+  /** Notes for the user on the differences from running the project locally. */
   notes: string[];
-  /** What each variable stands for on this machine. */
+  /** The local value of each variable. */
   values: ReadonlyMap<string, string | undefined>;
 }
 
 type IsLocal = (path: string) => boolean;
 
-/** Finds what these files of the project lack. No value of a variable or secret gets into the text or the notes. */
+/** Generates the override for these compose files. The text and notes never contain a variable's or secret's value. */
 export function additionsFor(project: ProjectFiles, files: string[], answers: Answers): Additions {
   const { model } = project.load(files, { namesOnly: true });
   const { isLocal } = project;
@@ -81,26 +81,26 @@ function routeOf(
   if (!service) return { keys: {}, variable: undefined, notes: [] };
   const written = project.sites(files).find((site) => site.service === key)?.hosts;
   const [, bare, braced] = /^\$(?:(\w+)|\{(\w+)(?::?[-?][^$}]*)?\})$/.exec(written ?? "") ?? [];
-  const isEnough = written === hostname && stagingHostname === undefined;
-  const own = bare ?? braced;
-  const variable = own ?? (isEnough ? undefined : HOST_VARIABLE);
+  const isLiteralHostEnough = written === hostname && stagingHostname === undefined;
+  const existingVariable = bare ?? braced;
+  const variable = existingVariable ?? (isLiteralHostEnough ? undefined : HOST_VARIABLE);
   const labels = {
-    ...(own === undefined && !isEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
+    ...(existingVariable === undefined && !isLiteralHostEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
     ...(port !== undefined && { [`${ROUTE_LABEL}port`]: `${port}` }),
   };
   const { ports = [] } = service;
-  // two environments on one cluster could not both publish it
+  // Unpublish the routed ports: two environments on one cluster could not both publish them.
   const kept = ports.filter(
     ({ target }) => written !== undefined || (target !== port && target !== TLS_PORT),
   );
   const isUnpublished = kept.length < ports.length;
   const hostsOf = (list = "") => list.split(",").map((host) => host.trim());
-  const replaced = own === undefined && written !== undefined ? hostsOf(written) : [];
+  const replaced = existingVariable === undefined && written !== undefined ? hostsOf(written) : [];
   const lost = replaced.filter((host) => !hostsOf(hostname).includes(host));
   return {
     keys: {
       ...(isUnpublished && { ports: overriding(kept) }),
-      // without its ports, and without a policy, it would count as a job
+      // Without ports and a restart policy, the service would count as a job.
       ...(isUnpublished &&
         !service.restart &&
         !service.deploy?.restart_policy && { restart: "unless-stopped" }),
@@ -118,7 +118,7 @@ function routeOf(
   };
 }
 
-/** Each variable of an `env_file` that git does not have becomes one that needs a value. */
+/** Replaces untracked `env_file` entries with `environment` entries that reference cluster values. */
 function withoutLocalEnvFiles(project: ProjectFiles, key: string, service: Service, names: ValueNames): Tree {
   const { env_file = [], environment = {} } = service;
   const { isLocal } = project;
@@ -131,7 +131,7 @@ function withoutLocalEnvFiles(project: ProjectFiles, key: string, service: Servi
     .map(([name, { path, value }]) => {
       if (value === null) return [name, null];
       const variable = names.nameFor(name, value, key, `${name} of ${project.pathOf(path)}`);
-      // the cluster keeps no empty value
+      // The cluster cannot store empty values, so those variables are optional.
       return [name, `\${${variable}${value ? ":?see creel env set" : ":-"}}`];
     });
   const kept = env_file
@@ -143,7 +143,7 @@ function withoutLocalEnvFiles(project: ProjectFiles, key: string, service: Servi
   };
 }
 
-/** The secrets of services whose files git does not have, and whose text can be a value. */
+/** The runtime secrets that come from untracked text files, each with the variable that replaces its file. */
 function localSecrets(
   { secrets, services }: Model,
   isLocal: IsLocal,
@@ -165,7 +165,7 @@ function localSecrets(
       )
     )
       return [];
-    // a missing file shares its value with no other
+    // For a missing file, use its path as a unique stand-in value.
     const value = textIn(file) ?? file;
     return { key, file, variable: names.nameFor(variableName(key), value, "secret", `the secret ${key}`) };
   });

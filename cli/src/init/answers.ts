@@ -5,7 +5,7 @@ import { STACK_NAME } from "@creel/shared/stack";
 import { checkName } from "../config/contexts.ts";
 import type { ProjectFiles } from "./project.ts";
 
-/** Leaves room for `-staging`. */
+/** Leaves space for the `-staging` suffix. */
 const MAX_STACK = 55;
 
 /** The options of `creel init`. */
@@ -23,19 +23,19 @@ export interface InitOptions {
   branch?: string;
 }
 
-/** Shows a question, and returns the line that is typed. Undefined where nobody can be asked. */
+/** Prompts for one line of input. Undefined in non-interactive runs. */
 export type Ask = ((question: string) => Promise<string>) | undefined;
 
-/** What the user wants of the environments. */
+/** The user's settings for the environments. */
 export interface Answers {
   stack: string;
   context: string | undefined;
-  /** Of production. Undefined if there is no route. */
+  /** The production hostname; undefined if there is no route. */
   hostname: string | undefined;
   service: string | undefined;
   port: number | undefined;
   stagingHostname: string | undefined;
-  /** Of staging and of the previews. */
+  /** The context for staging and previews. */
   stagingContext: string | undefined;
   previewDomain: string | undefined;
 }
@@ -44,14 +44,14 @@ interface Question {
   option: string;
   text: string;
   given: string | undefined;
-  /** The answer to an empty line, and where nobody is asked. */
+  /** The default, used for empty input and in non-interactive runs. */
   usual?: string | undefined;
   /** Throws if the answer is wrong. */
   check(answer: string): void;
   isRequired?: boolean;
 }
 
-/** An option's value, or the answer to its question, which is asked until that is valid. `none` declines the usual one. */
+/** Returns the option's value, or prompts until the answer is valid. The answer `none` declines the default. */
 export async function answerTo(question: Question, ask: Ask): Promise<string | undefined> {
   const { option, text, given, usual, isRequired } = question;
   const problemOf = (answer: string | undefined): string | undefined => {
@@ -65,26 +65,26 @@ export async function answerTo(question: Question, ask: Ask): Promise<string | u
       return error.message;
     }
   };
-  const meant = (answer: string | undefined) => (answer === "none" && !isRequired ? undefined : answer);
+  const parseNone = (answer: string | undefined) => (answer === "none" && !isRequired ? undefined : answer);
   if (given !== undefined || !ask) {
-    const answer = meant(given ?? usual);
+    const answer = parseNone(given ?? usual);
     const problem = problemOf(answer);
     if (problem) throw invalid(`${option}: ${problem}`);
     return answer;
   }
-  for (let before = ""; ; ) {
+  for (let errorLine = ""; ; ) {
     const shown = usual ?? (isRequired ? undefined : "none");
-    const answer = meant((await ask(`${before}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || usual);
+    const answer = parseNone((await ask(`${errorLine}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || usual);
     const problem = problemOf(answer);
     if (!problem) return answer;
-    before = `${problem}\n`;
+    errorLine = `${problem}\n`;
   }
 }
 
-/** A check that refuses with a message about the answer. */
-export function must(isValid: (answer: string) => unknown, wanted: string): (answer: string) => void {
+/** Creates a `check` that throws `"ANSWER" is not EXPECTED`. */
+export function must(isValid: (answer: string) => unknown, expected: string): (answer: string) => void {
   return (answer) => {
-    if (!isValid(answer)) throw invalid(`"${answer}" is not ${wanted}`);
+    if (!isValid(answer)) throw invalid(`"${answer}" is not ${expected}`);
   };
 }
 
@@ -93,15 +93,15 @@ const checkHosts = must(
   "a hostname, such as shop.example.com",
 );
 
-/** Asks what creel.yaml and the route need. `selected`: the context in use, unless that is the default one. */
+/** Prompts for the settings of creel.yaml and the route. `selected` is the current context, unless that is the default. */
 export async function askForEnvironments(
   project: ProjectFiles,
   o: InitOptions,
   selected: string | undefined,
   ask: Ask,
 ): Promise<Answers> {
-  const to = (question: Question) => answerTo(question, ask);
-  const stack = await to({
+  const prompt = (question: Question) => answerTo(question, ask);
+  const stack = await prompt({
     option: "--stack",
     text: "Production stack name (if already deployed, its current name)",
     given: o.stack,
@@ -112,7 +112,7 @@ export async function askForEnvironments(
       `a name of up to ${MAX_STACK} letters, digits, dots, dashes and underscores`,
     ),
   });
-  const context = await to({
+  const context = await prompt({
     option: "--context",
     text: "Context of the production cluster",
     given: o.context,
@@ -122,8 +122,8 @@ export async function askForEnvironments(
   const route = await askForRoute(project, o, ask);
   if (route.hostname === undefined && (o.stagingHostname ?? o.previewDomain ?? o.service ?? o.port))
     throw invalid("also specify the production hostname with --hostname");
-  const more = (question: Question) => (route.hostname === undefined ? undefined : to(question));
-  const stagingHostname = await more({
+  const promptIfRouted = (question: Question) => (route.hostname === undefined ? undefined : prompt(question));
+  const stagingHostname = await promptIfRouted({
     option: "--staging-hostname",
     text: "Staging hostname",
     given: o.stagingHostname,
@@ -132,7 +132,7 @@ export async function askForEnvironments(
       if (answer === route.hostname) throw invalid(`${answer} is already used by production`);
     },
   });
-  const previewDomain = await more({
+  const previewDomain = await promptIfRouted({
     option: "--preview-domain",
     text: "Domain for branch previews, such as preview.example.com",
     given: o.previewDomain,
@@ -164,7 +164,7 @@ async function askForRoute(
       option: "--hostname",
       text: "Production hostname",
       given: o.hostname,
-      // a variable has its value from this machine
+      // Do not suggest a host from a variable, whose value is specific to this machine.
       usual: written?.includes("$") ? undefined : written,
       isRequired: written !== undefined,
       check: checkHosts,

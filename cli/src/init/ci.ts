@@ -1,4 +1,4 @@
-// Which CI a project uses, where its workflow goes, and what the user has to set there.
+// Detects a project's CI provider, and produces its workflow file and setup instructions.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { VERSION } from "@creel/shared/version";
@@ -12,7 +12,7 @@ import { CLIENT_VARIABLE, commandsToAdd, creelOn, type Deployer, pipelineOf } fr
 
 const GITLAB_FILE = ".gitlab-ci.yml";
 
-/** A workflow's file, and the steps that make it work. */
+/** A workflow file, and the setup steps for the user. */
 export interface Workflow {
   /** Absolute. */
   path: string;
@@ -21,7 +21,7 @@ export interface Workflow {
   steps: string[];
 }
 
-/** Asks for the CI and the branch. Undefined if the user wants no workflow. `created`: the files that do not exist yet. */
+/** Prompts for the CI provider and branch; undefined if no workflow is wanted. `created` holds the planned, unwritten files. */
 export async function askForWorkflow(
   folder: string,
   environments: Environments,
@@ -55,9 +55,9 @@ export async function askForWorkflow(
     ask,
   );
   const pipeline = pipelineOf(environments, new ProjectImages(folder, created), branch ?? "", within);
-  const place = ci === "github" ? githubPlace : gitlabPlace;
+  const secretLocation = ci === "github" ? githubPlace : gitlabPlace;
   const stepFor = (deployer: Deployer): string =>
-    `Create a deployer, and store the output as ${deployer.secret}, ${place(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
+    `Create a deployer, and store the output as ${deployer.secret}, ${secretLocation(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
   const { previews } = environments;
   const steps = [
     ...[...pipeline.deploy.deployers, pipeline.previews ?? []].flat().map(stepFor),

@@ -10,14 +10,14 @@ import { type Sources, variablesToSet } from "./environments.ts";
 import { HOSTS_LABEL, type ProjectFiles } from "./project.ts";
 import { usedVariables } from "./values.ts";
 
-/** What the route changes in its service. */
+/** The service keys that adding the route is expected to change. */
 const ROUTE_KEYS = ["ports", "restart", `deploy.labels.${HOSTS_LABEL}`, `deploy.labels.${ROUTE_LABEL}port`];
-/** Where a secret comes from, and the settings of Compose itself. */
-const INTENDED = /^secrets\..+\.(file|environment)$|\.environment\.COMPOSE_\w+$/;
-/** Stands for a missing file: an env file without variables, or a secret's content. */
+/** Other expected differences: the sources of secrets, and COMPOSE_* variables. */
+const EXPECTED_DIFFERENCES = /^secrets\..+\.(file|environment)$|\.environment\.COMPOSE_\w+$/;
+/** Stand-in content for a missing file. It is valid both as an empty env file and as a secret. */
 const MISSING = "#";
 
-/** Throws if the new sources, with the values that the user is told to set, mean something else than `files`. Returns notes. */
+/** Throws if the new sources, with the values that the user is told to set, resolve differently from `files`. Returns notes. */
 export function checkMeaning(
   project: ProjectFiles,
   files: string[],
@@ -41,7 +41,7 @@ export function checkMeaning(
       return Buffer.from(MISSING);
     }
   };
-  // both sides get the variables without which the files cannot be read
+  // Supply the required variables to both sides, or the files would not load.
   const used = usedVariables(project, files);
   const required = given.filter(([name]) => used.get(name) || name === sources.hostVariable);
   const env = {
@@ -68,10 +68,10 @@ export function checkMeaning(
     },
     { project: answers.stack, envFiles: [], profiles: sources.profiles },
   );
-  const isOfRoute = (path: string): boolean =>
+  const isRouteKey = (path: string): boolean =>
     ROUTE_KEYS.some((key) => `${path}.`.startsWith(`services.${answers.service}.${key}.`));
   const differences = [
-    ...differingPaths(before.model, after.model).filter((path) => !INTENDED.test(path) && !isOfRoute(path)),
+    ...differingPaths(before.model, after.model).filter((path) => !EXPECTED_DIFFERENCES.test(path) && !isRouteKey(path)),
     ...[...before.contents.secrets]
       .filter(([key, data]) => `${data}` !== MISSING && !after.contents.secrets.get(key)?.equals(data))
       .map(([key]) => `secrets.${key}`),

@@ -1,4 +1,4 @@
-// The creel.yaml that `creel init` writes, and what its environments still need.
+// Generates creel.yaml for `creel init`, and finds the settings that the user must still provide.
 
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
@@ -9,7 +9,7 @@ import { usedVariables } from "./values.ts";
 import { inline, yamlOf } from "./yaml.ts";
 
 const HEADING = "Deployment environments: creel up -e NAME. Do not put secrets here: see creel env set.";
-/** With `-preview`, it has the 30 characters that the previews' stack may have. */
+/** With `-preview` appended, this reaches the 30-character limit of a preview prefix. */
 const MAX_PREFIX = 22;
 
 /** The files of an environment, and the variable that has its host name. */
@@ -17,7 +17,7 @@ export interface Sources {
   files: string[];
   hostVariable: string | undefined;
   profiles: string[];
-  /** What each variable stands for on this machine. */
+  /** The local value of each variable. */
   values: ReadonlyMap<string, string | undefined>;
 }
 
@@ -53,7 +53,10 @@ export function environmentsText(answers: Answers, production: Sources, staging:
   return yamlOf(tree, HEADING);
 }
 
-/** The variables of these files that had a value from `.env`, or need one. `open`: where the cluster's values cannot stand. */
+/**
+ * The variables that have a local value or are required. `kept` can be cluster values; `open` are used in keys that forbid
+ * cluster values, and belong in creel.yaml.
+ */
 export function variablesToSet(
   project: ProjectFiles,
   { files, hostVariable, values }: Sources,
@@ -64,7 +67,7 @@ export function variablesToSet(
     .filter((name) => name !== hostVariable && !name.startsWith("COMPOSE_"))
     .sort();
   const { services } = project.load(files, { namesOnly: true }).model;
-  const canBeKept = (name: string): boolean => {
+  const canBeClusterValue = (name: string): boolean => {
     if (Object.values(services).some(({ build }) => build?.args?.[name] === null)) return false;
     try {
       return Boolean(project.load(files, { namesOnly: true, clusterValues: new Set([name]) }));
@@ -73,11 +76,11 @@ export function variablesToSet(
       return false;
     }
   };
-  const { kept = [], open = [] } = Object.groupBy(wanted, (name) => (canBeKept(name) ? "kept" : "open"));
+  const { kept = [], open = [] } = Object.groupBy(wanted, (name) => (canBeClusterValue(name) ? "kept" : "open"));
   return { kept, open };
 }
 
-/** What staging and production cannot both have on one cluster: published ports, and hosts that are written out. */
+/** The resources that staging and production cannot share on one cluster: published ports and literal hosts. */
 export function exclusiveParts(project: ProjectFiles, files: string[]): string[] {
   const written = project.load(files, { namesOnly: true, raw: true }).model.services;
   return Object.entries(project.load(files, { namesOnly: true }).model.services).flatMap(

@@ -11,10 +11,10 @@ import { inline, type Tree, yamlOf } from "./yaml.ts";
 
 const expression = (text: string): string => `\${{ ${text} }}`;
 /** Forks and Dependabot get no secrets. */
-const IS_OWN =
+const IS_TRUSTED_PULL_REQUEST =
   "github.event.pull_request.head.repo.full_name == github.repository && github.actor != 'dependabot[bot]'";
 
-/** What the user has to know about the workflow. */
+/** Caveats that are printed for the user. */
 export const GITHUB_NOTES = [
   "CI deploys a commit once the other workflows of its push have passed. Tests that run only for pull requests do not count.",
   "A private repository on GitHub Free has no environment secrets: use repository secrets there. Anyone who can push a branch can then deploy production.",
@@ -97,7 +97,7 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
         steps: steps("Deploy", deploy.deployers, deploy.commands),
       }),
       ...(previews && {
-        preview: job(`github.event_name == 'pull_request' && github.event.action != 'closed' && ${IS_OWN}`, {
+        preview: job(`github.event_name == 'pull_request' && github.event.action != 'closed' && ${IS_TRUSTED_PULL_REQUEST}`, {
           environment: { name: "preview", url: expression("steps.creel.outputs.address") },
           steps: steps(
             "Deploy the preview",
@@ -106,7 +106,7 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
             true,
           ),
         }),
-        "remove-preview": job(`github.event.action == 'closed' && ${IS_OWN}`, {
+        "remove-preview": job(`github.event.action == 'closed' && ${IS_TRUSTED_PULL_REQUEST}`, {
           steps: steps("Remove the preview", [previews], [PREVIEW_DOWN], true),
         }),
       }),
@@ -115,7 +115,7 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
   return yamlOf(tree, `Deploys ${branch}${previews ? ", and a preview of each pull request" : ""}.`);
 }
 
-/** Where a secret goes. */
+/** Describes where the user must store a deployer's secret. */
 export function githubPlace(isForPreviews: boolean, branch: string): string {
   return isForPreviews
     ? "a repository secret"

@@ -1,4 +1,4 @@
-// What a workflow has to know of the environments' images. Variables may not have their values yet, so files are read as written.
+// Analyzes the environments' images for the CI workflow. Files are read without interpolation, as variables may not be set yet.
 import { readFileSync } from "node:fs";
 import { relative, resolve } from "node:path";
 import { isCreelError } from "@creel/shared/errors";
@@ -10,12 +10,11 @@ import { differingPaths } from "../differences.ts";
 import { buildSettings } from "../environments/build-differences.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 
-/** The images of a project's environments. */
 export class ProjectImages {
   readonly #folder: string;
   readonly #created: ReadonlyMap<string, string>;
 
-  /** `created`: the files that do not exist yet, by their paths from the folder. */
+  /** `created` holds the planned, unwritten files, by relative path. */
   constructor(folder: string, created: ReadonlyMap<string, string>) {
     this.#folder = folder;
     this.#created = created;
@@ -29,15 +28,15 @@ export class ProjectImages {
       .filter((name) => /^[\w.:/-]+$/.test(name) && !name.startsWith(`${environment.stack}_`));
   }
 
-  /** The keys for which production cannot be sure to get the right images from staging. */
+  /** The keys that may differ between staging and production, and so rule out promoting staging's images. */
   differences(staging: StackEnvironment, production: StackEnvironment): string[] {
     const [from, to] = [this.#servicesOf(staging), this.#servicesOf(production)];
     if (!from || !to) return ["files that cannot be read locally"];
     return Object.entries(to).flatMap(([key, service]) => {
       const compare = (other: Service): string[] =>
         differingPaths(settingsOf(other, staging), settingsOf(service, production), key);
-      const twin = from[key];
-      if (twin) return compare(twin);
+      const stagingService = from[key];
+      if (stagingService) return compare(stagingService);
       return !service.build || Object.values(from).some((other) => compare(other).length === 0)
         ? []
         : `${key}.build`;
@@ -61,7 +60,10 @@ export class ProjectImages {
   }
 }
 
-/** Each text is followed by its variables' values. One that creel.yaml does not set may get another value in each environment. */
+/**
+ * A service's image settings for comparison, with the values of variables appended to each string. A variable that creel.yaml
+ * does not set is assumed to differ between environments.
+ */
 function settingsOf(service: Service, { name, variables }: StackEnvironment): unknown {
   const settings = service.build
     ? buildSettings(service, (argument) => `$${argument}`)

@@ -1,4 +1,4 @@
-// What CI does for a project, whichever CI it is. No name of a branch gets into a command.
+// A provider-independent description of the CI pipeline. Branch names are never interpolated into commands.
 import { invalid } from "@creel/shared/errors";
 import { checkName } from "../config/contexts.ts";
 import type { Environments } from "../environments/file.ts";
@@ -13,25 +13,25 @@ export interface Deployer {
   stacks: string[];
   /** The images that it is granted. */
   images?: string[];
-  /** The secret of CI that has the user's file. */
+  /** The name of the CI secret that holds the user's context file. */
   secret: string;
 }
 
 /** The jobs of a workflow. */
 export interface Pipeline {
-  /** Production's stack, which tells projects of one repository apart. */
+  /** The production stack's name, which distinguishes the projects in one repository. */
   name: string;
   branch: string;
   /** The project's folder within the repository; empty at its root. */
   folder: string;
-  /** The keys because of which production is built again, and not promoted from staging. */
+  /** The keys that force a rebuild for production instead of a promotion from staging. */
   differences: string[];
   deploy: { deployers: Deployer[]; commands: string[] };
   /** Previews have a user of their own, as whoever can push a branch can use it. */
   previews: Deployer | undefined;
 }
 
-/** The variable of CI that says where the client's package is. */
+/** The CI variable with the URL or path of the client package. */
 export const CLIENT_VARIABLE = "CREEL_CLIENT";
 
 /**
@@ -63,7 +63,7 @@ export function pipelineOf(
     if (context !== undefined) checkName(context);
     return { name, context, stacks, secret: `CREEL_${purpose}${suffix}` };
   };
-  const of = (purpose: string, first: StackEnvironment, ...more: StackEnvironment[]): Deployer => ({
+  const deployerFor = (purpose: string, first: StackEnvironment, ...more: StackEnvironment[]): Deployer => ({
     images: [...new Set([first, ...more].flatMap((each) => images.toGrant(each)))].filter(
       (name) => !name.startsWith(`${first.stack}_`),
     ),
@@ -85,8 +85,8 @@ export function pipelineOf(
     deploy: {
       deployers:
         staging && staging.context !== production.context
-          ? [of("PRODUCTION", production), of("STAGING", staging)]
-          : [of("PRODUCTION", production, ...(staging ? [staging] : []))],
+          ? [deployerFor("PRODUCTION", production), deployerFor("STAGING", staging)]
+          : [deployerFor("PRODUCTION", production, ...(staging ? [staging] : []))],
       commands: [
         ...(staging ? ["creel up -e staging --build --prune --strict"] : []),
         `creel up -e ${production.name} ${source} --prune --strict`,
@@ -97,7 +97,10 @@ export function pipelineOf(
   };
 }
 
-/** The commands that make a job these users. Their keys are outside of the checkout, which is sent to builds, and end with the job. */
+/**
+ * Shell commands that import these deployers' contexts. The keys are stored outside the checkout (the build context) and
+ * deleted on exit.
+ */
 export function signIn(deployers: Deployer[]): string[] {
   return [
     'DOCKER_CONFIG="$(mktemp -d)"',
@@ -108,7 +111,7 @@ export function signIn(deployers: Deployer[]): string[] {
       `printf %s "$${secret}" | base64 -d | gunzip | creel context import ${context ?? name} -`,
       ...(context === undefined ? [`creel context use ${name}`] : []),
     ]),
-    // a compose file could ask for them as variables
+    // Otherwise a compose file could read the secrets through interpolation.
     `unset ${deployers.map(({ secret }) => secret).join(" ")}`,
   ];
 }
@@ -119,14 +122,14 @@ export const PREVIEW_UP = [
   `address="$(node -p 'require(process.argv[1]).Address ?? ""' "$DOCKER_CONFIG/preview.json")"`,
 ];
 
-/** Removes that preview. */
+/** Removes the preview that `$PREVIEW` names. */
 export const PREVIEW_DOWN = 'creel down --preview="$PREVIEW"';
 
-/** The beginning of a command for this context. */
+/** The command prefix that selects a context. */
 export const creelOn = (context: string | undefined): string =>
   context ? `creel --context ${context}` : "creel";
 
-/** The commands that make a user, and print what its secret has to contain. */
+/** The shell pipeline that creates a deployer and prints the value for its CI secret. */
 export function commandsToAdd({ name, context, stacks, images = [] }: Deployer): string {
   const options = stacks
     .map((stack) => `--stack ${stack.includes("*") ? `'${stack}'` : stack}`)

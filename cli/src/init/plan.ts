@@ -1,4 +1,4 @@
-// What `creel init` writes and says. Nothing here changes a file.
+// Plans the files and messages of `creel init`, without writing anything.
 import { lstatSync } from "node:fs";
 import { join, relative } from "node:path";
 import { invalid } from "@creel/shared/errors";
@@ -16,21 +16,21 @@ import { checkMeaning } from "./compare.ts";
 import { environmentsText, exclusiveParts, type Sources, variablesToSet } from "./environments.ts";
 import { ProjectFiles } from "./project.ts";
 
-/** The outcome of the questions. Paths are from the project's folder. */
+/** Paths are relative to the project directory. */
 export interface InitPlan {
   /** The texts of the new files. */
   files: Map<string, string>;
   /** The files that would have been written, but exist. */
   kept: string[];
   notes: string[];
-  /** What is left for the user. */
+  /** The remaining manual steps. */
   steps: string[];
 }
 
-/** Also a link that leads nowhere. */
+/** Whether a path exists, counting dangling symlinks. */
 const isTaken = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 
-/** Asks, and decides on the files. `selected`: the context in use, unless that is the default one. */
+/** Prompts the user and plans the files. `selected` is the current context, unless that is the default. */
 export async function planInit(
   folder: string,
   o: InitOptions,
@@ -71,11 +71,11 @@ async function planEnvironments(
   ask: Ask,
 ): Promise<Environments> {
   const answers = await askForEnvironments(project, o, selected, ask);
-  const hasOthers = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
-  const production = complete(plan, project, project.production, answers, "compose.creel");
+  const hasStagingOrPreviews = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
+  const production = withOverrideFile(plan, project, project.production, answers, "compose.creel");
   const staging =
-    hasOthers && project.staging.join() !== project.production.join()
-      ? complete(plan, project, project.staging, answers, "compose.creel-staging")
+    hasStagingOrPreviews && project.staging.join() !== project.production.join()
+      ? withOverrideFile(plan, project, project.staging, answers, "compose.creel-staging")
       : production;
   const text = environmentsText(answers, production, staging);
   const environments = parseEnvironments(text, project.folder);
@@ -100,10 +100,10 @@ async function planEnvironments(
         ...names.map((name) => `    creel env set -e ${name} ${kept[0]}`),
       ].join("\n"),
     );
-  const [, ofProduction] = o.file ? [] : project.production;
-  if (hasOthers && ofProduction && staging.files.includes(ofProduction))
+  const [, productionOverride] = o.file ? [] : project.production;
+  if (hasStagingOrPreviews && productionOverride && staging.files.includes(productionOverride))
     plan.steps.push(
-      `${ofProduction} is also used outside production in ${ENVIRONMENTS_FILE}: check that it contains no production password, env_file or server.`,
+      `${productionOverride} is also used outside production in ${ENVIRONMENTS_FILE}: check that it contains no production password, env_file or server.`,
     );
   const exclusive =
     staging === production && answers.stagingHostname ? exclusiveParts(project, staging.files) : [];
@@ -122,8 +122,8 @@ async function planEnvironments(
   return environments;
 }
 
-/** Adds a file with what these lack. It gets the first name that is free. */
-function complete(
+/** Adds an override file to `files` if they need one, under the first unused name. */
+function withOverrideFile(
   plan: InitPlan,
   project: ProjectFiles,
   files: string[],

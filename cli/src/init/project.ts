@@ -1,4 +1,4 @@
-// What `creel init` finds in a project's folder.
+// Inspects a project directory for `creel init`.
 
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join, relative, resolve, sep } from "node:path";
@@ -15,10 +15,10 @@ import { composeLabels } from "../policy.ts";
 export const HOSTS_LABEL = `${ROUTE_LABEL}hosts`;
 /** The variable of the route that `creel init` adds. */
 export const HOST_VARIABLE = "SITE_HOST";
-/** Ports that speak no plain HTTP: SSH, mail, DNS, TLS, databases, queues. */
-const OTHER_PORTS = [22, 25, 53, 443, 1025, 1433, 1883, 3306, 5432, 5672, 6379, 11211, 27017];
+/** SSH, mail, DNS, TLS, databases and queues. */
+const NON_HTTP_PORTS = [22, 25, 53, 443, 1025, 1433, 1883, 3306, 5432, 5672, 6379, 11211, 27017];
 
-const FOR_DOCKERFILE = `services:
+const DEFAULT_COMPOSE_FILE = `services:
   web:
     build: .
     restart: unless-stopped
@@ -27,33 +27,33 @@ const FOR_DOCKERFILE = `services:
 /** A service that has a route already. */
 export interface Site {
   service: string;
-  /** As the label is written, with its variables. */
+  /** The value of the hosts label, before interpolation. */
   hosts: string;
 }
 
-/** A project's compose files. Paths are from its folder, with slashes. */
+/** A project's compose files. Paths are relative to its directory, with forward slashes. */
 export class ProjectFiles {
   readonly folder: string;
-  /** The files that do not exist yet, with their text. */
+  /** The contents of planned files that are not written yet. */
   readonly created = new Map<string, string>();
   readonly production: string[];
   readonly staging: string[];
-  /** Production's files, without what services name in them. */
+  /** The production stack, loaded without the files that its services reference. */
   readonly stack: LoadedStack;
   /** The profiles that `.env` or the shell selects. */
   readonly profiles: string[];
   readonly #tracked: Set<string>;
-  /** The variables of routes need no value here: they get theirs from the answers. */
+  /** Route variables get dummy values here; the real ones come from the user's answers. */
   readonly env: NodeJS.ProcessEnv = { ...process.env, [HOST_VARIABLE]: "host" };
 
-  /** `given`: the files for all environments, in place of those that are found by their names. */
+  /** `given` (`-f`) lists the files for all environments, and disables detection by name. */
   constructor(folder: string, given: string[] | undefined) {
     this.folder = folder;
     const found = (names: string[]) => names.find((name) => existsSync(join(folder, name)));
     const base = given?.[0] ?? found(COMPOSE_FILES) ?? "compose.yaml";
     if (!given && !found([base])) {
       if (!found(["Dockerfile"])) throw invalid("this directory has no Compose file or Dockerfile");
-      this.created.set(base, FOR_DOCKERFILE);
+      this.created.set(base, DEFAULT_COMPOSE_FILE);
     }
     const variant = (...words: string[]) =>
       found(words.flatMap((word) => COMPOSE_FILES.map((name) => name.replace(".", `.${word}.`))));
@@ -85,7 +85,7 @@ export class ProjectFiles {
     );
   }
 
-  /** Reads a file, also one that does not exist yet. */
+  /** Reads a planned or existing file. */
   readonly read = (path: string): Buffer => {
     const text = this.created.get(this.pathOf(path));
     return text === undefined ? readFileSync(path) : Buffer.from(text);
@@ -96,15 +96,15 @@ export class ProjectFiles {
     return this.load(files, { namesOnly: true, raw: true }).lookup;
   }
 
-  /** Whether git lacks the file, and so CI does. */
+  /** Whether the file is untracked by git, and therefore missing in CI. */
   readonly isLocal = (path: string): boolean => !this.#tracked.has(this.pathOf(path));
 
-  /** The same path as creel.yaml names it. */
+  /** Converts a path to the project-relative form that creel.yaml uses. */
   pathOf(path: string): string {
     return relative(this.folder, resolve(this.folder, path)).split(sep).join("/");
   }
 
-  /** What `creel up` has called the stack so far. Under another name it would not find its volumes. */
+  /** The stack name that `creel up` has used so far. Under another name, the stack would not find its volumes. */
   get name(): string {
     return process.env.COMPOSE_PROJECT_NAME || this.stack.nameInEnvFile || projectName(this.stack);
   }
@@ -118,16 +118,16 @@ export class ProjectFiles {
     });
   }
 
-  /** The service that visitors are most likely meant to reach; undefined if the files do not tell. */
+  /** Guesses the service that serves the site; undefined if it is ambiguous. */
   likelySite(): string | undefined {
     const all = Object.entries(this.stack.model.services);
-    const having = (test: (service: Service) => unknown) =>
+    const servicesWhere = (test: (service: Service) => unknown) =>
       all.filter(([, each]) => test(each)).map(([key]) => key);
     const likeliest = [
       this.sites().map(({ service }) => service),
-      having(({ ports }) => ports?.some(({ target }) => !OTHER_PORTS.includes(target))),
-      having((service) => this.likelyPort(service)),
-      having(() => true),
+      servicesWhere(({ ports }) => ports?.some(({ target }) => !NON_HTTP_PORTS.includes(target))),
+      servicesWhere((service) => this.likelyPort(service)),
+      servicesWhere(() => true),
     ].find((keys) => keys.length > 0);
     return likeliest?.length === 1 ? likeliest[0] : likeliest?.find((key) => key === "web" || key === "app");
   }
@@ -136,11 +136,11 @@ export class ProjectFiles {
   likelyPort({ ports = [], expose = [], build }: Service): number | undefined {
     const dockerfile = build && resolve(this.folder, build.context ?? ".", build.dockerfile ?? "Dockerfile");
     const text = dockerfile && existsSync(dockerfile) ? readFileSync(dockerfile, "utf8") : "";
-    // the last stage is the image
+    // Prefer later EXPOSE lines, because the last stage produces the image.
     const exposed = [...text.matchAll(/^[ \t]*EXPOSE[ \t]+(\d+)/gim)].map(([, port = ""]) => port).reverse();
     return [
       ...ports.filter(({ protocol = "tcp" }) => protocol === "tcp").map(({ target }) => target),
       ...[...expose, ...exposed].map((port) => Number.parseInt(port, 10)),
-    ].find((port) => port > 0 && !OTHER_PORTS.includes(port));
+    ].find((port) => port > 0 && !NON_HTTP_PORTS.includes(port));
   }
 }

@@ -1,4 +1,5 @@
-// The cluster's values that replace a project's local files. A stack has one value for each name, while each file has its own names.
+// Names the cluster values that replace a project's local files. Names are per stack in the cluster but per file locally, so
+// they can collide.
 import { existsSync, readFileSync } from "node:fs";
 import { ENV_NAME } from "@creel/shared/env-placeholders";
 import { readText } from "@creel/shared/text";
@@ -15,7 +16,7 @@ export interface FileVariable {
   value: string | null;
 }
 
-/** The variables of a service's env files; later files win. `onLookup` learns which variables a file refers to. */
+/** The variables of a service's env files; later files win. `onLookup` is called for each variable that a file references. */
 export function fileVariables(
   { env_file = [] }: Service,
   lookup: Lookup,
@@ -59,9 +60,9 @@ export function usedVariables(project: ProjectFiles, files: string[]): Map<strin
 
 /** Chooses the names of values, so that different values never share one. */
 export class ValueNames {
-  /** What each name stands for on this machine; undefined if it has to stay unset. Never printed or written. */
+  /** The local value of each name; undefined if it must stay unset. Never printed or written. */
   readonly values = new Map<string, string | undefined>();
-  /** Tells the user what the changed names stand for. */
+  /** Notes for the user about renamed variables. */
   readonly notes: string[] = [];
   readonly lookup: Lookup;
 
@@ -85,7 +86,7 @@ export class ValueNames {
   }
 }
 
-/** Any text as the name of a variable. */
+/** Converts text to a valid variable name. */
 export function variableName(text: string): string {
   return text
     .toUpperCase()

@@ -15,7 +15,7 @@ export function inline(items: string[]): YAMLSeq {
   return Object.assign(new YAMLSeq(), { items, flow: true });
 }
 
-/** The text of a file, below a comment. */
+/** Serializes a YAML file with a leading comment. */
 export function yamlOf(tree: Tree, comment: string): string {
   const document = new Document(tree, { aliasDuplicateObjects: false });
   return `# ${comment}\n${document.toString({ lineWidth: 0, flowCollectionPadding: false })}`;

@@ -1,3 +1,5 @@
+// Waits for long-running cluster operations and shows their progress.
+
 import { type Clock, sleep } from "@creel/shared/clock";
 import { clientClock } from "../clock.ts";
 import type { Context } from "../context.ts";
@@ -5,20 +7,20 @@ import { DaemonError, Exit, isRefusal } from "../error.ts";
 
 const POLL_MS = 200;
 const INTERRUPTED = 130;
-/** How long the managers may be away, as during an election or a restart. */
+/** How long the managers may be unreachable, such as during an election or a restart. */
 export const OUTAGE_MS = 60_000;
 
-/** A deployment, an update, a rotation, a backup, a restore, a move, a job's run, a retirement. */
+/** A long-running operation, such as a deployment, backup, job run or node retirement. */
 export interface LongWork<State> {
-  /** What an interrupt does not end. Absent if this command does the work, which then ends with it. */
+  /** The message after Ctrl-C that says what continues in the cluster. Absent if the client itself does the work. */
   afterwards?: string;
   /** From the managers' stream, or {@link polled}. */
   states(signal: AbortSignal): AsyncIterable<State>;
-  /** Shows a state, and returns whether the waiting is over. */
+  /** Shows a state, and returns true to stop waiting. */
   show(state: State): boolean | Promise<boolean>;
 }
 
-/** Shows work until it is over, and resolves with its last state. An interrupt ends the waiting, not the cluster's work. */
+/** Shows an operation until it finishes, and returns its last state. Ctrl-C stops the waiting, not the operation. */
 export async function follow<State>({ warn }: Context, work: LongWork<State>): Promise<State> {
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
@@ -34,7 +36,7 @@ export async function follow<State>({ warn }: Context, work: LongWork<State>): P
   }
 }
 
-/** The first of the states that is accepted. */
+/** Returns the first state that `accepts` approves. Throws if the stream ends first. */
 export async function until<State>(
   states: AsyncIterable<State>,
   accepts: (state: State) => boolean | Promise<boolean>,
@@ -43,7 +45,6 @@ export async function until<State>(
   throw new DaemonError(0, "the manager closed the connection");
 }
 
-/** How often `polled` asks, and when it gives up. */
 export interface Polling {
   signal?: AbortSignal;
   everyMs?: number;
@@ -51,17 +52,17 @@ export interface Polling {
   clock?: Clock;
 }
 
-/** The answers to a question that is asked again and again. Failures are passed over for `outageMs`, unless they are refusals. */
+/** Polls `request` and yields each response. Errors are tolerated for `outageMs`, unless the daemon rejected the request. */
 export async function* polled<State>(
-  ask: () => Promise<State>,
+  request: () => Promise<State>,
   { signal, everyMs = POLL_MS, outageMs = 0, clock = clientClock }: Polling = {},
 ): AsyncGenerator<State> {
-  for (let answeredAt = clock.now(); ; signal?.throwIfAborted()) {
+  for (let lastSuccessAt = clock.now(); ; signal?.throwIfAborted()) {
     try {
-      yield await ask();
-      answeredAt = clock.now();
+      yield await request();
+      lastSuccessAt = clock.now();
     } catch (error) {
-      if (outageMs === 0 || isRefusal(error) || clock.now() - answeredAt > outageMs) throw error;
+      if (outageMs === 0 || isRefusal(error) || clock.now() - lastSuccessAt > outageMs) throw error;
     }
     await sleep(clock, everyMs, signal);
   }

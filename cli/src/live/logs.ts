@@ -8,18 +8,17 @@ import { demultiplex } from "../rest/frames.ts";
 import { parseDetails, searchLogs, splitTaskName } from "../rest/logs.ts";
 
 const BATCH_MS = 250;
-/** Of a batch; the oldest are left out. */
+/** Per batch; the oldest lines are dropped. */
 const MAX_LINES = 500;
 const MAX_LENGTH = 4_000;
 const LINE = /^(\S+) (\S*) ?(.*)$/s;
 
-/** Whose log is wanted. */
 export interface LogQuery {
-  /** Of a service or a task. */
+  /** A service or task id. */
   id: string;
   /** The name of the service. */
   service: string;
-  /** Only lines that contain this text, in any case, or that match a `/pattern/`. */
+  /** Only lines that contain this text (case-insensitive), or that match a `/pattern/`. */
   search: string;
   /** Only lines between these times. */
   since?: string;
@@ -33,7 +32,7 @@ interface RawLine {
   stderr: boolean;
 }
 
-/** Follows a log at a rate that a person's screen can take, until it ends or `signal` aborts. The first batch may be empty. */
+/** Follows a log in rate-limited batches, until it ends or `signal` aborts. The first batch may be empty. */
 export async function* followLog(
   client: Client,
   query: LogQuery,

@@ -13,7 +13,7 @@ import {
 } from "./schema.ts";
 import { extraHosts, fileUse, size } from "./values.ts";
 
-/** The contexts that are not folders. */
+/** Matches remote build contexts. */
 export const CONTEXT_URL = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
 /** Keys that do not change the image. */
@@ -60,7 +60,10 @@ const longForm = object<Build>({
 const resolved = (context: string, scope: Scope) =>
   CONTEXT_URL.test(context) ? context : scope.resolve(context);
 
-/** The key `build`: a context, or a mapping. Whether a malformed one is an error shows once the files are merged. */
+/**
+ * The key `build`: a context or a mapping. A parse error is returned in `error`, because only the merged files show whether it
+ * is fatal.
+ */
 export const build: Reader<Build> = (node, scope) => {
   if (isText(node)) return { context: resolved(node.value, scope) };
   const { value: found, error } = scope.attempt(longForm, node);

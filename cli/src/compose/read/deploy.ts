@@ -10,7 +10,7 @@ const ratio: Reader<number> = (node, scope) => {
     : scope.fail(node, "must be between 0 and 1");
 };
 
-const change = (...failureActions: string[]) =>
+const updateConfig = (...failureActions: string[]) =>
   object<UpdateConfig>({
     parallelism: integer(),
     delay: duration,
@@ -20,13 +20,13 @@ const change = (...failureActions: string[]) =>
     order: oneOf("start-first", "stop-first"),
   });
 
-/** Also in the words of `restart`, which docker compose takes here. */
+/** Also accepts the values of `restart`, as docker compose does. */
 const condition: Reader<string> = (node, scope) => {
   const value = oneOf("none", "on-failure", "any", "no", "always", "unless-stopped")(node, scope);
   return value === "no" ? "none" : value === "always" || value === "unless-stopped" ? "any" : value;
 };
 
-const generic = list(
+const genericResources = list(
   object({
     discrete_resource_spec: object({ kind: text, value: integer(1) }, { required: ["kind", "value"] }),
   }),
@@ -38,8 +38,8 @@ export const deploy: Reader<Deploy> = object<Deploy>({
   replicas: integer(),
   labels: keyValueMap(""),
   endpoint_mode: oneOf("vip", "dnsrr"),
-  update_config: change("continue", "pause", "rollback"),
-  rollback_config: change("continue", "pause"),
+  update_config: updateConfig("continue", "pause", "rollback"),
+  rollback_config: updateConfig("continue", "pause"),
   restart_policy: object({
     condition,
     delay: duration,
@@ -56,7 +56,7 @@ export const deploy: Reader<Deploy> = object<Deploy>({
     reservations: object({
       cpus: cpuCount,
       memory: sizeText,
-      generic_resources: generic,
+      generic_resources: genericResources,
       devices: deviceRequests,
     }),
   }),

@@ -20,7 +20,7 @@ const fields = object<DeviceRequest>({
   count,
   device_ids: list(scalarText),
   capabilities: list(text),
-  // a device's spec says what it needs
+  // Accepted but unused: the device's own spec defines its setup.
   options: keyValueMap(""),
 });
 
@@ -43,7 +43,7 @@ const request: Reader<DeviceRequest> = (node, scope) => {
 /** `deploy.resources.reservations.devices` */
 export const deviceRequests: Reader<DeviceRequest[]> = list(request);
 
-/** `gpus`: the same, or `all`. */
+/** The key `gpus`: a list of device requests, or `all`. */
 export const gpus: Reader<DeviceRequest[]> = (node, scope) =>
   node.kind === "list"
     ? deviceRequests(node, scope)

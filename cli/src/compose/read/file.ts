@@ -25,7 +25,7 @@ function external(node: Node, scope: Scope): boolean | { name?: string } | undef
   return node.kind === "dict" ? object<{ name?: string }>({ name: text })(node, scope) : bool(node, scope);
 }
 
-function namedObject<T extends object>(keys: Keys, local: string[]): Reader<T> {
+function namedObject<T extends object>(keys: Keys, nonExternalKeys: string[]): Reader<T> {
   const read = object<T & NamedObject>({ name: text, external, ...keys });
   return (node, scope) => {
     const found = read(node, scope);
@@ -35,7 +35,7 @@ function namedObject<T extends object>(keys: Keys, local: string[]): Reader<T> {
       found.external = true;
     }
     if (found.name === "") delete found.name;
-    const extra = found.external ? local.find((key) => key in found) : undefined;
+    const extra = found.external ? nonExternalKeys.find((key) => key in found) : undefined;
     if (extra !== undefined)
       return scope.fail(node, `external and ${extra} cannot be combined: an external object already exists`);
     return found;
@@ -91,7 +91,7 @@ const fileObject: Reader<FileObject> = (node, scope) => {
   return found;
 };
 
-const EXTENSIONS = {
+const UNSUPPORTED_KEYS = {
   models: "run the model as a service of its own",
 };
 
@@ -107,5 +107,5 @@ export const composeFile: Reader<Partial<Model>> = object<Partial<Model>>(
     secrets: dictOf<FileObject>(fileObject),
     configs: dictOf<FileObject>(fileObject),
   },
-  { refused: EXTENSIONS },
+  { refused: UNSUPPORTED_KEYS },
 );

@@ -26,7 +26,7 @@ const readLongForm = object<Mount>(
   { required: ["type", "target"] },
 );
 
-/** Bind mounts, volumes and tmpfs, in short and long form. Of two with the same target, the later one counts. */
+/** Bind mounts, volumes and tmpfs, in short and long form. For duplicate targets, the last mount wins. */
 export const mounts: Reader<Mount[]> = (node, scope) => {
   const all = allMounts(node, scope);
   const cleaned = (target: string) => target.replace(/(?<=.)\/$/, "");
@@ -47,7 +47,7 @@ const allMounts: Reader<Mount[]> = list((node, scope) => {
     return withAbsoluteSource(mount, scope);
   }
   const spec = text(node, scope);
-  // the colons of ${A:-b} separate nothing
+  // The colon in an unsubstituted ${A:-b} is not a separator.
   if (spec === undefined || scope.hasVariable(spec)) return undefined;
   const read = parseShortForm(spec);
   return typeof read === "string" ? scope.fail(node, `"${spec}": ${read}`) : withAbsoluteSource(read, scope);
@@ -76,7 +76,7 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
 
 /** `[SOURCE:]TARGET[:OPTIONS]`; returns an error message if it is invalid. */
 export function parseShortForm(spec: string): Mount | string {
-  // the colon of a drive, as in C:\data, separates nothing
+  // The colon after a drive letter, as in C:\data, is not a separator.
   const parts = spec.split(/(?<!^[a-zA-Z](?=:\\)):/);
   if (parts.some((part) => part === "")) return "an empty part between colons";
   if (parts.length > 3) return "too many colons: [SOURCE:]TARGET[:OPTIONS]";

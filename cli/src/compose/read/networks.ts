@@ -16,21 +16,21 @@ import {
   text,
 } from "./schema.ts";
 
-const textThat = (is: (value: string) => unknown, what: string): Reader<string> =>
-  optional(checked(scalarText, (value) => (is(value) ? undefined : `"${value}" is not ${what}`)));
+const validatedText = (isValid: (value: string) => unknown, expected: string): Reader<string> =>
+  optional(checked(scalarText, (value) => (isValid(value) ? undefined : `"${value}" is not ${expected}`)));
 
 /** The key `mac_address`, of a service or of one of its networks. */
-export const macAddress = textThat(isMacAddress, "a unicast MAC address (02:42:ac:11:65:43)");
+export const macAddress = validatedText(isMacAddress, "a unicast MAC address (02:42:ac:11:65:43)");
 
 const networkUse = object<NetworkUse>({
   aliases: list(text),
   driver_opts: keyValueMap(""),
   ...lenient({
-    ipv4_address: textThat(isIPv4, "an IPv4 address"),
-    ipv6_address: textThat(isIPv6, "an IPv6 address"),
-    link_local_ips: list(textThat(isIP, "an IP address")),
+    ipv4_address: validatedText(isIPv4, "an IPv4 address"),
+    ipv6_address: validatedText(isIPv6, "an IPv6 address"),
+    link_local_ips: list(validatedText(isIP, "an IP address")),
     mac_address: macAddress,
-    interface_name: textThat(
+    interface_name: validatedText(
       (name) => /^(?!lo$)\w[\w.-]{0,14}$/.test(name),
       "a name of up to 15 letters and digits, other than lo",
     ),

@@ -17,14 +17,14 @@ const longFormSchema = object<Port & { app_protocol?: string; name?: string }>(
   { required: ["target"] },
 );
 
-/** Ports in short and long form; a range becomes one port each. A repeated port counts once. */
+/** Ports in short and long form. Ranges are expanded and duplicates are removed. */
 export const ports: Reader<Port[]> = (node, scope) => {
   if (node.kind !== "list") return scope.fail(node, "must be a list");
   const all = node.items.flatMap((item, i) => scope.child(i, item.position).read(readPorts, item) as Port[]);
   const repeats = Map.groupBy(all, ({ host_ip, ...rest }) =>
     JSON.stringify([rest, isWildcard(host_ip) || host_ip]),
   );
-  // of `0.0.0.0` and `::`, the latter includes both
+  // Prefer `::` to `0.0.0.0`, because it covers both address families.
   return [...repeats.values()].map((same) => same.find(({ host_ip }) => host_ip !== "0.0.0.0") ?? same[0]);
 };
 

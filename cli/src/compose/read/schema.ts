@@ -1,9 +1,11 @@
+// Combinators that validate YAML nodes and convert them to typed values, reporting problems with their key and position.
+
 import { isAbsolute, posix, resolve } from "node:path";
 import { didYouMean, Problems, type SourcePosition } from "../problems.ts";
 import { variablesIn } from "../variables.ts";
 import { type Dict, type Node, type Scalar, toPlain } from "../yaml/node.ts";
 
-/** What paths in a file are resolved against. */
+/** Per-file settings of a {@link Scope}. */
 export interface BasePath {
   folder: string;
   /** The value of `~`. */
@@ -12,11 +14,11 @@ export interface BasePath {
   localPaths?: Map<string, string>;
   /** Variables were not substituted. */
   keepsVariables?: boolean;
-  /** Is told the keys that each mapping may have. The reference of compose keys is made from them. */
+  /** Called with each mapping's allowed keys. Used to generate the compose reference. */
   onMapping?: (path: string, keys: Keys, options: ObjectOptions) => void;
 }
 
-/** What a reader receives besides the node. */
+/** A reader's context: the current key path, path resolution and problem reporting. */
 export class Scope {
   readonly problems: Problems;
   /** The node's key: services.web.ports[0]. */
@@ -49,7 +51,7 @@ export class Scope {
     return resolve(folder, home && /^~(?=\/|$)/.test(path) ? home + path.slice(1) : path);
   }
 
-  /** Makes the source of a bind mount absolute. One that begins with a slash is a path of the nodes, on any client. */
+  /** Makes a bind mount's source absolute. A leading slash means a POSIX path on the nodes, on any client OS. */
   resolveSource(path: string): string {
     if (path.startsWith("/")) return posix.resolve(path);
     const resolved = this.resolve(path);
@@ -74,7 +76,7 @@ export class Scope {
     return Boolean(this.#base.keepsVariables) && variablesIn(value).length > 0;
   }
 
-  /** Reads a value. One that cannot be read because of such a variable stays a text. */
+  /** Reads a value. If an unsubstituted variable makes it invalid, returns the string instead. */
   read<T>(read: Reader<T>, node: Node): T | string | undefined {
     if (!isText(node) || !this.hasVariable(node.value)) return read(node, this);
     const problems = new Problems();
@@ -124,12 +126,12 @@ export const number: Reader<number> = (node, scope) => {
 };
 
 /** A whole number between two bounds. */
-export function integer(least = 0, most = Number.MAX_SAFE_INTEGER): Reader<number> {
+export function integer(min = 0, max = Number.MAX_SAFE_INTEGER): Reader<number> {
   return (node, scope) => {
     const value = number(node, scope);
     if (value === undefined) return undefined;
-    if (Number.isInteger(value) && value >= least && value <= most) return value;
-    const range = most === Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `between ${least} and ${most}`;
+    if (Number.isInteger(value) && value >= min && value <= max) return value;
+    const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `between ${min} and ${max}`;
     return scope.fail(node, `must be a whole number ${range}, not ${describeNode(node)}`);
   };
 }
@@ -157,8 +159,8 @@ export function checked(read: Reader<string>, check: (value: string) => string |
   return (node, scope) => {
     const value = read(node, scope);
     if (value === undefined) return undefined;
-    const wrong = check(value);
-    return wrong === undefined ? value : scope.fail(node, wrong);
+    const message = check(value);
+    return message === undefined ? value : scope.fail(node, message);
   };
 }
 
@@ -202,7 +204,7 @@ export interface Keys {
   [key: string]: Reader<unknown>;
 }
 
-/** Keys of which released versions took any value: a malformed one gets a warning, and its key counts as absent. */
+/** Wraps keys that earlier releases did not validate: an invalid value causes a warning, and the key is treated as absent. */
 export function lenient(keys: Keys): Keys {
   const tolerate =
     (read: Reader<unknown>): Reader<unknown> =>
@@ -297,7 +299,7 @@ export function namesIn(node: Node, scope: Scope): Record<string, object> | unde
   return names && Object.fromEntries(names.map((name) => [name, {}]));
 }
 
-/** An empty string, as an unset variable leaves it, counts as absent. */
+/** Treats an empty string, such as an unset variable produces, as absent. */
 export function optional<T>(read: Reader<T>): Reader<T> {
   return (node, scope) => (isText(node) && node.value === "" ? undefined : read(node, scope));
 }

@@ -32,13 +32,13 @@ import {
 } from "./schema.ts";
 import { command, cpuCount, duration, extraHosts, fileUse, size, sizeText } from "./values.ts";
 
-/** Keys that the engine has no means for: they are ignored, with a warning. */
+/** Keys that the engine does not support. They are ignored with a warning. */
 export const IGNORED = ["cpu_rt_period", "cpu_rt_runtime", "storage_opt"];
 
 /** Keys that do not change how a container runs on Linux. */
 const UNUSED = ["annotations", "attach", "cpu_count", "cpu_percent", "develop"];
 
-const REFUSED = {
+const UNSUPPORTED_KEYS = {
   models: "run the model as a service of its own",
   provider: "a service of a stack needs an image",
   volume_driver: "declare the volume under the top-level volumes, with its driver",
@@ -126,11 +126,11 @@ const HOOK: Keys = {
   working_dir: text,
   environment: keyValueMap<string | null>(null),
 };
-const someCommand: Reader<string[]> = (node, scope) => {
+const nonEmptyCommand: Reader<string[]> = (node, scope) => {
   const words = command(node, scope);
   return words?.length === 0 ? scope.fail(node, "is empty") : words;
 };
-const hook = object<Hook>({ ...HOOK, command: someCommand }, { required: ["command"] });
+const hook = object<Hook>({ ...HOOK, command: nonEmptyCommand }, { required: ["command"] });
 const preStartHook = object<PreStartHook>({ ...HOOK, image: optional(text), per_replica: bool });
 
 const link = checked(text, (value) =>
@@ -273,4 +273,4 @@ const KEYS: Keys = {
   working_dir: text,
 };
 
-export const service: Reader<Service> = object<Service>(KEYS, { refused: REFUSED });
+export const service: Reader<Service> = object<Service>(KEYS, { refused: UNSUPPORTED_KEYS });

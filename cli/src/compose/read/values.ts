@@ -21,12 +21,12 @@ export const nanoseconds = (duration: string): number => parseDuration(duration.
 /** Converts a size with an optional unit to bytes. */
 export const bytes = (sizeText: string): number => parseSize(sizeText);
 
-const checkParsed = (parse: (value: string) => number, wrong: string) => (value: string) => {
+const checkParsed = (parse: (value: string) => number, message: string) => (value: string) => {
   try {
-    return parse(value) >= 0 ? undefined : wrong;
+    return parse(value) >= 0 ? undefined : message;
   } catch {
-    // `wrong` says what the value must be
-    return wrong;
+    // `message` describes the expected format.
+    return message;
   }
 };
 
@@ -93,7 +93,7 @@ export const fileMode: Reader<number> = (node, scope) =>
     ? Number.parseInt(node.value, 8)
     : integer(0, 0o7777)(node, scope);
 
-/** The use of a secret or config: its name, or a mapping. */
+/** A reference to a secret or config: its name, or a mapping. */
 export const fileUse: Reader<FileUse> = (node, scope) => {
   if (isText(node)) return { source: node.value };
   return object<FileUse>(

@@ -27,7 +27,7 @@ export interface Entry {
 }
 /** A node of a YAML file, with its position. */
 export type Node = Scalar | List | Dict;
-/** How a node changes the same key of the files before: removes it, or replaces it instead of merging. */
+/** `!reset` removes a key of the earlier files; `!override` replaces its value instead of merging. */
 export type Tag = "reset" | "override";
 
 /** Converts a node to plain JavaScript values. */

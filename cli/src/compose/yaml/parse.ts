@@ -21,10 +21,10 @@ const MAX_BYTES = 4 << 20;
 const MAX_NODES = 200_000;
 const MAX_DEPTH = 64;
 const TAGS = ["!reset", "!override"];
-/** A tab in the indentation, or a space that YAML does not know where one belongs to its syntax. */
-const WRONG_BLANK = /^ *\t(?=\s*\S)|(?:^[ -]*|[:-])[^\S \t\r\n]/m;
-/** Such a space in a scalar without quotes, or at its end. */
-const UNUSUAL_IN_PLAIN = /^(?:-|[\w.-]+:)?[^\S \t\r\n]|[^\S \t\r\n]$/;
+/** A tab in the indentation, or a Unicode space where YAML syntax needs an ASCII space. */
+const INVALID_WHITESPACE = /^ *\t(?=\s*\S)|(?:^[ -]*|[:-])[^\S \t\r\n]/m;
+/** A Unicode space at the start or end of an unquoted scalar, or after its leading `-` or `key:`. */
+const UNICODE_SPACE_IN_PLAIN = /^(?:-|[\w.-]+:)?[^\S \t\r\n]|[^\S \t\r\n]$/;
 
 /** Parses YAML. Undefined if that fails; `problems` then has the errors. */
 export function parseYaml(file: string, text: string, problems: Problems): Node | undefined {
@@ -57,7 +57,7 @@ export function parseYaml(file: string, text: string, problems: Problems): Node 
     return { file, line: Math.max(1, line), column: Math.max(1, col) };
   };
   if (document.errors.some(({ message }) => message.startsWith("Maximum call stack"))) return tooDeep();
-  const blank = document.errors.length > 0 ? WRONG_BLANK.exec(text) : null;
+  const blank = document.errors.length > 0 ? INVALID_WHITESPACE.exec(text) : null;
   if (blank !== null) {
     const at = blank.index + blank[0].length - 1;
     const message = text[at] === "\t" ? "tab in the indentation: use spaces" : lookalike(text.charAt(at));
@@ -100,7 +100,7 @@ function aliasTargets(document: Document.Parsed): Map<Alias, unknown> {
 class Converter {
   readonly #targets: ReadonlyMap<Alias, unknown>;
   readonly #positionAt: (offset: number) => SourcePosition;
-  readonly #open = new Set<Alias["source"]>();
+  readonly #expandingAnchors = new Set<Alias["source"]>();
   #count = 0;
 
   constructor(document: Document.Parsed, positionAt: (offset: number) => SourcePosition) {
@@ -132,16 +132,16 @@ class Converter {
     const target = this.#targets.get(alias);
     if (target === undefined)
       throw new UnreadableYaml(position, `the anchor &${alias.source} is not defined before this alias`);
-    if (this.#open.has(alias.source))
+    if (this.#expandingAnchors.has(alias.source))
       throw new UnreadableYaml(position, `the anchor &${alias.source} contains itself`);
-    this.#open.add(alias.source);
+    this.#expandingAnchors.add(alias.source);
     const node = this.node(target, depth + 1);
-    this.#open.delete(alias.source);
+    this.#expandingAnchors.delete(alias.source);
     return node;
   }
 
   #scalar(node: YamlScalar, position: SourcePosition): Node {
-    const found = node.type === "PLAIN" ? UNUSUAL_IN_PLAIN.exec(node.source ?? "") : null;
+    const found = node.type === "PLAIN" ? UNICODE_SPACE_IN_PLAIN.exec(node.source ?? "") : null;
     if (found === null) return scalar(node, position);
     const at = found.index + found[0].length - 1;
     throw new UnreadableYaml(
