@@ -1,4 +1,4 @@
-// The policy of a service in the forms that the client has. It is resolved from fewer fields than the managers use.
+// Resolves service policies from compose services and API specs. Only labels are used, so the managers' policy may differ.
 import type { Labels } from "@creel/shared/labels";
 import { effectiveLabels, policyOf, type ServicePolicy } from "@creel/shared/policy";
 
@@ -12,7 +12,7 @@ interface ApiSpec {
   TaskTemplate?: { ContainerSpec?: { Labels?: Labels | null | undefined } };
 }
 
-/** The labels of a spec in the API's format, from both places. */
+/** The merged service and container labels of an API spec. */
 function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
   return effectiveLabels({
     labels: Labels ?? {},
@@ -20,7 +20,7 @@ function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
   });
 }
 
-/** The labels of a compose file's service, from both places. */
+/** The merged `deploy.labels` and `labels` of a compose service. */
 export function composeLabels(service: ComposeService | undefined): Labels {
   return effectiveLabels({
     labels: service?.deploy?.labels ?? {},
@@ -28,12 +28,12 @@ export function composeLabels(service: ComposeService | undefined): Labels {
   });
 }
 
-/** What the labels of a spec in the API's format mean for a replicated service. */
+/** The policy of an API spec, assuming replicated mode. */
 export function policyOfSpec(spec: ApiSpec): ServicePolicy {
   return policyOf({ labels: specLabels(spec), mode: { $case: "replicated", value: { replicas: 1 } } });
 }
 
-/** What the labels of a compose file's service mean. */
+/** The policy of a compose service. */
 export function policyOfService(service: ComposeService | undefined): ServicePolicy {
   return policyOf({ labels: composeLabels(service) });
 }

@@ -6,7 +6,7 @@ export async function prompt(question: string, isSecret = false): Promise<string
   const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
   const output = isSecret ? discard : process.stderr;
   const terminal = createInterface({ input: process.stdin, output, terminal: true });
-  // only now that the terminal has stopped echoing
+  // Show the question only after echo is off.
   if (isSecret) process.stderr.write(question);
   const interrupted = new AbortController();
   terminal.once("SIGINT", () => interrupted.abort());

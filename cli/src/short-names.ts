@@ -1,4 +1,5 @@
-// In a project's folder, commands take the names of the compose file: `web` for `shop_web`. With an environment, scope/ decides instead.
+// In a project directory, commands accept compose keys: `web` for `shop_web`. With an environment, scope/ resolves names
+// instead.
 
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
@@ -21,13 +22,13 @@ export const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
 /** The container commands that also take a service. */
 const TAKES_SERVICE = ["exec", "logs", "top", "restart", "cp"];
 
-/** What an argument can be the short name of. */
+/** The kind of object whose short name an argument accepts, if any. */
 export function kindOf(command: Command, slot: Slot): Kind | undefined {
   if (slot.kind === "any" || TAKES_SERVICE.includes(pathOf(command))) return "service";
   return !slot.isNew && slot.syntax !== "path" && slot.kind in NAMES ? (slot.kind as Kind) : undefined;
 }
 
-/** Runs a command's action with the names that the cluster has for those of the project in this folder. */
+/** Runs a command's action with the project's short names expanded to full names. */
 export async function runWithFullNames<A extends unknown[]>(
   context: Context,
   command: Command,
@@ -43,14 +44,14 @@ export async function runWithFullNames<A extends unknown[]>(
     const given = [args[i] ?? []].flat() as string[];
     if (!slot || !kind || given.length === 0) continue;
     const names = await fullArguments(context, kind, given, slot).catch((error: Error) => {
-      // the command needs no compose file, and itself reports a daemon that is away
+      // The command works without a compose file, and reports an unreachable daemon itself.
       debug(`no short names: ${error.message}`);
       if (error instanceof UnnamedEnvironment)
         for (const name of given) hints.set(name.replace(/:.*/s, ""), error.message);
       return given;
     });
     const short = given.findIndex((name, j) => name !== names[j]);
-    // a script that removes `data` must not begin to remove the project's
+    // `rm` never expands names: a script that removes `data` must not remove the project's volume.
     if (short >= 0 && command.name() === "rm")
       throw invalid(
         `no such ${kind}: ${given[short]}; to remove the one in this project, use its full name: ${names[short]}`,
@@ -75,7 +76,7 @@ async function fullArguments(context: Context, kind: Kind, given: string[], slot
   return await Promise.all(given.map((text) => withName(text, "path", resolve)));
 }
 
-/** Something that has the name itself comes first. */
+/** Expands short names. An object with exactly the given name takes precedence. */
 async function fullNames(context: Context, kind: Kind, given: string[], slot: Slot): Promise<string[]> {
   const { projectOf } = await import("./commands/stack/files.ts");
   const stack = await projectOf({ ...context, warn: () => {} }, {});
@@ -95,13 +96,13 @@ async function fullNames(context: Context, kind: Kind, given: string[], slot: Sl
   );
 }
 
-/** By its name, not by its id. */
+/** Whether a container has this name. Ids do not match. */
 export async function isContainer(client: Client, id: string): Promise<boolean> {
   const [found] = await Promise.allSettled([client.call("GET /containers/:id/json", { params: { id } })]);
   return found.status === "fulfilled" && found.value.Name === `/${id}`;
 }
 
-/** By its host name, not by its id. */
+/** Whether a node has this hostname. Ids do not match. */
 export async function isNode(client: Client, id: string): Promise<boolean> {
   const [found] = await Promise.allSettled([client.call("GET /nodes/:id", { params: { id } })]);
   return found.status === "fulfilled" && found.value.Description?.Hostname === id;

@@ -1,4 +1,4 @@
-/** Where a project is deployed, and from what. Paths are absolute. */
+/** An environment from creel.yaml: a deployment target and its source files. Paths are absolute. */
 export interface StackEnvironment {
   name: string;
   /** Undefined: the one that the command line or the user's configuration selects. */
@@ -8,28 +8,27 @@ export interface StackEnvironment {
   envFiles: string[];
   profiles: string[];
   variables: Record<string, string>;
-  /** The names and paths of what it may use together with other environments. */
+  /** Names and paths of the resources that may be shared with other environments. */
   shared: string[];
-  /** The same in all checkouts, and for all environments and previews of the project. */
+  /** The project name: the same in all checkouts, environments and previews. */
   project: string;
-  /** Of a preview: the stack whose values count after its own. */
+  /** For a preview: the stack that supplies fallback cluster values. */
   sharedValuesStack?: string;
-  /** Set if `--preview` has named it; `name` is then the text that the user has given. */
+  /** Set for `--preview`; `name` is then the option's value. */
   preview?: PreviewOptions;
 }
 
-/** What makes a preview of the files. */
 export interface PreviewOptions {
-  /** What the stacks of the project's previews begin with. */
+  /** The common prefix of the project's preview stacks. */
   prefix: string;
-  /** The preview's name as a part of a host name. */
+  /** The preview's name as a DNS label. */
   label: string;
-  /** With `{name}` in it. */
+  /** A hostname that contains `{name}`. */
   hostTemplate: string;
   /** Nanoseconds; undefined: the cluster's default. */
   lifetime: number | undefined;
-  /** A duration: after so long without a request it sleeps. Undefined: never. */
+  /** The idle duration after which the preview scales to zero; undefined for never. */
   idle: string | undefined;
-  /** The stack whose backups it starts from. */
+  /** The stack whose backups seed the preview's volumes. */
   copyFrom: string | undefined;
 }

@@ -25,17 +25,16 @@ export const CODES = {
 const OWN_COLOUR = new RegExp(`(\x1b\\[(?:0|${Object.values(CODES).join("|")})m)`);
 
 const RESET = "\x1b[0m";
-/** What a terminal acts on, except tabs and ends of lines, and what turns the direction of text. */
+/** Control characters other than tabs and line endings, and bidirectional text controls. */
 const CONTROL = /(?!\r?\n|\t)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
 
 /**
- * Text on its way out, in which nothing can move the cursor or give the terminal an order: whoever deploys a stack chooses its labels
- * and what its tasks print. Such characters are written as JSON writes them, so JSON keeps its meaning. On a terminal with colours,
- * those that `paint` uses stay, and end with the text.
+ * Escapes terminal control characters, since labels and task output are untrusted. JSON's Unicode escapes are used, so JSON
+ * output keeps its meaning. With `colours`, the sequences that `paint` writes are preserved, and reset at the end of the text.
  */
 export function terminalText(text: string, colours = hasColour()): string {
   const escaped = (part: string) =>
-    part.replace(CONTROL, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, "0")}`);
+    part.replace(CONTROL, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
   if (!colours) return escaped(text);
   const parts = text.split(OWN_COLOUR);
   const isOpen = parts.length > 1 && parts.at(-2) !== RESET;

@@ -3,14 +3,14 @@ import type { Context } from "../context.ts";
 import { printable } from "../output/printable.ts";
 import { StatusLines, type StatusRow } from "../output/status-lines.ts";
 
-/** Longer than the default grace period, which many containers use up at every stop. */
-const LASTING_MS = 15_000;
+/** A wait is logged after this long. It exceeds the default stop grace period, which many containers always use up. */
+const LONG_WAIT_MS = 15_000;
 const REMINDER_MS = 60_000;
 
-/** What one object is waiting for. */
+/** The reason why one object is waiting. */
 export interface Wait extends StatusRow {
   subject: string;
-  /** The same for as long as the reason is, even if counts or names in the text change. */
+  /** A stable key for the reason, which stays the same when counts or names in the text change. */
   reason: string;
   /** Another line explains it, so it is logged only with `--verbose`. */
   isImplied?: boolean;
@@ -23,7 +23,7 @@ export interface ProgressOptions {
   json?: boolean;
 }
 
-interface Tracked {
+interface TrackedWait {
   reason: string;
   since: Millis;
   reasonSince: Millis;
@@ -38,13 +38,13 @@ export function elapsedText(ms: Millis): string {
   return seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m${seconds % 60}s`;
 }
 
-/** Prints milestones. A terminal shows the current waits below them, and a log gets only the waits that last. */
+/** Prints milestones. A terminal shows the current waits below them; a log gets only long waits. */
 export class ProgressLog {
   readonly #context: Pick<Context, "print" | "warn">;
   readonly #clock: Pick<Clock, "now">;
   readonly #options: ProgressOptions;
   readonly #live: StatusLines | undefined;
-  readonly #waits = new Map<string, Tracked>();
+  readonly #waits = new Map<string, TrackedWait>();
 
   constructor(
     context: Pick<Context, "print" | "warn">,
@@ -63,13 +63,13 @@ export class ProgressLog {
     if (!this.#options.quiet) this.#context.print(line);
   }
 
-  /** No option hides a warning. */
+  /** Warnings are printed even with `--quiet`. */
   warn(line: string): void {
     this.#live?.clear();
     this.#context.warn(line);
   }
 
-  /** Takes all current waits. It has no timer: the managers repeat their state every second. */
+  /** Replaces the set of current waits. No timer is needed, because the managers resend their state every second. */
   waiting(waits: Wait[]): void {
     const { quiet, verbose } = this.#options;
     if (quiet) return;
@@ -85,17 +85,17 @@ export class ProgressLog {
 
   #log({ subject, reason, text, detail }: Wait): void {
     const now = this.#clock.now();
-    const wait: Tracked = this.#waits.get(subject) ?? { reason, since: now, reasonSince: now, loggedAt: now };
+    const wait: TrackedWait = this.#waits.get(subject) ?? { reason, since: now, reasonSince: now, loggedAt: now };
     this.#waits.set(subject, wait);
     if (wait.reason !== reason) Object.assign(wait, { reason, reasonSince: now });
     const line = printable(detail ? `${text}; ${detail}` : text);
     const { verbose } = this.#options;
     const key = verbose ? line : reason;
-    const isNews = wait.logged !== key && (verbose || now - wait.reasonSince >= LASTING_MS);
-    // the reminder also reports a crash loop, in which no reason lasts
-    if (!isNews && now - wait.loggedAt < REMINDER_MS) return;
+    const shouldLogChange = wait.logged !== key && (verbose || now - wait.reasonSince >= LONG_WAIT_MS);
+    // The periodic reminder also covers crash loops, where the reason keeps changing.
+    if (!shouldLogChange && now - wait.loggedAt < REMINDER_MS) return;
     Object.assign(wait, { logged: key, loggedAt: now });
     const waited = now - wait.since;
-    this.#context.print(waited < LASTING_MS ? line : `${line} (${elapsedText(waited)} so far)`);
+    this.#context.print(waited < LONG_WAIT_MS ? line : `${line} (${elapsedText(waited)} so far)`);
   }
 }

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { terminalText } from "../terminal-text.ts";
 
-/** Prints what `read` returns: once, or again and again, on a terminal in the same place. */
+/** Prints the lines from `read` once or, with `stream`, at each interval. On a terminal, they are redrawn in place. */
 export async function printRepeatedly(
   read: () => Promise<string[]>,
   stream: boolean,

@@ -7,7 +7,7 @@ import { liveLines } from "./watch.ts";
 
 const RETRY_MS = 500;
 
-/** The managers' verdicts while a change goes on, also through the loss of a manager. Throws when `signal` aborts. */
+/** Streams the managers' convergence verdicts for services, reconnecting if a manager is lost. Throws when `signal` aborts. */
 export async function* followVerdicts(
   client: Client,
   query: VerdictQuery,
@@ -17,8 +17,8 @@ export async function* followVerdicts(
   let failingSince: number | undefined;
   for (;;) {
     try {
-      const open = (over: AbortSignal) =>
-        client.lines("GET /creel/verdicts", { query: { ...query, follow: true, since }, signal: over });
+      const open = (connectionSignal: AbortSignal) =>
+        client.lines("GET /creel/verdicts", { query: { ...query, follow: true, since }, signal: connectionSignal });
       for await (const line of liveLines(open, signal)) {
         [since, failingSince] = [line.Since, undefined];
         yield line;
@@ -31,7 +31,7 @@ export async function* followVerdicts(
   }
 }
 
-/** The managers' verdicts at this moment. */
+/** Fetches the current convergence verdicts once. */
 export async function currentVerdicts(client: Client, query: VerdictQuery = {}): Promise<ServiceVerdict[]> {
   for await (const { Services } of client.lines("GET /creel/verdicts", { query })) return Services;
   throw new DaemonError(0, "the manager closed the connection");

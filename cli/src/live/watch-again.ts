@@ -3,12 +3,12 @@ import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { chooseAgain } from "../rest/dial.ts";
 
-/** The status of a node that is no manager, a locked one, or one that is stopping. */
+/** The HTTP status of a node that is not a manager, is locked, or is stopping. */
 const NOT_SERVING = 503;
 
 /**
- * A further connection of a watch that has worked. Its manager may have been retired since: then this turns to another of the
- * context, and does not repeat that node's advice to make a new cluster.
+ * Reconnects a watch that worked before. If its manager was retired meanwhile, tries another one from the context. The node's
+ * own error is replaced, because it would advise creating a new cluster.
  */
 export async function* watchAgain(
   client: Client,

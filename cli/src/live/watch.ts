@@ -5,27 +5,27 @@ import type { Client } from "../rest/client.ts";
 import { watchAgain } from "./watch-again.ts";
 
 /** The manager sends a line every five seconds. */
-const SILENCE_MS = 15_000;
+const IDLE_TIMEOUT_MS = 15_000;
 const RETRY_MS = 1_000;
 
-/** The lines of one connection. Throws when it ends or falls silent, unless `signal` has aborted. */
+/** Yields the lines of one connection. Throws if it closes or times out, unless `signal` has aborted. */
 export async function* liveLines<T>(
   open: (signal: AbortSignal) => AsyncIterable<T>,
   signal: AbortSignal,
 ): AsyncGenerator<T> {
-  const over = new AbortController();
-  const end = () => over.abort();
+  const connection = new AbortController();
+  const end = () => connection.abort();
   signal.addEventListener("abort", end);
-  const timer = setTimeout(end, SILENCE_MS);
+  const timer = setTimeout(end, IDLE_TIMEOUT_MS);
   try {
-    for await (const line of open(over.signal)) {
+    for await (const line of open(connection.signal)) {
       timer.refresh();
       yield line;
     }
     throw new DaemonError(0, "the manager closed the connection");
   } catch (error) {
     if (signal.aborted) return;
-    if (over.signal.aborted) throw new DaemonError(0, "the manager is not responding");
+    if (connection.signal.aborted) throw new DaemonError(0, "the manager is not responding");
     throw error instanceof DaemonError ? error : new DaemonError(0, "the connection to the manager broke");
   } finally {
     clearTimeout(timer);
@@ -36,12 +36,12 @@ export async function* liveLines<T>(
 
 /** The cluster's changes, for as long as one connection lasts. */
 export function watchOnce(client: Client, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
-  return liveLines((over) => client.lines("GET /creel/watch", { signal: over }), signal);
+  return liveLines((connection) => client.lines("GET /creel/watch", { signal: connection }), signal);
 }
 
 /**
- * The lines of one connection after the other, with an error for each that fails. A connection's first line has `Caller`.
- * Throws if the first one cannot be made.
+ * Watches the cluster and reconnects indefinitely, yielding an error for each failed connection. The first line of each
+ * connection has `Caller`. Throws if the initial connection fails.
  */
 export async function* watchForever(
   client: Client,
@@ -58,7 +58,7 @@ export async function* watchForever(
     } catch (error) {
       if (!hasConnected) throw error;
       yield error as Error;
-      // it only fails by the signal, which ends the loop
+      // The delay rejects only on abort, which ends the loop.
       await delay(RETRY_MS, undefined, { signal }).catch(() => {});
     }
   }

@@ -1,5 +1,5 @@
-// Chooses the addresses on which machines reach each other. They try the cluster's port before anything listens on it: a refused
-// connection shows that the way is open, while firewalls and wrong networks give no answer.
+// Chooses the addresses on which machines reach each other. The cluster port is probed before anything listens on it:
+// "connection refused" proves reachability, while firewalls and wrong networks cause a timeout.
 
 import { BlockList, isIPv4 } from "node:net";
 import { isPrivate } from "@creel/shared/public-address";
@@ -14,7 +14,7 @@ export const CLUSTER_PORT = 2377;
 export const DATA_PATH_PORT = 4789;
 const PROBE_SECONDS = 5;
 
-/** The ports of a cluster, from which its others follow. */
+/** A cluster's base ports, from which the others are derived. */
 export interface ClusterPorts {
   port?: number;
   dataPathPort?: number;
@@ -28,7 +28,7 @@ export function nodePorts({
   return { tcp: [port, port + 10], udp: [dataPathPort, dataPathPort + 1] };
 }
 
-/** The same for a message. */
+/** Formats {@link nodePorts} for messages. */
 export function nodePortsText(ports: ClusterPorts): string {
   const { tcp, udp } = nodePorts(ports);
   return `${tcp.join("/tcp, ")}/tcp and ${udp.join("-")}/udp`;
@@ -50,31 +50,31 @@ export function parseSubnet(text: string): BlockList {
   return subnet;
 }
 
-/** The addresses that a machine could use, best first: private ones, public ones, then the one that NAT translates for it. */
+/** A machine's candidate addresses, best first: private, public, then its public NAT address. */
 export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string | undefined): string[] {
   const own = addresses.filter(
     (address) => !bridged.includes(address) || address === ssh || address === uplink,
   );
   const rank = (address: string): number =>
     (isPrivate(address) ? 0 : 3) + (address === ssh ? 0 : address === uplink ? 1 : 2);
-  const translated = ssh && !own.includes(ssh) && !isPrivate(ssh) && !ssh.startsWith("127.") ? [ssh] : [];
-  return [...own.toSorted((a, b) => rank(a) - rank(b)), ...translated];
+  const natAddresses = ssh && !own.includes(ssh) && !isPrivate(ssh) && !ssh.startsWith("127.") ? [ssh] : [];
+  return [...own.toSorted((a, b) => rank(a) - rank(b)), ...natAddresses];
 }
 
-/** The address of a cluster's only node: in its private network if it has one, where later nodes will probably be. */
+/** The address for a single-node cluster. Prefers a private network, where later nodes will probably be. */
 export function soleAddress(
   { addresses, uplink }: Facts,
   candidates: string[],
   ssh: string | undefined,
 ): string | undefined {
   const own = candidates.filter((address) => addresses.includes(address));
-  const usual = [ssh, uplink].find((address) => address && own.includes(address));
+  const preferred = [ssh, uplink].find((address) => address && own.includes(address));
   // A VPN such as Tailscale is often only for logging in.
   const inNetwork = own.find((address) => isPrivate(address) && !address.startsWith("100."));
-  return usual && isPrivate(usual) ? usual : (inNetwork ?? usual);
+  return preferred && isPrivate(preferred) ? preferred : (inNetwork ?? preferred);
 }
 
-/** The best address for a machine that joins nodes at `peer`: one of the same kind, and as near as possible. */
+/** The best candidate for reaching `peer`: equally private or public, with the longest common prefix. */
 export function nearest(candidates: string[], peer: string): string | undefined {
   const bits = (address: string): number =>
     address.split(".").reduce((sum, part) => (sum << 8) | Number(part), 0);
@@ -83,7 +83,9 @@ export function nearest(candidates: string[], peer: string): string | undefined 
   return candidates.toSorted((a, b) => score(b) - score(a))[0];
 }
 
-/** Those of the endpoints (`ADDRESS:PORT`) that answer the machine, and whether a program listens there. */
+/**
+ * Probes endpoints (`ADDRESS:PORT`) from a machine. "closed" means reachable without a listener; unreachable ones are omitted.
+ */
 export async function probe(machine: Machine, endpoints: string[]): Promise<Map<string, "open" | "closed">> {
   const script = `for at in ${endpoints.map(quote).join(" ")}; do (
       if said=$(timeout ${PROBE_SECONDS} bash -c 'exec 3<>"/dev/tcp/\${0%:*}/\${0##*:}"' "$at" 2>&1); then echo "$at open"

@@ -1,4 +1,4 @@
-// Gives a load balancer the time to notice that a node wants no more traffic.
+// Takes a node out of an external load balancer, by failing its readiness check ("pausing" it) and waiting.
 
 import type { Node } from "@creel/shared/api/nodes";
 import { sleep } from "@creel/shared/clock";
@@ -8,9 +8,9 @@ import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { troubleOf } from "./nodes.ts";
 
-/** Three checks at the usual interval. */
+/** Three health checks at the typical interval. */
 export const DEFAULT_WAIT_MS = 30_000;
-/** A longer wait renews its pause so often, so that the pause of an interrupted command ends soon. */
+/** Pauses are short and renewed at this interval, so that they expire soon after an interrupted command. */
 export const RENEW_MS = 30_000;
 /** How long a pause lasts beyond its next renewal. */
 export const SPARE_MS = 60_000;
@@ -32,7 +32,7 @@ export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
   return balancerWait === undefined ? DEFAULT_WAIT_MS : balancerWait / 1e6;
 }
 
-/** The ids of the nodes that a balancer asks whether they are ready. */
+/** The ids of the nodes whose readiness a load balancer checks. */
 export async function balancedNodes(client: Client): Promise<string[]> {
   const proxies = await client.call("GET /creel/routes/proxies");
   return proxies.filter(({ HasBalancer }) => HasBalancer).map(({ NodeID }) => NodeID);
@@ -48,7 +48,7 @@ export async function canBePaused(client: Client, nodeId: string): Promise<boole
   return ready.includes(nodeId) && ready.length > 1;
 }
 
-/** Has the node tell balancers to stay away for so long; 0 ends that. */
+/** Makes the node report not ready to load balancers for `ms`; 0 ends the pause. */
 export async function pauseTraffic(client: Client, nodeId: string, ms: number): Promise<void> {
   const Seconds = Math.min(Math.ceil(ms / 1000), 86_400);
   await client.call("POST /creel/routes/pause", { body: { NodeID: nodeId, Seconds } });
@@ -57,27 +57,27 @@ export async function pauseTraffic(client: Client, nodeId: string, ms: number): 
 /** Ends the pause that an interrupted command may have left. */
 export async function resumeTraffic(client: Client, nodeId: string): Promise<void> {
   await pauseTraffic(client, nodeId, 0).catch((error: DaemonError) => {
-    // A manager that is too old rules out pauses, but must not keep a node drained.
+    // Old managers do not support pauses, which must not prevent reactivating a node.
     if (![404, 409, 501].includes(error.status)) throw error;
   });
 }
 
-/** If a balancer sends traffic to the node, turns it away and waits for it to notice. Then calls `drain`. */
+/** Calls `drain`. If the node is behind a load balancer, first pauses its traffic and waits for the balancer to notice. */
 export async function turnAwayBefore(
   client: Client,
   { ID: id, Description, Status }: Node,
   waitMs: number,
-  say: (line: string) => void,
+  print: (line: string) => void,
   drain: () => Promise<unknown>,
 ): Promise<void> {
   const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
   if (!isBalanced) return void (await drain());
-  const pauseFor = (left: number) => pauseTraffic(client, id, Math.min(left, RENEW_MS) + SPARE_MS);
+  const pauseFor = (remainingMs: number) => pauseTraffic(client, id, Math.min(remainingMs, RENEW_MS) + SPARE_MS);
   await pauseFor(waitMs);
-  say(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
-  for (let left = waitMs; left > 0; left -= RENEW_MS) {
-    if (left < waitMs) await pauseFor(left);
-    await sleep(client.clock, Math.min(left, RENEW_MS));
+  print(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
+  for (let remainingMs = waitMs; remainingMs > 0; remainingMs -= RENEW_MS) {
+    if (remainingMs < waitMs) await pauseFor(remainingMs);
+    await sleep(client.clock, Math.min(remainingMs, RENEW_MS));
   }
   await drain();
   await pauseTraffic(client, id, 0);

@@ -1,10 +1,10 @@
 import type { Client } from "../rest/client.ts";
 import { type Machine, onAll } from "./machine.ts";
 
-/** Warnings after machines have joined: what `creel doctor` finds on them, and what `creel status` says about their joining. */
+/** Collects warnings about newly joined machines from `creel doctor` and `creel status`. */
 export async function checkUp(cluster: Client, machines: Machine[]): Promise<string[]> {
-  const ofMachines = await onAll(machines, (machine) => orWarning(machine.name, doctorWarnings(machine)));
-  return [...ofMachines.flat(), ...(await orWarning("the cluster", statusWarnings(cluster)))];
+  const machineWarnings = await onAll(machines, (machine) => orWarning(machine.name, doctorWarnings(machine)));
+  return [...machineWarnings.flat(), ...(await orWarning("the cluster", statusWarnings(cluster)))];
 }
 
 /** The machines have joined, so a check that fails does not fail the command. */

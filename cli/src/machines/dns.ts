@@ -23,7 +23,10 @@ export function dnsWaitOption(command: Command): Command {
   );
 }
 
-/** Pauses the node, and waits until no resolver has its address. Undefined, and no pause, if DNS does not lead there. */
+/**
+ * Pauses the node and waits, up to a limit, for its address to expire from DNS. Does nothing and returns undefined if no record
+ * points to it.
+ */
 export async function leaveDns(
   client: Client,
   id: string,
@@ -31,23 +34,23 @@ export async function leaveDns(
   report: Report,
 ): Promise<{ warning: string | undefined } | undefined> {
   const { clock } = client;
-  const ask = (): Promise<DnsWithdrawal> => client.call("GET /creel/nodes/:id/dns", { params: { id } });
-  const first = await ask().catch(unlessOlderDaemon);
+  const fetchState = (): Promise<DnsWithdrawal> => client.call("GET /creel/nodes/:id/dns", { params: { id } });
+  const first = await fetchState().catch(unlessOlderDaemon);
   if (!first?.LimitSeconds) return undefined;
-  const end = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
+  const deadline = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
   let renewAt = 0;
-  async function pauseAndAsk(): Promise<DnsWithdrawal> {
+  async function renewPauseAndPoll(): Promise<DnsWithdrawal> {
     if (clock.now() >= renewAt) {
       await pauseTraffic(client, id, RENEW_MS + SPARE_MS);
       renewAt = clock.now() + RENEW_MS;
     }
-    const state = await ask();
+    const state = await fetchState();
     if (state.Waiting) report(`waiting because ${state.Waiting}`);
     return state;
   }
   const { Waiting, Warning } = await until(
-    polled(pauseAndAsk, { everyMs: 1_000, outageMs: OUTAGE_MS, clock }),
-    (state) => !state.Waiting || clock.now() >= end,
+    polled(renewPauseAndPoll, { everyMs: 1_000, outageMs: OUTAGE_MS, clock }),
+    (state) => !state.Waiting || clock.now() >= deadline,
   );
   return { warning: Waiting ? `continuing although ${Waiting}` : Warning };
 }

@@ -16,11 +16,11 @@ const MAX_REDIRECTS = 20;
 
 export const isUrl = (source: string): boolean => /^https?:\/\//.test(source);
 
-/** A file or URL for messages. The rest of a URL may have a password or a signature. */
+/** Strips credentials and the query (possibly a signature) from a URL, for messages. File paths are unchanged. */
 export const shown = (source: string): string =>
   isUrl(source) ? source.replace(/\/\/[^/]*@/, "//").replace(/\?.*/, "") : source;
 
-/** As the server has it: `fetch` would unpack a .tgz that is sent as `Content-Encoding: gzip`, and refuses a password in the URL. */
+/** Avoids `fetch`, which would decompress a .tgz sent with `Content-Encoding: gzip`, and rejects URLs with passwords. */
 async function download(url: URL, signal: AbortSignal, redirects = 0): Promise<AsyncIterable<Uint8Array>> {
   const { get } = url.protocol === "https:" ? https : http;
   const request = get(url, { signal, agent: false, headers: { "user-agent": `creel/${VERSION}` } });
@@ -35,7 +35,7 @@ async function download(url: URL, signal: AbortSignal, redirects = 0): Promise<A
   return await download(new URL(headers.location, url), signal, redirects + 1);
 }
 
-/** For a proxy, which Node 20 cannot use. The URL is no argument, as other users would see its password. */
+/** Downloads through a proxy, which Node 20 cannot do. The URL is passed on stdin to hide its password from other users. */
 async function* downloadByCurl(url: URL, signal: AbortSignal): AsyncIterable<Uint8Array> {
   const curl = spawn(
     "curl",
@@ -44,14 +44,14 @@ async function* downloadByCurl(url: URL, signal: AbortSignal): AsyncIterable<Uin
       signal,
     },
   );
-  const ended = Promise.all([once(curl, "close"), text(curl.stderr)]);
-  // it is awaited below, unless the reader gives up
-  ended.catch(() => {});
+  const exited = Promise.all([once(curl, "close"), text(curl.stderr)]);
+  // Awaited below, unless the consumer stops early.
+  exited.catch(() => {});
   try {
     curl.stdin.on("error", () => {}).end(`url = ${JSON.stringify(url.href)}\n`);
     yield* curl.stdout;
-    const [[status], complaint] = await ended;
-    if (status !== 0) throw invalid(complaint.trim());
+    const [[status], stderr] = await exited;
+    if (status !== 0) throw invalid(stderr.trim());
   } finally {
     curl.kill();
   }

@@ -1,4 +1,4 @@
-// Tells when a drained node has no task left.
+// Waits for a drained node's tasks to stop.
 import type { Node } from "@creel/shared/api/nodes";
 import type { Client } from "../rest/client.ts";
 import { waitUntilWell } from "./progress.ts";
@@ -7,7 +7,7 @@ import { neededMember, servicesOf } from "./services.ts";
 /** States in which a task has, or is about to have, a container. */
 const LIVE = ["assigned", "accepted", "preparing", "ready", "starting", "running"];
 
-/** Says why the node still has tasks; undefined if it has none, or is down. */
+/** Explains why the node still has tasks; undefined if it has none or is down. */
 export async function tasksLeftOn(
   client: Client,
   { ID: id, Description, Status }: Node,

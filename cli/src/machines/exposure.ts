@@ -1,4 +1,4 @@
-// Connects to the nodes' ports for routes from this computer, which sees a provider's firewall as visitors do.
+// Probes the nodes' route ports from the client, which is outside the provider's firewall, as visitors are.
 import { portsText } from "@creel/shared/firewall";
 import { isReachable } from "@creel/shared/reachable";
 import { DaemonError } from "../error.ts";
@@ -10,7 +10,7 @@ const CONNECT_TIMEOUT_MS = 4_000;
 /** Why visitors cannot connect to nodes, each with its fix. */
 export async function exposureProblems(client: Client): Promise<string[]> {
   const nodes = await client.call("GET /creel/routes/exposure").catch((error: unknown) => {
-    // a worker, an older release, or a cluster in an election cannot tell
+    // This check is unavailable on workers, on older releases and during elections.
     if (error instanceof DaemonError) return [];
     throw error;
   });
@@ -19,11 +19,11 @@ export async function exposureProblems(client: Client): Promise<string[]> {
   );
   const usesProxy = process.env.https_proxy || process.env.HTTPS_PROXY;
   if (nodes.length === 0 || client.host.socketPath !== undefined || usesProxy) return known;
-  const attempts = nodes.map(({ PublicAddress, Open, Hostname }) => tryPorts(PublicAddress, Open, Hostname));
+  const attempts = nodes.map(({ PublicAddress, Open, Hostname }) => probePorts(PublicAddress, Open, Hostname));
   // Behind NAT, the only known address is the one at which this client reaches a manager.
   if (nodes.every(({ PublicAddress }) => !PublicAddress)) {
     const ports = nodes.map(({ Open }) => Open).reduce((a, b) => a.filter((port) => b.includes(port)));
-    attempts.push(tryPorts(await managerAddress(client), ports, "the cluster"));
+    attempts.push(probePorts(await managerAddress(client), ports, "the cluster"));
   }
   return [...known, ...(await Promise.all(attempts)).flat()];
 }
@@ -34,7 +34,7 @@ async function managerAddress({ host: { ssh, host } }: Client): Promise<string |
   return address && /^(127\.|localhost$|\[?::1\]?$)/.test(address) ? undefined : address;
 }
 
-async function tryPorts(address: string | undefined, ports: number[], name: string): Promise<string[]> {
+async function probePorts(address: string | undefined, ports: number[], name: string): Promise<string[]> {
   if (!address) return [];
   const results = await Promise.all(
     ports.map((port) => isReachable(`${address}:${port}`, CONNECT_TIMEOUT_MS)),

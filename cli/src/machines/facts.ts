@@ -2,7 +2,7 @@ import { isContainerInterface } from "@creel/shared/container-interfaces";
 import { compareNatural } from "../output/natural-order.ts";
 import { FIND_ROOT, type Machine } from "./machine.ts";
 
-/** Held while a package is installed, which goes on if the connection is lost. */
+/** Held during a package installation, which continues if the SSH connection is lost. */
 export const LOCK = "/run/creel-install.lock";
 /** The digest of the package that was installed last. */
 export const DIGEST_FILE = "/var/cache/creel/package.sha256";
@@ -10,18 +10,18 @@ export const DIGEST_FILE = "/var/cache/creel/package.sha256";
 export const INSTALL_MS = 30 * 60_000;
 
 const OLDEST_KERNEL = "5.12";
-/** Certificates are valid from an hour before they are made. */
+/** Certificates are backdated by one hour. */
 const MAX_CLOCK_ERROR_MS = 30 * 60_000;
 const ARCHITECTURES: Record<string, string> = { x86_64: "amd64", aarch64: "arm64" };
 
-/** What a machine is, and what it has of Creel. */
+/** A machine's system properties and the state of its Creel installation. */
 export interface Facts {
   system: string;
-  /** In Debian's words: amd64, arm64. */
+  /** Debian's architecture names: amd64, arm64. */
   architecture: string;
   kernel: string;
   hostname: string;
-  /** Empty for another C library. */
+  /** The glibc version; empty for another C library. */
   glibc: string;
   systemd: boolean;
   apt: boolean;
@@ -31,13 +31,13 @@ export interface Facts {
   freeBytes: number;
   /** IPv4, without loopback and link-local ones. */
   addresses: string[];
-  /** Those of them that only the machine's own containers reach, such as that of docker0. */
+  /** The subset of `addresses` on container bridges such as docker0, which other machines cannot reach. */
   bridged: string[];
-  /** The address of the default route; empty if there is none. */
+  /** The source address of the default route; empty if there is none. */
   uplink: string;
   /** The UDP ports that are in use. */
   udpPorts: number[];
-  /** How Creel is installed. An installation that was cut off counts as none. */
+  /** How Creel is installed; undefined if it is not, or if the installation was interrupted. */
   installed: "deb" | "tgz" | "checkout" | undefined;
   root: string;
   digest: string;
@@ -63,22 +63,22 @@ const SCRIPT = String.raw`
   cat /proc/net/udp /proc/net/udp6 2>/dev/null | sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) .*/udp=\1/p'
   echo "time=$(date +%s)"`;
 
-/** cloud-init writes its status when it begins, and its result when it has ended. */
-const SETTING_UP = "[ -e /run/cloud-init/status.json ] && ! [ -e /run/cloud-init/result.json ]";
-const SET_UP_SECONDS = 600;
+/** cloud-init writes status.json when it starts, and result.json when it finishes. */
+const CLOUD_INIT_RUNNING = "[ -e /run/cloud-init/status.json ] && ! [ -e /run/cloud-init/result.json ]";
+const CLOUD_INIT_TIMEOUT_SECONDS = 600;
 
 /**
- * Waits while a new cloud machine sets itself up: it may still change its name, its users and its clock, and install packages.
- * Gives up silently, since this command may be a part of that.
+ * Waits for cloud-init, which may still change the hostname, users and clock, and install packages. Times out silently, since
+ * cloud-init itself may be running this command.
  */
 export async function waitForCloudInit(machine: Machine, onWait: () => void): Promise<void> {
-  if ((await machine.attempt(SETTING_UP)).status !== 0) return;
+  if ((await machine.attempt(CLOUD_INIT_RUNNING)).status !== 0) return;
   onWait();
-  const script = `for _ in $(seq ${SET_UP_SECONDS}); do ${SETTING_UP} || break; sleep 1; done`;
+  const script = `for _ in $(seq ${CLOUD_INIT_TIMEOUT_SECONDS}); do ${CLOUD_INIT_RUNNING} || break; sleep 1; done`;
   await machine.run("wait for cloud-init", script, { timeoutMs: INSTALL_MS });
 }
 
-/** Looks at a machine without changing it. Waits for an installation that is under way. */
+/** Gathers facts without changing the machine. Waits for any installation in progress. */
 export async function factsOf(machine: Machine): Promise<Facts> {
   const output = await machine.run("examine the system", SCRIPT, { timeoutMs: INSTALL_MS });
   return parseFacts(output, Date.now());
@@ -121,7 +121,7 @@ function parseFacts(output: string, now: number): Facts {
   };
 }
 
-/** Why a machine cannot be a node, whatever the package. */
+/** Explains why a machine cannot be a node with any package; undefined if it can. */
 export function unfitness(name: string, facts: Facts): string | undefined {
   if (facts.system !== "Linux") return `${name} runs ${facts.system}: nodes need Linux`;
   if (compareNatural(facts.kernel, OLDEST_KERNEL) < 0)

@@ -28,7 +28,7 @@ export async function firewallCommands(
     const advice = await nodeTrafficAdvice(run, { sources, ...nodePorts(ports) });
     if (advice) lines.push(`${machine.name} has ${advice}`);
   }
-  const unread =
+  const reportUnreadable =
     (name: string) =>
     (error: Error): void => {
       debug(error.message);
@@ -40,14 +40,14 @@ export async function firewallCommands(
     if (!target) lines.push(`the firewall of ${node.Description.Hostname} could not be read`);
     else
       await withMachines([target], ([machine]) => advise(machine!, added)).catch(
-        unread(node.Description.Hostname),
+        reportUnreadable(node.Description.Hostname),
       );
   }
   for (const { machine, candidates } of joining) {
     const sources = [...others.map(addressOf), ...added].filter(
       (address) => address && address !== candidates[0],
     );
-    await advise(machine, sources).catch(unread(machine.name));
+    await advise(machine, sources).catch(reportUnreadable(machine.name));
   }
   return [...lines, "check your provider's firewall or security group too"]
     .map((line) => `\n  ${line}`)

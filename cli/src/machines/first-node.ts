@@ -1,4 +1,4 @@
-// The address of a cluster's only node was a guess. The next machines show which network the nodes share.
+// Reconfigures a single-node cluster when machines join. Its address was a guess, and they reveal which network is shared.
 import type { Node } from "@creel/shared/api/nodes";
 import { isPrivate, isPublic } from "@creel/shared/public-address";
 import { isRefusedOrUnsupported } from "../error.ts";
@@ -10,27 +10,30 @@ import { onAll } from "./machine.ts";
 import { STEP_MS, sshTargetOf, troubleOf } from "./nodes.ts";
 import { waitUntilWell } from "./progress.ts";
 
-/** The `ADDRESS:PORT` to which the only node should move: a private one that all machines reach, or else any that they reach. */
+/**
+ * A better `ADDRESS:PORT` for the only node, reachable from all joining machines and preferably private; undefined to keep the
+ * current one.
+ */
 export async function betterAddress(
   cluster: Client,
   node: Node,
   all: JoiningMachine[],
 ): Promise<string | undefined> {
   const target = sshTargetOf(node);
-  // Without it, the user has set the node up by hand.
+  // A node without an SSH label was set up manually, so keep its address.
   if (!target) return undefined;
   const [current = "", port] = node.ManagerStatus?.Addr.split(":") ?? [];
   const own = (await cluster.call("POST /creel/paths")).Nodes[0]?.Addresses;
   if (!own) return undefined;
   const translated = [(await sshAddress(target, { direct: true })) ?? ""].filter(isPublic);
-  const suits = (address: string): boolean =>
+  const isSuitable = (address: string): boolean =>
     all.every(
       ({ facts, candidates }) =>
         !facts.addresses.includes(address) &&
         candidates.some((each) => isPrivate(each) === isPrivate(address)),
     );
   const endpoints = [...new Set([current, ...own, ...translated])]
-    .filter(suits)
+    .filter(isSuitable)
     .sort((a, b) => Number(isPrivate(b)) - Number(isPrivate(a)))
     .map((address) => `${address}:${port}`);
   const reached = await onAll(all, ({ machine }) => probe(machine, endpoints));
@@ -41,19 +44,19 @@ export async function betterAddress(
 /** Gives the only node another address. Its containers keep running. */
 export async function moveNode(cluster: Client, { ID: id }: Node, endpoint: string): Promise<void> {
   await cluster.call("POST /creel/address", { body: { AdvertiseAddr: endpoint, FollowAddress: true } });
-  const trouble = async (): Promise<string | undefined> => {
+  const findProblem = async (): Promise<string | undefined> => {
     const node = await cluster.call("GET /nodes/:id", { params: { id } });
     return node.ManagerStatus?.Addr === endpoint ? troubleOf(node) : "it still has its old address";
   };
   await waitUntilWell(
     cluster,
     STEP_MS,
-    trouble,
+    findProblem,
     (problem) => `the manager has not moved to ${endpoint}: ${problem}`,
   );
 }
 
-/** Turns encryption on before the first packet passes between nodes, unless the user has decided. Returns warnings. */
+/** Enables traffic encryption before a second node joins, unless the user has configured it. Returns warnings. */
 export async function encryptByDefault(cluster: Client): Promise<string[]> {
   const read = () => cluster.call("GET /swarm");
   const { Version, Spec } = await read();

@@ -5,12 +5,12 @@ import { FIND_ROOT, type Machine } from "./machine.ts";
 import type { Package } from "./package.ts";
 import type { Report } from "./progress.ts";
 
-/** Where the archive goes on a machine without Creel. */
+/** The default installation directory for the .tgz package. */
 const ARCHIVE_ROOT = "/opt/creel";
 
-const LOCKED = `exec 9>${LOCK}; flock 9`;
+const ACQUIRE_LOCK = `exec 9>${LOCK}; flock 9`;
 /** `add` installs packages with apt or dnf. It removes none, and restarts no other service. */
-const ADD = `
+const DEFINE_ADD = `
   export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
   apt_install() { apt-get -qy -o DPkg::Lock::Timeout=600 -o Dpkg::Use-Pty=0 install --no-remove "$@"; }
   add() {
@@ -44,13 +44,13 @@ const INSTALL = {
     "$root/bin/creeld-setup" install`,
 };
 
-/** Sends a package to a machine and installs it. Once it has arrived, the machine goes on without the client. */
+/** Uploads and installs a package. After the upload, the installation continues even if the client disconnects. */
 export async function install(machine: Machine, facts: Facts, pack: Package, report: Report): Promise<void> {
-  const script = `${ADD}
+  const script = `${DEFINE_ADD}
     dir=$(mktemp -d /var/tmp/creel-package.XXXXXX); trap 'rm -f "$dir"/creel.*; rmdir "$dir"' EXIT; chmod 755 "$dir"
     cat > "$dir/creel.${pack.kind}"
     echo "${pack.digest}  $dir/creel.${pack.kind}" | sha256sum --check --quiet
-    ${LOCKED}
+    ${ACQUIRE_LOCK}
     running() { systemctl show --property MainPID --value creeld.service 2>/dev/null || echo 0; }
     before=$(running)
     rm -f ${DIGEST_FILE}
@@ -68,13 +68,13 @@ export async function install(machine: Machine, facts: Facts, pack: Package, rep
   });
 }
 
-/** Programs that features of Creel run, and what is lost without them. */
+/** External programs, each with the feature that needs it. */
 const PROGRAMS = { restic: "backups", rsync: "volume moves" };
 
 /** Installs the programs that Creel recommends, and lets the user reach creeld. Returns warnings. */
 export async function prepareSystem(machine: Machine, { user }: Facts): Promise<string[]> {
-  const script = `${ADD}
-    ${LOCKED}
+  const script = `${DEFINE_ADD}
+    ${ACQUIRE_LOCK}
     ${user ? `usermod --append --groups creel ${quote(user)}` : ""}
     case " $LOGIN_GROUPS " in *" $(getent group creel | cut -d: -f3) "*) ;; *) echo "new group" ;; esac
     [ -e /etc/ssl/certs/ca-certificates.crt ] || [ -e /etc/pki/tls/cert.pem ] || add ca-certificates || true
@@ -83,7 +83,7 @@ export async function prepareSystem(machine: Machine, { user }: Facts): Promise<
       [ -x "$root/build/native/$program" ] || command -v $program >/dev/null || add $program || echo "missing $program"
     done`;
   const lines = (await machine.run("prepare the system", script, { timeoutMs: INSTALL_MS })).split("\n");
-  // A connection keeps the groups with which it has logged in.
+  // A shared SSH connection retains the groups from its login.
   if (user && lines.includes("new group")) await stopSharing(machine.target);
   return Object.entries(PROGRAMS)
     .filter(([program]) => lines.includes(`missing ${program}`))

@@ -1,4 +1,5 @@
-// The steps that `cluster create` and `node add` share. Each can be repeated, and finds out from the machine what is left to do.
+// The steps that `cluster create` and `node add` share. Each is idempotent, and derives the remaining work from the machine's
+// state.
 
 import type { BlockList } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
@@ -20,20 +21,19 @@ import { packageSource } from "./package-sources.ts";
 import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
 
 /** Overlay networks reach a new node within seconds. */
-const PATHS_MS = 15_000;
-/** With an older release, a machine that has just left a cluster sends its tries from its old address, until it has sent none for 30 s. */
-const FORGET_MS = 35_000;
+const CONNECTIVITY_TIMEOUT_MS = 15_000;
+/** On older releases, a machine that just left a cluster sends probes from its old address until it has been idle for 30 s. */
+const STALE_ADDRESS_MS = 35_000;
 const JOIN_MS = 60_000;
 /** Every node of a Docker Swarm listens here. */
 const SWARM_GOSSIP_PORT = 7946;
 
-/** A machine that is to be a node. */
 export interface JoiningMachine {
   machine: Machine;
   facts: Facts;
   /** Absent until Creel is installed. */
   info?: Info;
-  /** What is to be installed. */
+  /** The package to install, if Creel is missing. */
   package?: Package;
   /** The addresses that it could use, best first. */
   candidates: string[];
@@ -50,7 +50,7 @@ export interface JoiningOptions extends ClusterPorts {
 export const isMember = ({ info }: JoiningMachine): boolean =>
   (info?.Swarm.LocalNodeState ?? "inactive") !== "inactive";
 
-/** Checks all machines, and changes none. */
+/** Checks all machines and selects their packages, without changing them. */
 export async function examine(
   machines: Machine[],
   o: JoiningOptions,
@@ -68,10 +68,10 @@ export async function examine(
         : [`${first.machine.name} and ${each.machine.name} are the same machine: list it only once`];
     }),
   );
-  const bare = all.filter(({ facts }) => !facts.installed);
-  if (bare.length === 0) return all;
+  const uninstalled = all.filter(({ facts }) => !facts.installed);
+  if (uninstalled.length === 0) return all;
   const source = await packageSource(o.package);
-  await onAll(bare, async (each) => {
+  await onAll(uninstalled, async (each) => {
     const { name } = each.machine;
     each.package = await lines.on(name, (report) => source(name, each.facts, report));
   });
@@ -87,7 +87,7 @@ async function examineOne(machine: Machine, o: JoiningOptions, report: Report): 
   const joining: JoiningMachine = { machine, facts, candidates: [], port: o.port ?? CLUSTER_PORT };
   if (facts.installed) joining.info = await settledInfo(machine, 30_000);
   if (isMember(joining)) return { ...joining, candidates: [joining.info!.Swarm.NodeAddr] };
-  await refuseTakenPorts(joining, o);
+  await checkPortsFree(joining, o);
   const candidates = candidatesOf(facts, await sshAddress(machine.target));
   joining.candidates = candidates.filter((address) => o.subnet?.check(address) ?? true);
   if (joining.candidates.length > 0) return joining;
@@ -96,14 +96,14 @@ async function examineOne(machine: Machine, o: JoiningOptions, report: Report): 
   );
 }
 
-async function refuseTakenPorts(
+async function checkPortsFree(
   { machine, facts, port }: JoiningMachine,
   { dataPathPort = DATA_PATH_PORT }: ClusterPorts,
 ): Promise<void> {
   const own = `127.0.0.1:${port}`;
   const isTcpTaken = (await probe(machine, [own])).get(own) === "open";
   const hasSwarm = facts.udpPorts.includes(SWARM_GOSSIP_PORT);
-  // A Creel that has just left a cluster may still have these itself.
+  // Creel itself may still hold these ports just after leaving a cluster.
   const udp = [dataPathPort, dataPathPort + 1].find(
     (each) => facts.udpPorts.includes(each) && (hasSwarm || !facts.installed),
   );
@@ -117,17 +117,17 @@ async function refuseTakenPorts(
   );
 }
 
-/** What creeld says once it has started. */
+/** Waits until creeld is either active in a cluster or in none, and returns its info. */
 async function settledInfo(machine: Machine, timeoutMs: number): Promise<Info> {
   let info: Info | undefined;
-  const ask = async (): Promise<string | undefined> => {
+  const findProblem = async (): Promise<string | undefined> => {
     info = await machine.client.call("GET /info");
     const { LocalNodeState: state, Error: error } = info.Swarm;
     if (state === "locked") return `${machine.name} is a locked manager: run creel swarm unlock there`;
     if (state === "active" || state === "inactive") return undefined;
     return `${machine.name} belongs to a cluster, but is not active in it (${error || state}): fix that, or run creel swarm leave --force there`;
   };
-  await waitUntilWell(machine.client, timeoutMs, ask, (problem) => problem);
+  await waitUntilWell(machine.client, timeoutMs, findProblem, (problem) => problem);
   return info!;
 }
 
@@ -143,7 +143,7 @@ export function refuseForeignNodes(all: JoiningMachine[], nodes: Node[]): void {
   );
 }
 
-/** Installs Creel on all machines that lack it, at once. Returns warnings. */
+/** Installs Creel in parallel on the machines that lack it, and prepares all of them. Returns warnings. */
 export async function installAll(all: JoiningMachine[], lines: MachineLines): Promise<string[]> {
   const warnings = await onAll(all, (each) =>
     lines.on(each.machine.name, async (report) => {
@@ -161,8 +161,8 @@ export async function installAll(all: JoiningMachine[], lines: MachineLines): Pr
 }
 
 /**
- * Makes a machine a worker of the cluster whose manager is `cluster`, and returns its node's id. It gets tasks only when it has shown
- * that it reaches the other nodes; if it does not, it leaves again.
+ * Joins a machine as a worker, and returns its node id. The node stays paused until its connectivity to the other nodes is
+ * verified, and is removed again if that fails.
  */
 export async function join(cluster: Client, joining: JoiningMachine, report: Report): Promise<string> {
   const { machine } = joining;
@@ -174,7 +174,7 @@ export async function join(cluster: Client, joining: JoiningMachine, report: Rep
   try {
     await waitForNode(cluster, id, machine.name);
     report("testing connectivity to other nodes");
-    if (isNew) await tryPaths(cluster, id, joining);
+    if (isNew) await verifyConnectivity(cluster, id, joining);
   } catch (error) {
     if (!isNew || error instanceof SshError) throw error;
     await machine.client.call("POST /swarm/leave", { query: { force: true } });
@@ -186,7 +186,7 @@ export async function join(cluster: Client, joining: JoiningMachine, report: Rep
   return id;
 }
 
-/** The `ADDRESS:PORT` of the managers that work. */
+/** The `ADDRESS:PORT` of each reachable manager. */
 export function managerAddresses(nodes: Node[]): string[] {
   return nodes.flatMap(({ ManagerStatus: status }) =>
     status?.Reachability === "reachable" ? [status.Addr] : [],
@@ -214,16 +214,16 @@ async function requestJoin(cluster: Client, { machine, candidates, port }: Joini
   await waitUntilWell(cluster, JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
 }
 
-async function tryPaths(cluster: Client, id: string, joining: JoiningMachine): Promise<void> {
+async function verifyConnectivity(cluster: Client, id: string, joining: JoiningMachine): Promise<void> {
   const { machine, port } = joining;
   const attempt = (): Promise<void> =>
     waitUntilWell(
       cluster,
-      PATHS_MS,
-      () => closedPath(cluster, id),
+      CONNECTIVITY_TIMEOUT_MS,
+      () => findConnectivityFailure(cluster, id),
       (problem) => `${machine.name} has not joined, because ${problem}`,
     );
-  const withCommands = async (error: Error): Promise<never> => {
+  const throwWithFirewallAdvice = async (error: Error): Promise<never> => {
     if (error instanceof SshError) throw error;
     const others = (await cluster.call("GET /nodes")).filter(({ ID }) => ID !== id);
     const { DataPathPort: dataPathPort } = await cluster.call("GET /swarm");
@@ -231,20 +231,20 @@ async function tryPaths(cluster: Client, id: string, joining: JoiningMachine): P
   };
   await attempt().catch(async (error: Error) => {
     if (error instanceof SshError) throw error;
-    await delay(FORGET_MS);
-    await attempt().catch(withCommands);
+    await delay(STALE_ADDRESS_MS);
+    await attempt().catch(throwWithFirewallAdvice);
   });
 }
 
-/** The first path between a node and the others that is closed. */
-async function closedPath(cluster: Client, id: string): Promise<string | undefined> {
+/** Describes the first connectivity failure between a node and the others. */
+async function findConnectivityFailure(cluster: Client, id: string): Promise<string | undefined> {
   const { Nodes } = await cluster.call("POST /creel/paths");
   const own = Nodes.find(({ ID }) => ID === id);
   if (own?.Error) return `the managers cannot reach it at ${own.Addr}/tcp: open this port to all nodes`;
   for (const from of Nodes)
     for (const { To, Connects, Overlay } of from.Paths) {
       const to = Nodes.find(({ ID }) => ID === To);
-      // A node that is down is not this one's fault.
+      // Ignore nodes that are down or cannot be probed, and pairs without this node.
       if (!to || to.Error || to.Unsupported || (from !== own && to !== own)) continue;
       if (!Connects) return `${from.Hostname} cannot reach ${to.Addr}/tcp: open this port to all nodes`;
       if (Overlay?.Passed === 0 && !Overlay.PingsDropped)

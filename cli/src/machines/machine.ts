@@ -10,10 +10,13 @@ import { SshError, SshProcess } from "../ssh/process.ts";
 import { NODE_SOCKET, quote, type SshTarget, targetName } from "../ssh/target.ts";
 
 const GREETING = "creel shell 1";
-/** Reads a line with two lengths, a script and its input, and answers with a line: output and exit status in base64. */
+/**
+ * The remote shell loop. A request is a line with two lengths, followed by a script and its input. The response is one base64
+ * line: the output, then the exit status in 3 characters.
+ */
 const LOOP = [
   "cd /; umask 022; export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH",
-  // With sudo: the groups of the login, which a shared connection has had since it was opened.
+  // With sudo, $0 lists the login's groups, which may be outdated on a shared connection.
   'export LOGIN_GROUPS="$0"',
   `echo ${GREETING}`,
   'while read -r a b; do script=$(head -c "$a")',
@@ -25,11 +28,11 @@ const LOOP = [
 const AS_ROOT =
   'if [ "$(id -u)" = 0 ]; then exec sh -c "$0"; else LC_ALL=C exec sudo -n sh -c "$0" "$(id -G)"; fi';
 
-/** Sets `root` to the folder of the installed Creel, or to nothing. */
+/** Sets `root` to Creel's installation directory; empty if it is not installed. */
 export const FIND_ROOT = String.raw`
   root=$(command -v creeld || sed -n 's/^ExecStart=\([^ ]*creeld\) .*/\1/p' /etc/systemd/system/creeld.service 2>/dev/null || true)
   if [ -e "$root" ]; then root=$(dirname "$(dirname "$(readlink -f "$root")")"); else root=; fi`;
-/** Sends its input to creeld. Every release brings a Node, while older ones have no `system dial-stdio`. */
+/** Pipes stdin to creeld's socket. Uses the bundled Node.js, because older releases have no `system dial-stdio`. */
 const REQUEST = `${FIND_ROOT}
   node=$root/build/native/node; [ -x "$node" ] || node=$root/node_modules/.bin/node
   "$node" -e 'const socket = net.connect("${NODE_SOCKET}").setTimeout(120000, () => process.exit(1));
@@ -43,7 +46,7 @@ const CHUNK = 1 << 20;
 interface RunOptions {
   /** Standard input. Secrets go here, since other users of the machine can read command lines. */
   input?: Buffer;
-  /** Receives the share of the input that has been sent, from 0 to 1. */
+  /** Reports upload progress, from 0 to 1. */
   onSent?(share: number): void;
   timeoutMs?: number;
 }
@@ -52,18 +55,18 @@ interface RunOptions {
 export class Machine {
   readonly target: SshTarget;
   readonly name: string;
-  /** The machine's creeld, for requests with JSON. */
+  /** A client of the machine's creeld. It buffers requests and responses, so it cannot stream. */
   readonly client: Client;
   #ssh: SshProcess;
-  #answers: AsyncIterator<string>;
-  /** Scripts run one after the other. */
-  #last: Promise<unknown> = Promise.resolve();
+  #responses: AsyncIterator<string>;
+  /** The tail of the queue that serializes scripts. */
+  #queue: Promise<unknown> = Promise.resolve();
 
   private constructor(target: SshTarget, ssh: SshProcess) {
     this.target = target;
     this.name = targetName(target);
     this.#ssh = ssh;
-    this.#answers = createInterface({ input: ssh.output })[Symbol.asyncIterator]();
+    this.#responses = createInterface({ input: ssh.output })[Symbol.asyncIterator]();
     this.client = new Client({ ssh: target }, {}, async () => this.#connection());
   }
 
@@ -78,14 +81,14 @@ export class Machine {
     this.close();
     await delay(RECONNECT_MS);
     const fresh = await Machine.connect(this.target);
-    [this.#ssh, this.#answers] = [fresh.#ssh, fresh.#answers];
+    [this.#ssh, this.#responses] = [fresh.#ssh, fresh.#answers];
   }
 
-  /** Runs a script, which ends at the first command that fails. */
+  /** Runs a script with `sh -e`, and returns its exit status and output. */
   attempt(script: string, o: RunOptions = {}): Promise<{ status: number; output: Buffer }> {
-    const result = this.#last.then(() => this.#exchange(script, o));
+    const result = this.#queue.then(() => this.#exchange(script, o));
     // the caller gets the error; the next script runs anyway
-    this.#last = result.catch(() => {});
+    this.#queue = result.catch(() => {});
     return result;
   }
 
@@ -94,12 +97,12 @@ export class Machine {
     const { status, output } = await this.attempt(script, o);
     const text = output.toString().trim();
     if (status === 0) return text;
-    const end = text
+    const lastLines = text
       .split("\n")
       .slice(-8)
       .map((line) => `\n    ${line.trimEnd()}`);
     throw invalid(
-      `cannot ${what} on ${this.name}: fix the error below, and run the command again:${end.join("")}`,
+      `cannot ${what} on ${this.name}: fix the error below, and run the command again:${lastLines.join("")}`,
     );
   }
 
@@ -109,7 +112,7 @@ export class Machine {
 
   async #exchange(script: string, o: RunOptions): Promise<{ status: number; output: Buffer }> {
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
+    const timedOut = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
         this.close();
         reject(new SshError(`a step timed out on ${this.name}: check its load, and run the command again`));
@@ -117,15 +120,15 @@ export class Machine {
     });
     const lost = this.#ssh.ended.then((error) => Promise.reject(error));
     try {
-      const line = await Promise.race([this.#send(script, o), late, lost]);
-      const answer = Buffer.from(line ?? (await lost), "base64");
-      return { status: Number(answer.subarray(-3)), output: answer.subarray(0, -3) };
+      const line = await Promise.race([this.#send(script, o), timedOut, lost]);
+      const response = Buffer.from(line ?? (await lost), "base64");
+      return { status: Number(response.subarray(-3)), output: response.subarray(0, -3) };
     } finally {
       clearTimeout(timer);
     }
   }
 
-  /** Returns the line of the answer; undefined if the connection has ended. */
+  /** Returns the response line; undefined if the connection has closed. */
   async #send(script: string, { input = Buffer.alloc(0), onSent }: RunOptions): Promise<string | undefined> {
     const pipe = this.#ssh.input;
     // In braces, a script that arrives only in part does not run at all.
@@ -137,13 +140,13 @@ export class Machine {
         onSent?.(Math.min(1, (at + CHUNK) / input.length));
       }
     } catch {
-      // the pipe closes when ssh ends, whose status tells why
+      // The pipe closes when ssh exits; the caller reports ssh's error.
       return undefined;
     }
-    return (await this.#answers.next()).value;
+    return (await this.#responses.next()).value;
   }
 
-  /** A connection for one request: it is sent when it is complete. */
+  /** A fake socket that buffers one HTTP request, and then sends it to creeld through the shell. */
   #connection(): Socket {
     let request = Buffer.alloc(0);
     const connection = new Duplex({
@@ -156,8 +159,8 @@ export class Machine {
         if (head < 0 || chunk.length === 0 || request.length < head + 4 + Number(length)) return;
         this.attempt(REQUEST, { input: request }).then(
           ({ status, output }) => {
-            const away = `creeld is not responding on ${this.name}: see journalctl -u creeld there, and start it with systemctl start creeld`;
-            if (status !== 0 || output.length === 0) return void connection.destroy(new DaemonError(0, away));
+            const message = `creeld is not responding on ${this.name}: see journalctl -u creeld there, and start it with systemctl start creeld`;
+            if (status !== 0 || output.length === 0) return void connection.destroy(new DaemonError(0, message));
             connection.push(output);
             connection.push(null);
           },
@@ -169,19 +172,19 @@ export class Machine {
   }
 }
 
-/** One error with a line for each problem; nothing if there is none. */
+/** Throws one error that lists all problems, if there are any. */
 export function throwAll(problems: string[]): void {
   if (problems.length > 0) throw invalid(problems.join("\ncreel: "));
 }
 
-/** Does the same with all items at once, and lets each finish. Throws the errors of all that failed. */
+/** Runs `work` on all items in parallel, and waits for all to settle. Throws their errors together. */
 export async function onAll<T, R>(items: T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results = await Promise.allSettled(items.map(work));
   throwAll(results.flatMap((each) => (each.status === "rejected" ? [(each.reason as Error).message] : [])));
   return results.map((each) => (each as PromiseFulfilledResult<R>).value);
 }
 
-/** Connects to machines for the time of `work`: to one after the other, as ssh may ask a question for each. */
+/** Keeps connections to the machines open during `work`. Connects sequentially, since ssh may prompt for each. */
 export async function withMachines<T>(
   targets: SshTarget[],
   work: (machines: Machine[]) => Promise<T>,

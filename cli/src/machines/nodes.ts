@@ -13,13 +13,13 @@ export const SSH_LABEL = "creel.ssh";
 /** How long one step of a node may take: its start, a join, a change of its role. */
 export const STEP_MS = 5 * 60_000;
 
-/** Where ssh reaches a node, if the cluster knows. */
+/** A node's stored SSH address, if any. */
 export function sshTargetOf(node: Node): SshTarget | undefined {
   const label = node.Spec.Labels?.[SSH_LABEL];
   return label ? parseTarget(label) : undefined;
 }
 
-/** Why a node does not do its part. */
+/** Explains why a node is not ready in its desired role; undefined if it is. */
 export function troubleOf({
   Description: { Hostname },
   Status,
@@ -32,7 +32,7 @@ export function troubleOf({
   return Spec.Role === "worker" && ManagerStatus ? `${Hostname} is still a manager` : undefined;
 }
 
-/** Updates a node's spec, which it reads again if that has changed meanwhile. False if `edit` changes nothing. */
+/** Updates a node's spec, retrying on version conflicts. Returns false if `edit` changes nothing. */
 export function updateNode(client: Client, node: Node, edit: (spec: NodeSpec) => NodeSpec): Promise<boolean> {
   const params = { id: node.ID };
   let attempts = 0;
@@ -47,17 +47,17 @@ export function updateNode(client: Client, node: Node, edit: (spec: NodeSpec) =>
 
 /** Like {@link updateNode}, but waits while the managers hold an election. */
 export async function changeNode(client: Client, id: string, change: Partial<NodeSpec>): Promise<void> {
-  let refusal: unknown;
+  let rejection: unknown;
   const edit = (spec: NodeSpec) => ({ ...spec, ...change, Labels: { ...spec.Labels, ...change.Labels } });
   const update = async (): Promise<undefined> => {
     const node = await client.call("GET /nodes/:id", { params: { id } });
     await updateNode(client, node, edit).catch((error: unknown) => {
       if (!isRefusal(error)) throw error;
-      refusal = error;
+      rejection = error;
     });
   };
   await waitUntilWell(client, STEP_MS, update, (problem) => `cannot update node ${id}: ${problem}`);
-  if (refusal) throw refusal;
+  if (rejection) throw rejection;
 }
 
 /** Waits until a node is ready, in the role that it should have. */

@@ -35,7 +35,10 @@ async function loadPackages(sources: string[]): Promise<Package[]> {
   return packages;
 }
 
-/** Those that `npm run package` has made in a checkout, or a copy of a full installation. The client alone has none. */
+/**
+ * The packages that `npm run package` built in this checkout, or an archive of this installation. A client-only installation
+ * has none.
+ */
 async function ownPackages(root: string): Promise<Package[]> {
   if (existsSync(join(root, "bin/creeld-setup"))) {
     const args = [

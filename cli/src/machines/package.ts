@@ -10,7 +10,7 @@ import { compareNatural } from "../output/natural-order.ts";
 import type { Facts } from "./facts.ts";
 import type { Report } from "./progress.ts";
 
-/** A package of Creel for nodes: Debian's, or the archive for npm. */
+/** A Creel node package: a .deb or an npm tarball. */
 export interface Package {
   /** The file or URL, for messages. */
   source: string;
@@ -18,7 +18,7 @@ export interface Package {
   version: string;
   architecture: string;
   glibc: string;
-  /** The space that it takes on a machine while it is installed. */
+  /** The disk space needed during installation. */
   neededBytes: number;
   data: Buffer;
   digest: string;
@@ -27,14 +27,14 @@ export interface Package {
 /** Gets the package to install on a machine. Throws if there is none that fits. */
 export type PackageSource = (name: string, facts: Facts, report: Report) => Promise<Package>;
 
-type Description = Omit<Package, "source" | "data" | "digest">;
+type PackageMetadata = Omit<Package, "source" | "data" | "digest">;
 
 const GLIBC = "2.34";
 
-/** Reads what a package says about itself. */
+/** Parses a package's metadata. */
 export async function readPackage(source: string, data: Buffer): Promise<Package> {
   const isDeb = data.toString("latin1", 0, 8) === "!<arch>\n";
-  // whatever cannot be read is refused below as no package
+  // Parse errors are reported below as an invalid package.
   const found = await (isDeb ? describeDeb(data) : describeArchive(data)).catch(() => undefined);
   if (found === undefined)
     throw invalid(
@@ -43,7 +43,7 @@ export async function readPackage(source: string, data: Buffer): Promise<Package
   return { ...found, source, data, digest: createHash("sha256").update(data).digest("hex") };
 }
 
-async function describeDeb(data: Buffer): Promise<Description | undefined> {
+async function describeDeb(data: Buffer): Promise<PackageMetadata | undefined> {
   let control = "";
   let complete = false;
   // A member of an ar archive has a header of 60 bytes, and is padded to an even length.
@@ -66,7 +66,7 @@ async function describeDeb(data: Buffer): Promise<Description | undefined> {
   };
 }
 
-async function describeArchive(data: Buffer): Promise<Description | undefined> {
+async function describeArchive(data: Buffer): Promise<PackageMetadata | undefined> {
   const { text, bytes } = await readTar(data, "package/package.json");
   const { name, version, cpu } = JSON.parse(text) as { name: string; version: string; cpu: string[] };
   if (name !== "creel") return undefined;
@@ -74,7 +74,7 @@ async function describeArchive(data: Buffer): Promise<Description | undefined> {
   return { kind: "tgz", version, architecture, glibc: GLIBC, neededBytes: data.length + bytes };
 }
 
-/** The text of one file of a tar archive, and the size of all. */
+/** Reads one file of a tar archive, and the total size of all files. */
 async function readTar(data: Buffer, name: string): Promise<{ text: string; bytes: number }> {
   const entries = extract();
   const unzip = data[0] === 0x1f ? [createGunzip({ chunkSize: 1 << 20 })] : [];
@@ -91,7 +91,7 @@ async function readTar(data: Buffer, name: string): Promise<{ text: string; byte
   return found;
 }
 
-/** The kinds of package that a machine takes, the best first. An installation is replaced by one of its own kind. */
+/** The package formats that a machine accepts, best first. An existing installation keeps its format. */
 export function kindsFor(name: string, facts: Facts): Package["kind"][] {
   if (facts.installed === "checkout")
     throw invalid(

@@ -4,7 +4,7 @@ import { truncate } from "../output/text-width.ts";
 import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
 
-/** Shows the step that a machine is at. `detail` changes often, and is shown only on a terminal. */
+/** Reports a machine's current step. `detail` changes often, and is shown only on a terminal. */
 export type Report = (step: string, detail?: string) => void;
 
 /** A line for each machine. On a terminal the lines change in place; elsewhere each step prints a line. */
@@ -29,7 +29,7 @@ export class MachineLines {
     };
   }
 
-  /** Runs a machine's steps. If one fails, its line says so. */
+  /** Runs `work`, and marks the machine's line as failed if it throws. */
   async on<T>(name: string, work: (report: Report) => Promise<T>): Promise<T> {
     try {
       return await work(this.of(name));
@@ -52,8 +52,8 @@ export class MachineLines {
 const POLL_MS = 500;
 
 /**
- * Waits until `problem` finds none; throws the last one when the time is up. Errors count as problems, since managers restart and
- * hold elections meanwhile, but a lost SSH connection ends the wait.
+ * Polls until `problem` returns undefined, and throws the last problem on timeout. Errors count as problems, since managers may
+ * restart or hold elections, but an SSH error aborts the wait.
  */
 export async function waitUntilWell(
   { clock }: Client,
@@ -61,15 +61,15 @@ export async function waitUntilWell(
   problem: () => Promise<string | undefined>,
   explain: (problem: string) => string,
 ): Promise<void> {
-  const end = clock.now() + timeoutMs;
-  const ask = () =>
+  const deadline = clock.now() + timeoutMs;
+  const check = () =>
     problem().catch((error: Error) => {
       if (error instanceof SshError) throw error;
       return error.message;
     });
   const found = await until(
-    polled(ask, { everyMs: POLL_MS, clock }),
-    (each) => each === undefined || clock.now() > end,
+    polled(check, { everyMs: POLL_MS, clock }),
+    (each) => each === undefined || clock.now() > deadline,
   );
   if (found !== undefined) throw invalid(explain(found));
 }

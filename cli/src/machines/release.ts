@@ -1,4 +1,5 @@
-// Packages from the folder of a release, which `npm run release` has made. Its server is not trusted: the key comes from elsewhere.
+// Downloads packages from a release directory (`npm run release`). The server is untrusted, so the signing key never comes from
+// it.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
@@ -22,7 +23,7 @@ const MAX_LIST_BYTES = 1 << 20;
 const VERIFY_MS = 60_000;
 const LISTED_PACKAGE = /^([0-9a-f]{64}) {2}(creel_([\w.+-]+)_(\w+)\.(deb|tgz))$/gm;
 
-/** The address and key of the environment, or else of the release that the client in `root` is from. Either may be empty. */
+/** The release URL and public key from the environment, or else from the client installed in `root`. Either may be empty. */
 export function publisherOf(root: string): Publisher {
   const file = join(root, PUBLISHER_FILE);
   const own: Publisher = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : { url: "", key: "" };
@@ -87,7 +88,7 @@ export async function openRelease(publisher: Publisher): Promise<PackageSource> 
       kind,
     }),
   );
-  // An old release has a good signature too, and may have known faults.
+  // Prevent downgrades: an old release has a valid signature too, but may have known bugs.
   const old = listed.find(({ version }) => compareNatural(version, VERSION) < 0);
   if (old)
     throw invalid(

@@ -1,4 +1,4 @@
-// What `cluster upgrade` and `cluster reboot` do around the restart of one node.
+// The rolling restart that `cluster upgrade` and `cluster reboot` share: the checks and waits around each node's restart.
 import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
@@ -19,7 +19,7 @@ import { sshTargetOf, troubleOf } from "./nodes.ts";
 import { type Report, waitUntilWell } from "./progress.ts";
 import { lostTasks, neededMember, servicesOf } from "./services.ts";
 
-/** A node counts as well if it still is after this time, in which managers notice tasks that have ended. */
+/** A node must still be healthy after this delay, which lets the managers notice exited tasks. */
 const SETTLE_MS = 3000;
 const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 
@@ -30,7 +30,6 @@ export interface RollingOptions extends BalancerOptions, DnsWaitOptions {
   timeout?: number;
 }
 
-/** One node's turn. */
 export interface Turn {
   verb: Verb;
   options: RollingOptions;
@@ -39,7 +38,7 @@ export interface Turn {
   machine: Machine;
   /** Absent if creeld does not run. */
   nodeId: string | undefined;
-  /** That it must run afterwards. */
+  /** The version that the node must run afterwards. */
   version?: string;
   report: Report;
 }
@@ -78,38 +77,38 @@ export async function rollingTargets(
   return nodes.flatMap((node) => sshTargetOf(node) ?? []);
 }
 
-/** Calls `restart` when the cluster can spare the node, and waits until the node and all services are back. May return a warning. */
-export async function takeTurn(turn: Turn, restart: () => Promise<void>): Promise<string | undefined> {
-  const { verb, cluster, nodeId, options, report } = turn;
-  if (!nodeId) return void (await restartNode(turn, restart));
-  await awaitSpare(turn, nodeId);
+/** Calls `restart` once that is safe for the cluster, and waits until the node and all services recover. May return a warning. */
+export async function takeTurn(context: Turn, restart: () => Promise<void>): Promise<string | undefined> {
+  const { verb, cluster, nodeId, options, report } = context;
+  if (!nodeId) return void (await restartNode(context, restart));
+  await waitUntilSafeToRestart(context, nodeId);
   // the proxy keeps serving during an upgrade
   const dns = verb === "reboot" ? await leaveDns(cluster, nodeId, options, report) : undefined;
   // another node may have failed during that wait
-  if (dns) await awaitSpare(turn, nodeId);
+  if (dns) await waitUntilSafeToRestart(context, nodeId);
   const isBalanced = await canBePaused(cluster, nodeId);
-  if (!dns && !isBalanced) return void (await restartNode(turn, restart));
+  if (!dns && !isBalanced) return void (await restartNode(context, restart));
   const balancerMs = balancerWaitMs(options);
   const awaitBalancer = async (): Promise<void> => {
     if (!isBalanced) return;
     report("waiting for the load balancer");
     await delay(balancerMs);
   };
-  // after a failure, the pause runs out by itself
+  // After a failure, the pause expires by itself.
   await pauseTraffic(cluster, nodeId, balancerMs + 2 * timeoutOf(options));
   await awaitBalancer();
-  await restartNode(turn, restart);
+  await restartNode(context, restart);
   await pauseTraffic(cluster, nodeId, 0);
-  // it must have taken this node back before the next one turns it away
+  // The balancer must use this node again before the next node is paused.
   await awaitBalancer();
   return dns?.warning;
 }
 
-const nodeTrouble = async (cluster: Client): Promise<string | undefined> =>
+const firstNodeProblem = async (cluster: Client): Promise<string | undefined> =>
   (await cluster.call("GET /nodes")).map(troubleOf).find(Boolean);
 
-/** Waits while the node has a member of a service that lacks another one, or while any node is away. */
-async function awaitSpare({ verb, cluster, machine, options, report }: Turn, nodeId: string): Promise<void> {
+/** Waits until all nodes are ready, and this node runs no member of a service that is already missing one. */
+async function waitUntilSafeToRestart({ verb, cluster, machine, options, report }: Turn, nodeId: string): Promise<void> {
   let shown: string | undefined;
   const memberProblem = async (): Promise<string | undefined> => {
     const text = neededMember(await servicesOf(cluster), nodeId);
@@ -117,13 +116,13 @@ async function awaitSpare({ verb, cluster, machine, options, report }: Turn, nod
     shown = text;
     return text;
   };
-  const stops = (problem: string): string => `the ${verb} stopped before ${machine.name}, because ${problem}`;
-  await waitUntilWell(cluster, timeoutOf(options), memberProblem, stops);
+  const describeStop = (problem: string): string => `the ${verb} stopped before ${machine.name}, because ${problem}`;
+  await waitUntilWell(cluster, timeoutOf(options), memberProblem, describeStop);
   await waitUntilWell(
     cluster,
     Math.min(timeoutOf(options), 30_000),
-    () => nodeTrouble(cluster),
-    (problem) => `${stops(problem)}: bring that node back or remove it, and run the command again`,
+    () => firstNodeProblem(cluster),
+    (problem) => `${describeStop(problem)}: bring that node back or remove it, and run the command again`,
   );
 }
 
@@ -135,19 +134,19 @@ async function restartNode(
   const { UnlockKey } = await cluster.call("GET /swarm/unlockkey");
   await restart();
   report("waiting for the node and its services");
-  const trouble = async (): Promise<string | undefined> => {
+  const findProblem = async (): Promise<string | undefined> => {
     const { ServerVersion, Swarm } = await machine.client.call("GET /info");
     if (version && ServerVersion !== version) return `it runs ${ServerVersion} instead of ${version}`;
     if (Swarm.LocalNodeState === "locked")
       await machine.client.call("POST /swarm/unlock", { body: { UnlockKey } });
     if (Swarm.LocalNodeState !== "active" || Swarm.Error)
       return `it is ${Swarm.LocalNodeState} in the cluster ${Swarm.Error ?? ""}`.trim();
-    return (await nodeTrouble(cluster)) ?? lostTasks(before, await servicesOf(cluster));
+    return (await firstNodeProblem(cluster)) ?? lostTasks(before, await servicesOf(cluster));
   };
   await waitUntilWell(
     cluster,
     timeoutOf(options),
-    async () => (await trouble()) ?? (await delay(SETTLE_MS).then(trouble)),
+    async () => (await findProblem()) ?? (await delay(SETTLE_MS).then(findProblem)),
     (problem) => `the ${verb} stopped at ${machine.name}; the remaining nodes are unchanged: ${problem}`,
   );
 }

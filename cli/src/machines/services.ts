@@ -2,29 +2,29 @@ import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import { currentVerdicts } from "../live/verdicts.ts";
 import type { Client } from "../rest/client.ts";
 
-/** The managers' verdicts on the services that should run all the time. */
+/** The convergence verdicts of long-running services, excluding jobs. */
 export async function servicesOf(cluster: Client): Promise<ServiceVerdict[]> {
   return (await currentVerdicts(cluster)).filter(({ Kind }) => Kind === "service");
 }
 
-/** Why a node must not be disturbed: it has a member of a service that lacks another one. */
+/** Explains why a node must keep running: it hosts a member of a service that is already missing one. */
 export function neededMember(services: ServiceVerdict[], nodeId: string): string | undefined {
-  const needy = services.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(nodeId));
+  const degraded = services.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(nodeId));
   return (
-    needy &&
-    `it has a member of ${needy.Name}, and ${needy.MissingMembers?.Text}: see creel why service ${needy.Name}`
+    degraded &&
+    `it has a member of ${degraded.Name}, and ${degraded.MissingMembers?.Text}: see creel why service ${degraded.Name}`
   );
 }
 
-/** A service that is worse off than it was: it had converged and has not again, or has fewer tasks ready. */
+/** Describes the first service that has regressed since `before`: it has fewer ready tasks, or is no longer converged. */
 export function lostTasks(before: ServiceVerdict[], now: ServiceVerdict[]): string | undefined {
   for (const { ID, Name, State, Ready, Desired, Cause } of now) {
-    const was = before.find((each) => each.ID === ID);
-    if (!was) continue;
+    const previous = before.find((each) => each.ID === ID);
+    if (!previous) continue;
     const advice = `see creel why service ${Name}`;
-    if (Ready < Math.min(was.Ready, Desired))
-      return `${Name} has ${Ready} of its ${was.Ready} tasks: ${advice}`;
-    if (was.State === "converged" && State !== "converged")
+    if (Ready < Math.min(previous.Ready, Desired))
+      return `${Name} has ${Ready} of its ${previous.Ready} tasks: ${advice}`;
+    if (previous.State === "converged" && State !== "converged")
       return `${Name} has not converged again${Cause ? ` (${Cause.Text})` : ""}: ${advice}`;
   }
   return undefined;

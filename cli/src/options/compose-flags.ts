@@ -1,6 +1,6 @@
 /** Options of Docker or Docker Compose that Creel ignores or rejects. */
 export interface ForeignOptions {
-  /** Without `container`, `image`, `builder` or `plan` before them. */
+  /** Command paths, without a leading `container`, `image`, `builder` or `plan`. */
   commands: string[];
   flags: string[];
   why: string;
@@ -23,7 +23,7 @@ const rejected = (commands: string[], flags: string[], why: string): ForeignOpti
   refused: true,
 });
 
-/** What replaces Compose's shutdown timeout. */
+/** The advice that replaces Compose's shutdown timeout option. */
 export const GRACE_PERIOD = "set stop_grace_period in the Compose file";
 
 /** The options of Docker Compose that Creel's commands do not define. The help omits them. */

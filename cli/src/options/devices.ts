@@ -15,20 +15,20 @@ export function deviceRequests(devices: string[], gpus: string | undefined): Dev
   return requests.length > 0 ? requests : undefined;
 }
 
-/** Parses `all`, `2`, `device=0,1`, or such fields with `driver=` and `capabilities=`. Docker's quotes may be there. */
+/** Parses `all`, `2` or `device=0,1`, optionally with `driver=` and `capabilities=`. Docker's CSV quotes are ignored. */
 function parseGpus(text: string): DeviceRequest {
-  const wrong = () =>
+  const invalidGpus = () =>
     invalid(`invalid argument "${text}" for "--gpus" flag: use all, a number, or device=ID[,ID]`);
   const fields = new Map<string, string[]>();
   let name = "count";
   for (const word of text.replaceAll('"', "").split(",")) {
     const at = word.indexOf("=");
     if (at >= 0) name = word.slice(0, at);
-    if (!["count", "device", "driver", "capabilities"].includes(name)) throw wrong();
+    if (!["count", "device", "driver", "capabilities"].includes(name)) throw invalidGpus();
     fields.set(name, [...(fields.get(name) ?? []), word.slice(at + 1)]);
   }
   const count = fields.get("count")?.join() ?? (fields.has("device") ? "0" : "1");
-  if (!/^(all|-1|\d{1,6})$/.test(count)) throw wrong();
+  if (!/^(all|-1|\d{1,6})$/.test(count)) throw invalidGpus();
   return {
     Driver: fields.get("driver")?.[0] ?? "",
     Count: count === "all" ? -1 : Number(count),

@@ -8,7 +8,7 @@ import { fileErrorText } from "../error.ts";
 
 const RETRY_MS = 10;
 
-/** Kept, because Compose files are loaded more than once. */
+/** Cached, because Compose files are loaded more than once. */
 let stdin: Buffer | undefined;
 
 function readStdin(): Buffer {
@@ -41,7 +41,7 @@ export function readFileOrStdin(path: string): Buffer {
 /** The path as messages show it. */
 export const inputName = (path: string): string => (path === "-" ? "standard input" : path);
 
-function reading<T>(path: string, read: () => T): T {
+function withReadError<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -51,14 +51,14 @@ function reading<T>(path: string, read: () => T): T {
 
 /** Reads a file or stdin. */
 export function readInput(path: string): Buffer {
-  return reading(path, () => readFileOrStdin(path));
+  return withReadError(path, () => readFileOrStdin(path));
 }
 
 /** Opens a file or stdin as a stream. */
 export function openInput(path: string): Readable {
   return path === "-"
     ? process.stdin
-    : createReadStream(path, { fd: reading(path, () => openSync(path, "r")) });
+    : createReadStream(path, { fd: withReadError(path, () => openSync(path, "r")) });
 }
 
 /** Reads a text file or stdin. */

@@ -1,5 +1,5 @@
-// Docker's options for which Creel has nothing to do. Scripts that have them work if they do not matter, and fail with the reason if
-// they do.
+// Docker options that Creel does not implement. Harmless ones are ignored, so that scripts keep working; the others fail with a
+// reason.
 import { type Command, Option } from "commander";
 import { fullName } from "../command.ts";
 import { Exit } from "../error.ts";
@@ -59,7 +59,7 @@ const FOREIGN: ForeignOptions[] = [
   },
 ];
 
-/** Adds those that a command does not define itself. */
+/** Adds the ignored and rejected options that a command does not define itself. */
 export function addForeignOptions(command: Command): void {
   const name = fullName(command).replace(/^creel (plan )?/, "");
   const names = [name, name.replace(/^(container|image|builder) /, "")];

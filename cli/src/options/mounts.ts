@@ -8,7 +8,7 @@ import { sizeInBytes } from "@creel/shared/text";
 export type Mount = With<ItemOf<ContainerSpec["Mounts"]>, "Type">;
 type BindOptions = NonNullable<Mount["BindOptions"]>;
 
-/** What each value of `bind-recursive`, and of `bind.recursive` in a compose file, asks for. */
+/** The API options for each value of `bind-recursive` (`bind.recursive` in a compose file). */
 export const BIND_RECURSIVE: Record<string, BindOptions> = {
   enabled: {},
   disabled: { NonRecursive: true },

@@ -5,7 +5,7 @@ export interface PublishedPort {
   protocol: string;
   target: number;
   published: number;
-  /** The end of the range of which one free port is published. */
+  /** If set, one free port from `published` to `publishedEnd` is used. */
   publishedEnd?: number;
   hostIp: string;
   mode: string;

@@ -2,14 +2,14 @@ import { Command, Option, type ParseOptionsResult } from "commander";
 
 const WITH_VALUE = /^(--[\w-]+|-\w)=(?:(1|t|true)|0|f|false)$/i;
 
-/** A command whose options without a value may be given one, as docker's may: `--pause=false`, `-t=true`. */
+/** A command whose boolean flags accept a value, as docker's do: `--pause=false`, `-t=true`. */
 export class DockerCommand extends Command {
   override createCommand(name?: string): Command {
     return new DockerCommand(name);
   }
 
   override parseOptions(args: string[]): ParseOptionsResult {
-    // Only the parser knows which words are options. So the words that could be become options, and it finds those that are.
+    // Only the parser can tell options from arguments, so register each candidate word as a hidden option and let it decide.
     for (const word of args) {
       const [, flag, on] = WITH_VALUE.exec(word) ?? [];
       const option = this.options.find(({ long, short }) => flag && (long === flag || short === flag));

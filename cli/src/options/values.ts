@@ -20,7 +20,7 @@ export function parseSize(text: string): number {
   return bytes;
 }
 
-/** Cores as billionths: 1.5 is 1500000000. */
+/** Parses a CPU count into nano-CPUs: 1.5 is 1500000000. */
 export function parseCpus(text: string): number {
   const value = Number(text);
   if (!(value >= 0) || text.trim() === "") throw new InvalidArgumentError("expected a number of CPUs (0.5)");
@@ -46,7 +46,7 @@ export function parseSizeOrUnlimited(text: string): number {
   return text === "-1" ? -1 : parseSize(text);
 }
 
-/** A share from 0 to 1. */
+/** A ratio from 0 to 1. */
 export function parseRatio(text: string): number {
   const value = Number(text);
   if (!(value >= 0 && value <= 1) || text.trim() === "")

@@ -9,7 +9,7 @@ export function ago(time: string | number, now = Date.now()): string {
   return `${humanDuration(now - at)} ago`;
 }
 
-/** The first 12 digits of an id, without the digest's name. */
+/** The first 12 digits of an id, without the `sha256:` prefix. */
 export function shortId(id: string): string {
   return id.replace(/^sha256:/, "").slice(0, 12);
 }

@@ -37,7 +37,7 @@ export async function inspectEach(
     }
   }
   if (o.pretty) print(found.map((each) => pretty(each as object).join("\n")).join("\n\n"));
-  // a file or a program gets a config's data as it is
+  // Files and pipes get unescaped output, which may be a config's data.
   else if (render && !process.stdout.isTTY)
     for (const each of found) process.stdout.write(`${render(each)}\n`);
   else if (render) for (const each of found) print(render(each));
@@ -46,7 +46,7 @@ export async function inspectEach(
   if (errors.length > 0) throw new Exit(1);
 }
 
-/** Defines a command that shows what `find` gives for each argument. */
+/** Defines an inspect command that prints the result of `find` for each argument. */
 export function defineInspect(
   command: Command,
   bind: Bind,

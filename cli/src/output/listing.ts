@@ -17,7 +17,7 @@ export interface ListView<T> {
    * value.
    */
   fields: Record<string, (item: T) => unknown>;
-  /** Those that are not the placeholder's words in capitals, as `LAST RUN` is for `LastRun`. */
+  /** Overrides the default headings, which are derived from the placeholders: `LastRun` becomes `LAST RUN`. */
   headings?: Record<string, string> | undefined;
   columns: string[];
   /** The placeholder that `--quiet` prints (default: ID). */

@@ -5,7 +5,7 @@ export function policyLine({ Name, Value, Reason, Guess }: PolicyFact): string {
   return `${Name}: ${Value} (${Guess ? "guess: " : ""}${Reason})`;
 }
 
-/** The list with which a deployment or its plan ends. */
+/** The warning about ineffective settings at the end of a deployment or plan. */
 export function ineffectiveLines(settings: string[] = []): string[] {
   return settings.length === 0
     ? []

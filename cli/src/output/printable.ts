@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from "node:util";
 
-/** Users' text as one line that cannot move a terminal's cursor or change its colours. */
+/** Converts untrusted text to one line without terminal control sequences. */
 export function printable(text: string): string {
   return stripVTControlCharacters(text)
     .replace(/\r?\n?$/, "")

@@ -48,11 +48,11 @@ export class StatusLines {
       for (const line of lines) if (!known.has(line)) process.stdout.write(`${line}\n`);
       return;
     }
-    // the cursor cannot go back to lines that have left the screen
-    const room = Math.max((process.stdout.rows || 24) - 2, 1);
-    const more = lines.length > room + 1 ? [`and ${lines.length - room} more`] : [];
-    this.#draw([...lines.slice(0, more.length > 0 ? room : undefined), ...more], (i) =>
-      more.length > 0 && i === room ? 0 : (rows[i]?.text.length ?? 0),
+    // The cursor cannot return to lines that have scrolled off the screen.
+    const maxRows = Math.max((process.stdout.rows || 24) - 2, 1);
+    const more = lines.length > maxRows + 1 ? [`and ${lines.length - maxRows} more`] : [];
+    this.#draw([...lines.slice(0, more.length > 0 ? maxRows : undefined), ...more], (i) =>
+      more.length > 0 && i === maxRows ? 0 : (rows[i]?.text.length ?? 0),
     );
   }
 

@@ -1,7 +1,7 @@
-// Fits a table to a terminal. Names, states, ports and numbers stay whole as long as anything else can give way.
+// Fits a table to the terminal width. Names, states, ports and numbers are shortened only as a last resort.
 import { truncate, truncateMiddle, visibleWidth, wrap } from "./text-width.ts";
 
-/** The spaces between columns, if there is room. */
+/** The preferred number of spaces between columns. */
 export const GAP = 3;
 
 export interface Column {
@@ -10,21 +10,21 @@ export interface Column {
   width: number;
 }
 
-// What a column holds is known by its heading. Any other column is kept.
+// Columns are classified by heading. Unclassified columns are essential.
 const ID = /(^| )ID$|^DIGEST$/;
 const PROSE = /^(COMMAND|DESCRIPTION|CREATED BY|COMMENT)$/;
 const IMAGE = /^IMAGE$/;
-/** Left out in this order. */
-const MINOR = ["COMMAND", "COMMENT", "UPDATED", "ENGINE VERSION", "MEM %", "BLOCK I/O", "CREATED", "MODE"];
-const LESS_MINOR = ["IMAGE", "DESIRED STATE"];
+/** Dropped in this order. */
+const DROPPED_FIRST = ["COMMAND", "COMMENT", "UPDATED", "ENGINE VERSION", "MEM %", "BLOCK I/O", "CREATED", "MODE"];
+const DROPPED_LATER = ["IMAGE", "DESIRED STATE"];
 
-/** After the commas of a list. */
+/** Line break positions: after the commas of a list. */
 const ITEMS = /(?<=, )|(?<=\/(?:tcp|udp|sctp),)(?! )/;
-/** Also between words, but not after the mark of a task's history, or inside `12MB / 3GB`. */
+/** Break positions between words too, except after the task history marker and inside `12MB / 3GB`. */
 const WORDS = /(?<=\/(?:tcp|udp|sctp),)(?! )|(?<=[^\s_/] )(?=[^\s/*])/;
 
-/** One way to make room: columns are left out, or may shrink to `least`. */
-interface Concession {
+/** One way to narrow the table: matching columns shrink to the width `least`, or are dropped if it is absent. */
+interface Reduction {
   applies(column: Column): boolean;
   least?(column: Column): number;
 }
@@ -34,34 +34,36 @@ const longestPart = (column: Column, breaks: RegExp): number =>
     .flatMap((cell) => cell.split(breaks))
     .reduce((most, part) => Math.max(most, visibleWidth(part.trimEnd())), 0);
 const isId = ({ heading }: Column): boolean => ID.test(heading);
-const isCut = ({ heading }: Column): boolean => PROSE.test(heading) || IMAGE.test(heading);
-const isKept = (column: Column): boolean => !isId(column) && !isCut(column);
-const headed = (name: string): Concession => ({ applies: ({ heading }) => heading === name });
+const isTruncatable = ({ heading }: Column): boolean => PROSE.test(heading) || IMAGE.test(heading);
+const isEssential = (column: Column): boolean => !isId(column) && !isTruncatable(column);
+const dropColumn = (name: string): Reduction => ({ applies: ({ heading }) => heading === name });
 
-function concessions(columns: Column[]): Concession[] {
+function reductions(columns: Column[]): Reduction[] {
   // An image without a name has only its id.
   const unnamed = columns[0]!.cells.includes("<none>");
   return [
-    // commands take the start of an id
+    // Commands accept id prefixes.
     { applies: ({ heading }) => ID.test(heading) && heading !== "DIGEST", least: () => 10 },
     { applies: (column) => isId(column) && !(unnamed && column.heading !== "DIGEST") },
     { applies: (column) => column !== columns[0] && column.cells.length > 0 && !column.cells.some(Boolean) },
-    { applies: isCut, least: () => 28 },
-    ...MINOR.map(headed),
-    { applies: isKept, least: (column) => longestPart(column, ITEMS) },
-    { applies: isCut, least: () => 16 },
-    ...LESS_MINOR.map(headed),
-    { applies: isKept, least: (column) => Math.max(16, longestPart(column, WORDS)) },
-    { applies: isKept, least: (column) => longestPart(column, WORDS) },
-    // what is left of this width are names
+    { applies: isTruncatable, least: () => 28 },
+    ...DROPPED_FIRST.map(dropColumn),
+    { applies: isEssential, least: (column) => longestPart(column, ITEMS) },
+    { applies: isTruncatable, least: () => 16 },
+    ...DROPPED_LATER.map(dropColumn),
+    { applies: isEssential, least: (column) => Math.max(16, longestPart(column, WORDS)) },
+    { applies: isEssential, least: (column) => longestPart(column, WORDS) },
+    // Only names are still this wide.
     {
-      applies: (column) => isKept(column) && !column.cells.some((cell) => cell.includes("->")),
+      applies: (column) => isEssential(column) && !column.cells.some((cell) => cell.includes("->")),
       least: () => 20,
     },
   ];
 }
 
-/** The columns to show, with their widths. If they cannot fit, the terminal breaks the lines. */
+/**
+ * Chooses the columns and their widths. User-`chosen` columns are never dropped. If nothing fits, the terminal wraps the lines.
+ */
 export function fitColumns(
   all: Column[],
   width: number,
@@ -73,21 +75,21 @@ export function fitColumns(
   const gap = GAP - 1;
   let shown = all;
   let columns = all;
-  const shrinks: Concession[] = [];
-  for (const concession of concessions(all)) {
+  const shrinks: Reduction[] = [];
+  for (const reduction of reductions(all)) {
     if (excess(columns, gap) <= 0) break;
-    if (concession.least) shrinks.push(concession);
-    else if (!chosen && !shown.every(concession.applies))
-      shown = shown.filter((column) => !concession.applies(column));
-    // The room of a column that is left out goes back to those that were cut.
+    if (reduction.least) shrinks.push(reduction);
+    else if (!chosen && !shown.every(reduction.applies))
+      shown = shown.filter((column) => !reduction.applies(column));
+    // Shrink again from the full widths, so that a dropped column's space goes to the truncated ones.
     columns = shown.map((column) => ({ ...column }));
     for (const each of shrinks) shrink(columns, each, excess(columns, gap));
   }
   return { columns, gap: excess(columns, GAP) <= 0 ? GAP : gap };
 }
 
-/** Takes `excess` characters from the widest of the columns that the concession applies to. */
-function shrink(columns: Column[], { applies, least }: Concession, excess: number): void {
+/** Removes up to `excess` characters from the widest of the matching columns. */
+function shrink(columns: Column[], { applies, least }: Reduction, excess: number): void {
   const limits = new Map(
     columns.filter(applies).map((column) => [column, Math.max(least!(column), visibleWidth(column.heading))]),
   );

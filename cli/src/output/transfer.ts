@@ -22,7 +22,7 @@ export async function showTransfer(stream: Readable, output: Output): Promise<vo
   try {
     for await (const message of jsonLines<ProgressLine>(stream)) {
       const { id, progress = "", progressDetail, error } = message;
-      // it can quote a registry
+      // The status may contain untrusted text from a registry.
       const status = terminalText(message.status ?? "", false);
       if (error !== undefined) throw new DaemonError(500, error);
       if (message.aux !== undefined) continue;

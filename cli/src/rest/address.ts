@@ -10,10 +10,10 @@ export interface Host {
   port?: number;
   tls?: Certificates & { rejectUnauthorized: boolean };
   ssh?: SshTarget;
-  /** The managers to try if this one does not answer, and the context that names them. */
+  /** Fallback managers, and the context that lists them. */
   others?: Host[];
   context?: { name: string; dir: string; addresses: Map<Host, string> };
-  /** Set if nobody has chosen this address, and the machine is no node: how to get to a cluster. */
+  /** Explains how to connect to a cluster. Set if this address is only the default, and the machine is not a node. */
   advice?: () => string;
 }
 
@@ -40,13 +40,13 @@ export function parseAddress(text: string, tls?: Host["tls"]): Host {
   };
 }
 
-/** A host as users write it. */
+/** Formats a host as a URL. */
 export function addressOf({ socketPath, ssh, host, port }: Host): string {
   if (ssh) return targetUrl(ssh);
   return socketPath ? `unix://${socketPath}` : `tcp://${host}:${port}`;
 }
 
-/** The error to show for one of a connection. */
+/** Converts a connection error to a user-facing error. */
 export function unreachable(host: Host, error: Error): Error {
   const code = (error as NodeJS.ErrnoException).code;
   if (code === undefined || error instanceof DaemonError) return error;

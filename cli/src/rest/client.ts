@@ -19,13 +19,13 @@ const builtin = process.getBuiltinModule;
 /** Query parameters; undefined values are left out. */
 export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
-/** A connection that has become a stream. `marksEnd`: a last frame tells that the output is whole. */
+/** An upgraded connection. With `marksEnd`, the daemon sends a final frame to show that the output is complete. */
 export type Hijacked = { socket: Socket; raw: boolean; head: Buffer; marksEnd: boolean };
 
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
 export class Client {
   readonly host: Host;
-  /** By which its callers wait for the cluster. */
+  /** The clock that callers use for polling and timeouts. */
   readonly clock: Clock = clientClock;
   readonly #headers: Record<string, string>;
   /** Opens a connection for one request; by default to the host. */
@@ -74,10 +74,10 @@ export class Client {
     return this.#hijack(path, query, body);
   }
 
-  /** Sends a request that is data, such as one of a plan, and returns its JSON. */
+  /** Sends an untyped request, such as one recorded in a plan, and returns its JSON. */
   async send(request: ResolvedCall): Promise<unknown> {
-    const answer = await readText(await this.#stream(request));
-    return answer === "" && request.method !== "GET" ? undefined : JSON.parse(answer);
+    const responseText = await readText(await this.#stream(request));
+    return responseText === "" && request.method !== "GET" ? undefined : JSON.parse(responseText);
   }
 
   /** The response as a stream. `body`: an object, sent as JSON, or a stream of a tar archive. */
@@ -101,7 +101,7 @@ export class Client {
       req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("response", (res) => {
         if (res.statusCode! < 400) resolve(res);
-        else this.#refusal(path, res).then(reject, reject);
+        else this.#responseError(path, res).then(reject, reject);
       });
       if (readable) readable.on("error", (error) => req.destroy(error)).pipe(req);
       else req.end(json);
@@ -131,14 +131,14 @@ export class Client {
           marksEnd: END_MARK_HEADER in res.headers,
         });
       });
-      req.on("response", (res) => this.#refusal(path, res).then(reject, reject));
+      req.on("response", (res) => this.#responseError(path, res).then(reject, reject));
       req.end(json);
     });
   }
 
   /** The error in a response. If the node lacks the route because it is too old, the error says how to upgrade. */
-  async #refusal(path: string, res: IncomingMessage): Promise<DaemonError> {
-    const error = await refusalIn(res, this.host);
+  async #responseError(path: string, res: IncomingMessage): Promise<DaemonError> {
+    const error = await readErrorResponse(res, this.host);
     if (!path.startsWith("/creel/") || !error.message.startsWith("page not found")) return error;
     // without the version, the original error is the best one
     const info = await this.call("GET /info").catch(() => undefined);
@@ -155,7 +155,7 @@ export class Client {
   ): ClientRequest {
     const request = { method, path: requestTarget(path, query), ...(signal && { signal }) };
     debug(`${method} ${request.path}`);
-    if (this.#connect) return forwarded(this.#connect, request, { ...this.#headers, ...headers });
+    if (this.#connect) return requestOver(this.#connect, request, { ...this.#headers, ...headers });
     const { tls, advice: _, ...address } = this.host;
     const options: RequestOptions = {
       ...address,
@@ -175,7 +175,7 @@ export class Client {
 }
 
 /** A request on a connection that `connect` opens. */
-function forwarded(connect: () => Promise<Socket>, request: RequestOptions, headers: object): ClientRequest {
+function requestOver(connect: () => Promise<Socket>, request: RequestOptions, headers: object): ClientRequest {
   return builtin("node:http").request({
     ...request,
     headers: { host: "docker", connection: "close", ...headers },
@@ -205,21 +205,21 @@ export async function readText(res: Readable): Promise<string> {
   return (await readAll(res)).toString();
 }
 
-/** How a laptop's dockerd answers the requests for a cluster. */
+/** Matches a standalone dockerd's responses to cluster requests. */
 const NO_CLUSTER = /^page not found|not a swarm manager/;
 
-async function refusalIn(res: IncomingMessage, { advice }: Host): Promise<DaemonError> {
+async function readErrorResponse(res: IncomingMessage, { advice }: Host): Promise<DaemonError> {
   const message = errorMessage(await readText(res));
   const text = advice && NO_CLUSTER.test(message) ? `${message}\ncreel: ${advice()}` : message;
   return new DaemonError(res.statusCode ?? 0, text);
 }
 
-function errorMessage(answer: string): string {
+function errorMessage(responseText: string): string {
   try {
-    return (JSON.parse(answer) as { message?: string }).message ?? answer.trim();
+    return (JSON.parse(responseText) as { message?: string }).message ?? responseText.trim();
   } catch {
-    // a proxy in between answers in plain text
-    return answer.trim();
+    // An intermediate proxy may respond in plain text.
+    return responseText.trim();
   }
 }
 

@@ -4,27 +4,27 @@ import { ContextStore } from "../config/contexts.ts";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
 
-/** How long a manager may take to answer while there are others to try. */
-const ANSWER_MS = 10_000;
+/** The timeout for each manager of a context with several. */
+const RESPONSE_TIMEOUT_MS = 10_000;
 const builtin = process.getBuiltinModule;
 
-/** One daemon, and the way to it. */
+/** Opens connections to one daemon. */
 interface Dialer {
   host: Host;
   connect(): Promise<Socket>;
   close?(): void;
 }
 
-/** All clients of a host share one, so that a command has one SSH connection, and talks to one manager. */
+/** All clients of a host share a dialer, so that a command uses one SSH connection and one manager. */
 const dialers = new WeakMap<Host, Promise<Dialer>>();
 
 /**
- * Connects to the daemon that a host stands for: of several, the first that answers. If the way that has worked so far fails, it
- * is looked for again, so that commands that run for hours outlive an SSH connection or a manager.
+ * Connects to a host's daemon or, if it lists several, to the first responding manager. If a cached dialer fails, a new one is
+ * opened, so that long-running commands survive the loss of an SSH connection or a manager.
  */
 export async function dial(host: Host): Promise<Socket> {
-  const known = dialers.get(host);
-  const dialer = known ?? (host.others ? chooseManager(host) : open(host));
+  const cached = dialers.get(host);
+  const dialer = cached ?? (host.others ? chooseManager(host) : open(host));
   dialers.set(host, dialer);
   let opened = false;
   try {
@@ -33,17 +33,17 @@ export async function dial(host: Host): Promise<Socket> {
     return await connect();
   } catch (error) {
     if (dialers.get(host) === dialer) dialers.delete(host);
-    if (known && opened) return await dial(host);
+    if (cached && opened) return await dial(host);
     throw error;
   }
 }
 
-/** Has the next connection to a host with several managers look for one again. */
+/** Discards the selected manager, so that the next connection selects one again. */
 export async function chooseAgain(host: Host): Promise<void> {
   const dialer = host.others && dialers.get(host);
   if (!dialer) return;
   dialers.delete(host);
-  // whoever has waited for it has its error
+  // A failed dialer's error has already reached its caller.
   (await dialer.catch(() => undefined))?.close?.();
 }
 
@@ -60,8 +60,8 @@ function connectDirectly(host: Host): Promise<Socket> {
     const socket = tls
       ? builtin("node:tls").connect({ ...options, ...tls })
       : builtin("node:net").connect(options);
-    const late = Object.assign(new Error("timed out"), { code: "ETIMEDOUT" });
-    const timer = setTimeout(() => socket.destroy(late), ANSWER_MS);
+    const timeoutError = Object.assign(new Error("timed out"), { code: "ETIMEDOUT" });
+    const timer = setTimeout(() => socket.destroy(timeoutError), RESPONSE_TIMEOUT_MS);
     socket.on("close", () => clearTimeout(timer));
     socket.on("error", (error) => reject(unreachable(host, error)));
     socket.once(tls ? "secureConnect" : "connect", () => {
@@ -71,47 +71,50 @@ function connectDirectly(host: Host): Promise<Socket> {
   });
 }
 
-/** Whether the daemon is a manager. One that refuses this client has answered, too: the command shows its reason. */
+/**
+ * Whether the daemon is an active manager. A response without the Swarm header, such as a rejection, counts too, so that the
+ * command shows its error.
+ */
 async function isManager({ host, connect }: Dialer): Promise<boolean> {
   const socket = await connect();
   return await new Promise<boolean>((resolve, reject) => {
-    const signal = AbortSignal.timeout(ANSWER_MS);
-    const late = new DaemonError(0, `the daemon at ${addressOf(host)} is not responding`);
+    const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    const timeoutError = new DaemonError(0, `the daemon at ${addressOf(host)} is not responding`);
     builtin("node:http")
       .request({ path: "/_ping", headers: { host: "docker" }, createConnection: () => socket, signal })
       .on("response", ({ headers: { swarm } }) => resolve(swarm === undefined || swarm === "active/manager"))
-      .on("error", (error) => reject(signal.aborted ? late : unreachable(host, error)))
+      .on("error", (error) => reject(signal.aborted ? timeoutError : unreachable(host, error)))
       .end();
   }).finally(() => socket.destroy());
 }
 
 async function chooseManager({ others = [], context, ...first }: Host): Promise<Dialer> {
   const problems: string[] = [];
-  let answering: Dialer | undefined;
+  let fallback: Dialer | undefined;
   for (const host of [first, ...others]) {
     try {
       const dialer = await open(host);
       if (await isManager(dialer)) {
         if (host !== first) switchTo(host, context, problems[0]!);
-        answering?.close?.();
+        fallback?.close?.();
         return dialer;
       }
-      if (answering) dialer.close?.();
-      answering ??= dialer;
+      if (fallback) dialer.close?.();
+      fallback ??= dialer;
       problems.push(`${addressOf(host)} is not an active manager`);
     } catch (error) {
       problems.push((error as Error).message);
     }
   }
-  // It may be a locked manager, which the command is to unlock.
-  if (answering) return answering;
+  // The command may be meant to unlock this locked manager.
+  if (fallback) return fallback;
   throw new DaemonError(
     0,
     `no manager of the context "${context?.name}" is responding:\n  ${problems.join("\n  ")}`,
   );
 }
 
-/** Later commands, and docker, which knows only one address, go straight to the manager that has answered. */
+/** Moves the responding manager to the front of the context, for later commands and for docker, which uses only one address. */
 function switchTo(host: Host, context: Host["context"], problem: string): void {
   process.stderr.write(`Using ${addressOf(host)}, because ${problem}\n`);
   const address = context?.addresses.get(host);

@@ -14,7 +14,7 @@ export async function demultiplex(
   { head, marksEnd = false }: { head?: Buffer; marksEnd?: boolean } = {},
 ): Promise<void> {
   let rest: Buffer = head ?? Buffer.alloc(0);
-  /** Returns whether the end mark has come. */
+  /** Writes the complete frames in the buffer, and returns true at the end marker. */
   const drain = async (): Promise<boolean> => {
     while (rest.length >= HEADER) {
       const length = rest.readUInt32BE(4);
@@ -34,7 +34,7 @@ export async function demultiplex(
   if (marksEnd) throw cutOff();
 }
 
-/** The error of a command whose output has ended before the command has. */
+/** The error for an output stream that closed before the command exited. */
 export function cutOff(): Error {
   return new Error(
     "the connection to the command was lost: its output is incomplete, and it may still be running",

@@ -7,7 +7,7 @@ import type { GlobalOptions } from "../global-options.ts";
 import { type Host, parseAddress } from "./address.ts";
 
 const DEFAULT_SOCKETS = ["/run/creel/creel.sock", "/var/run/docker.sock"] as const;
-/** A machine with one of these is a node, whose creeld may be stopped. A laptop may have the program too, from a package. */
+/** These paths identify a node even if creeld is stopped. The binary does not, since a laptop may have it installed too. */
 const NODE_FILES = [
   DEFAULT_SOCKETS[0],
   "/var/lib/creel",

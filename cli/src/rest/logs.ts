@@ -2,10 +2,9 @@ import type { IncomingMessage } from "node:http";
 import type { LogQuery } from "@creel/shared/api/common";
 import type { Client } from "./client.ts";
 
-/** Whose logs are wanted, and which lines. */
 export type LogSearch = LogQuery & { service?: string[]; stack?: string; grep?: string };
 
-/** The logs of services, with those of removed tasks. */
+/** Streams the logs of services, including removed tasks. */
 export async function searchLogs(
   client: Client,
   query: LogSearch,
@@ -14,7 +13,7 @@ export async function searchLogs(
   return await client.open("GET /creel/logs", { query, ...(signal && { signal }) });
 }
 
-/** The names and values of a line's details. */
+/** Extracts the node and task from a log line's details. */
 export function parseDetails(text: string): { nodeId?: string; taskId?: string; taskName?: string } {
   const pairs = new Map(text.split(",").map((pair) => pair.split("=") as [string, string]));
   const [nodeId, taskId, taskName] = ["node.id", "task.id", "task.name"].map((name) =>

@@ -5,7 +5,7 @@ import { demultiplex } from "./frames.ts";
 const LINES = 20;
 const TIMEOUT_MS = 10_000;
 
-/** The last lines of a task's log under a heading; none if it has written nothing, or its node does not answer. */
+/** The last lines of a task's log under a heading; empty if there are none or its node does not respond. */
 export async function lastLogLines(
   { client }: { client: Client },
   id: string,
@@ -29,7 +29,7 @@ export async function lastLogLines(
       for await (const chunk of stream) text += chunk;
     else await demultiplex(stream, sink, sink);
   } catch {
-    // the cause of the failure is shown without them
+    // Best effort: the task's failure is reported without its log.
   }
   const lines = text.trimEnd().split(/\r?\n/).slice(-LINES);
   return text.trim() === "" ? [] : [`The last lines of ${name}:`, ...lines.map((line) => `  | ${line}`)];

@@ -1,4 +1,4 @@
-// Which arguments and options of commands name something that an environment can have.
+// Lists the command arguments and options that name objects, so that they can be resolved within an environment.
 import type { ScopedObject } from "@creel/shared/api/stack-records";
 import type { Argument, Command } from "commander";
 import { fullName } from "../command.ts";
@@ -6,23 +6,23 @@ import { fullName } from "../command.ts";
 /** The kinds of objects that stacks own. */
 export type ObjectKind = ScopedObject["Kind"];
 
-/** What a name stands for. `any`: an object of any kind, or something of the cluster such as a node. */
+/** The kind of object that a name refers to. `any` also covers cluster-wide objects such as nodes. */
 export type NameKind = ObjectKind | "container" | "route" | "stack" | "operation" | "any";
 
 /** How the name is written: alone, as `NAME=3`, as `NAME:PATH`, or in the value of `--mount`, `--secret` or `--network`. */
 export type Syntax = "plain" | "assignment" | "path" | "mount" | "reference" | "attachment";
 
-/** A place in a command line that has a name. */
+/** An argument or option that contains an object's name. */
 export interface Slot {
   kind: NameKind;
   syntax?: Syntax;
-  /** The command creates it. */
+  /** The command creates the object. */
   isNew?: true;
-  /** The command only reads or joins it, even if it changes something else. */
+  /** The command only reads or attaches to the object, even if it changes something else. */
   isUsed?: true;
 }
 
-/** By the argument's name in the help or, where that does not say it, by the command and that name. */
+/** Keyed by argument name or, where that is ambiguous, by command path and argument name. */
 const ARGUMENTS: Record<string, Slot> = {
   service: { kind: "service" },
   "service|task": { kind: "service" },
@@ -57,7 +57,7 @@ const ARGUMENTS: Record<string, Slot> = {
 };
 
 const used = (kind: NameKind, syntax: Syntax = "plain"): Slot => ({ kind, syntax, isUsed: true });
-const OF_CONTAINER = {
+const CONTAINER_OPTIONS = {
   volume: used("volume", "path"),
   mount: used("volume", "mount"),
   network: used("network", "attachment"),
@@ -66,8 +66,8 @@ const OF_CONTAINER = {
 
 /** By command, and by the option's attribute. */
 const OPTIONS: Record<string, Record<string, Slot>> = {
-  run: OF_CONTAINER,
-  create: OF_CONTAINER,
+  run: CONTAINER_OPTIONS,
+  create: CONTAINER_OPTIONS,
   "backup restore": { to: { kind: "volume", isNew: true } },
   "service create": {
     name: { kind: "service", isNew: true },
@@ -87,7 +87,7 @@ const OPTIONS: Record<string, Record<string, Slot>> = {
   },
 };
 
-/** The commands that work on a list, which then has only the environment's objects. */
+/** Commands whose lists are filtered to the environment's objects. */
 const LISTING = new Set([
   ...["service", "job", "volume", "network", "secret", "config", "route", "stack", "backup", "operation"].map(
     (group) => `${group} ls`,
@@ -110,17 +110,16 @@ export function pathOf(command: Command): string {
   return fullName(command).replace(/^creel (plan |container )?/, "");
 }
 
-/** What an argument names, if it is something of a stack. */
+/** The slot of an argument; undefined if it names no stack object. */
 export function slotOf(command: Command, argument: Argument): Slot | undefined {
   return ARGUMENTS[`${pathOf(command)} ${argument.name()}`] ?? ARGUMENTS[argument.name()];
 }
 
-/** The same for the command's options. */
+/** The slots of a command's options. */
 export function optionSlots(command: Command): [attribute: string, Slot][] {
   return Object.entries(OPTIONS[pathOf(command)] ?? {});
 }
 
-/** Whether the command works on a list of objects. */
 export const isListing = (command: Command): boolean => LISTING.has(pathOf(command));
 
 /** Whether the command changes none of the objects that it names. */
@@ -130,7 +129,7 @@ export function onlyReads(command: Command): boolean {
   );
 }
 
-/** Whether the command names or lists something that an environment can have. */
+/** Whether the command names or lists objects that an environment can own. */
 export function isScoped(command: Command): boolean {
   return (
     command.registeredArguments.some((argument) => slotOf(command, argument)) ||
@@ -140,7 +139,7 @@ export function isScoped(command: Command): boolean {
   );
 }
 
-/** Whether the command finds its stack by itself, and looks for names only there. */
+/** Whether the command has `--project`, and so resolves its stack and names itself. */
 export function findsItsStack(command: Command): boolean {
   return command.options.some(({ long }) => long === "--project");
 }

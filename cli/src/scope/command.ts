@@ -64,9 +64,9 @@ export async function scopeCommand<A extends unknown[]>(
   const label = `${STACK_LABEL}=${scope.stack}`;
   if (PRUNING.has(path)) add("filter", `label=${label}`);
   if (path === "service create") for (const key of ["label", "containerLabel"]) add(key, label);
-  // a preview takes these with it
+  // The label makes removing the preview also remove these objects.
   if (environment.preview && /^(volume|network|secret|config) create$/.test(path)) add("label", label);
-  // without a name, it would take the whole cluster
+  // Without a name, the whole cluster would be silenced.
   if (path === "alert silence") args[0] ||= scope.stack;
   return [isListing(command) ? { ...context, client: lists } : context, ...args];
 }

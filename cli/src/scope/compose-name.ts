@@ -8,20 +8,20 @@ import type { Client } from "../rest/client.ts";
 /** A service, or one of its replicas. */
 export interface NamedReplica {
   service: Service;
-  /** As commands take it: `shop_db`, or `shop_web.2`. */
+  /** The name that commands accept: `shop_db`, or `shop_web.2`. */
   reference: string;
 }
 
 /**
- * What a name of Compose's means: a `container_name`, or a name such as `shop-web-2`. Undefined if a service has this very name.
- * Without `stack`, a `container_name` means the stack that owns it.
+ * Resolves a Compose container name: a `container_name`, or a generated one such as `shop-web-2`. Returns undefined if a
+ * service has exactly this name. Without `stack`, a `container_name` is looked up in the stack that owns it.
  */
 export async function findByComposeName(
   client: Client,
   name: string,
   stack?: string,
 ): Promise<NamedReplica | undefined> {
-  // a node that is no manager knows no services
+  // Workers cannot list services.
   const services = await client.call("GET /services").catch(() => []);
   if (services.some(({ Spec }) => Spec.Name === name)) return undefined;
   const matches = services.flatMap((service) => match(service, name) ?? []);

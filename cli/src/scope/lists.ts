@@ -7,7 +7,7 @@ import type { Access, Scope } from "./scope.ts";
 
 type Filters = { [K in RestKey]?: (all: ResultOf<K>) => ResultOf<K> | Promise<ResultOf<K>> };
 
-/** A client whose lists have only what is an environment's. */
+/** A client that filters list responses to an environment's objects. */
 export class ScopedClient extends Client {
   readonly #filters: Filters;
 

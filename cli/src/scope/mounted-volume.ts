@@ -4,7 +4,10 @@ import type { Client } from "../rest/client.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { Scope } from "./scope.ts";
 
-/** The volume that `stack run -v NAME:…` means in an environment. Another stack's can only be read; one that is nobody's keeps its name. */
+/**
+ * Resolves the volume of `stack run -v NAME:…` in an environment. Another stack's volume must be read-only; an unowned one
+ * keeps its name.
+ */
 export async function mountedVolume(
   client: Client,
   environment: StackEnvironment,

@@ -8,7 +8,7 @@ import { findByComposeName } from "./compose-name.ts";
 import { ScopedClient } from "./lists.ts";
 import type { Access, Scope } from "./scope.ts";
 
-/** The name that the cluster has for it. Throws if it is not the environment's. */
+/** Returns the object's full name in the cluster. Throws if it does not belong to the environment. */
 export async function resolveName(
   client: Client,
   scope: Scope,
@@ -26,7 +26,7 @@ export async function resolveName(
       return (
         ownService(scope, name) ??
         (await findByComposeName(client, name, scope.stack))?.reference ??
-        (await container(client, scope, name)) ??
+        (await resolveContainer(client, scope, name)) ??
         (await resolveName(client, scope, "service", name, access))
       );
     case "route":
@@ -43,18 +43,18 @@ export async function resolveName(
       throw scope.refusal(`operation ${name}`);
     }
     case "any":
-      return await anything(client, scope, name);
+      return await resolveAnyKind(client, scope, name);
     default:
       return scope.resolve(kind, name, access);
   }
 }
 
-function unlessAbsent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!(error instanceof DaemonError) || error.status !== 404) throw error;
   return undefined;
 }
 
-/** `web`, or its task `web.2`, if the environment has that service. */
+/** Expands `web` or its task `web.2`, if the environment has that service. */
 function ownService(scope: Scope, name: string): string | undefined {
   for (const key of [name, name.replace(/\..*/, "")]) {
     const full = scope.expand("service", key);
@@ -68,38 +68,38 @@ async function serviceOrTask(client: Client, scope: Scope, name: string): Promis
   if (own !== undefined) return own;
   const other = scope.find("service", name.replace(/\..*/, ""));
   if (other) throw scope.refusal(`service ${other.Name}`, other.Stack);
-  const task = await client.call("GET /tasks/:id", { params: { id: name } }).catch(unlessAbsent);
+  const task = await client.call("GET /tasks/:id", { params: { id: name } }).catch(ignoreNotFound);
   if (task && !scope.has("service", task.ServiceID)) throw scope.refusal(`task ${name}`);
   return task?.ID;
 }
 
-/** A container of this node, unless it is another stack's. */
-async function container(client: Client, scope: Scope, name: string): Promise<string | undefined> {
-  // `db` may begin a container's id, and commands then take the service of that name
+/** Resolves a container on this node. Throws if it belongs to another stack. */
+async function resolveContainer(client: Client, scope: Scope, name: string): Promise<string | undefined> {
+  // A service name such as `db` may also be a container id prefix; the service takes precedence.
   if (scope.find("service", name)) return undefined;
-  const found = await client.call("GET /containers/:id/json", { params: { id: name } }).catch(unlessAbsent);
+  const found = await client.call("GET /containers/:id/json", { params: { id: name } }).catch(ignoreNotFound);
   const owner = found?.Config.Labels?.[STACK_LABEL] ?? scope.stack;
   if (owner !== scope.stack) throw scope.refusal(`container ${name}`, owner);
   return found && name;
 }
 
-/** Whether HOST or HOST/PATH means any routes. Throws if one of them is another stack's. */
+/** Whether HOST or HOST/PATH matches any route. Throws if a match belongs to another stack. */
 async function checkRoutes(client: Client, scope: Scope, name: string): Promise<boolean> {
   const [, written = "", path = ""] = /^(?:\w+:\/\/)?([^/]*)(.*)$/s.exec(name) ?? [];
   const host = hostName(written) ?? written;
   const all = await client.call("GET /creel/routes");
-  const ofHost =
+  const hostRoutes =
     [host, host.replace(/^[^.]*/, "*"), "*"]
       .map((pattern) => all.filter(({ Host }) => Host === pattern))
       .find((routes) => routes.length > 0) ?? [];
-  const exact = ofHost.filter(({ Path }) => path !== "" && Path === path);
-  const other = (exact.length > 0 ? exact : ofHost).find(({ ServiceID }) => !scope.has("service", ServiceID));
+  const exact = hostRoutes.filter(({ Path }) => path !== "" && Path === path);
+  const other = (exact.length > 0 ? exact : hostRoutes).find(({ ServiceID }) => !scope.has("service", ServiceID));
   if (other) throw scope.refusal(`route ${other.ID}`, scope.find("service", other.ServiceID)?.Stack);
-  return ofHost.length > 0;
+  return hostRoutes.length > 0;
 }
 
-/** The environment's objects come first. What no stack has, such as a node, keeps its name. */
-async function anything(client: Client, scope: Scope, name: string): Promise<string> {
+/** Resolves a name of any kind, preferring the environment's objects. Names outside all stacks, such as nodes, are unchanged. */
+async function resolveAnyKind(client: Client, scope: Scope, name: string): Promise<string> {
   if (name === scope.stack) return name;
   const isHost = (await client.call("GET /creel/routes")).some(
     ({ Host, ID }) => Host === name || ID === name,

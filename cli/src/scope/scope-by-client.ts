@@ -6,7 +6,10 @@ import type { Client } from "../rest/client.ts";
 
 type Labelled = { Name: string; Labels?: Record<string, string> | null };
 
-/** What a manager of release 0.4.0 cannot tell, from labels and specs. It does not show the labels of volumes. */
+/**
+ * Computes a stack's scope from labels and specs, for 0.4.0 managers, which lack the scope route and do not report volume
+ * labels.
+ */
 export async function scopeByClient(client: Client, stack: string): Promise<ScopedObject[]> {
   const [services, networks, secrets, configs, volumes] = await Promise.all([
     client.call("GET /services"),

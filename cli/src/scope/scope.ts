@@ -1,4 +1,4 @@
-// What a name means in an environment or a preview. The managers say whose each object is; the files only say what it is called.
+// Resolves names within an environment or preview. Ownership comes from the managers; the compose files only supply names.
 import type { ScopedObject } from "@creel/shared/api/stack-records";
 import { invalid, isCreelError } from "@creel/shared/errors";
 import { isFolder } from "@creel/shared/volume-mounts";
@@ -15,13 +15,13 @@ import { scopeByClient } from "./scope-by-client.ts";
 
 type Declarations = Partial<Pick<Model, "volumes" | "networks" | "secrets" | "configs">>;
 
-/** What a command does with an object. Only its own may an environment change. */
+/** How a command accesses an object. An environment may use shared objects, but change only its own. */
 export type Access = "use" | "change" | "create";
 
 /** The objects of one environment or preview. */
 export class Scope {
   readonly stack: string;
-  /** `environment staging` */
+  /** For messages, such as `environment staging`. */
   readonly title: string;
   readonly objects: ScopedObject[];
   readonly #isPreview: boolean;
@@ -51,22 +51,25 @@ export class Scope {
     );
   }
 
-  /** By its full name or its id. */
+  /** Finds an object by full name or id. */
   find(kind: ObjectKind, name: string): ScopedObject | undefined {
     return this.objects.find(({ Kind, Name, ID }) => Kind === kind && (Name === name || ID === name));
   }
 
-  /** Whether this full name or id is the environment's. One that no stack owns or uses is, if the environment would give that name. */
+  /**
+   * Whether the environment may access this full name or id. An object that no stack owns or uses counts if it has the stack's
+   * prefix or is declared in the files.
+   */
   has(kind: ObjectKind, name: string, access: Access = "use"): boolean {
     const { Relation = "free", Name = name } = this.find(kind, name) ?? {};
     const hasPrefix = Name.startsWith(`${this.stack}_`);
-    // the external objects of a preview are those of all previews
+    // A preview's external objects are shared with all other previews.
     if (access !== "use" && (Relation === "shared" || (this.#isPreview && !hasPrefix))) return false;
     if (Relation !== "free") return Relation !== "foreign";
     return hasPrefix || [...this.#declared(kind).values()].includes(Name);
   }
 
-  /** The full name for a key of the compose file, a full name, or an id. It may be another stack's, or nobody's. */
+  /** Expands a compose key, full name or id prefix to a full name, without enforcing ownership. */
   expand(kind: ObjectKind, name: string): string {
     const declared = this.#declared(kind).get(name);
     if (declared !== undefined) return declared;
@@ -74,23 +77,23 @@ export class Scope {
     if (this.find(kind, prefixed) && this.has(kind, prefixed)) return prefixed;
     if (this.has(kind, name) || isFolder(name)) return name;
     const [byId, second] = this.objects.filter(({ Kind, ID }) => Kind === kind && ID?.startsWith(name));
-    return byId && !second && name.length >= MIN_ID ? byId.Name : prefixed;
+    return byId && !second && name.length >= MIN_ID_PREFIX ? byId.Name : prefixed;
   }
 
   /** Like {@link expand}, but throws unless the object is the environment's. */
   resolve(kind: ObjectKind, name: string, access: Access): string {
     const full = this.expand(kind, name);
     const isUnknown = access !== "create" && !this.find(kind, full) && !this.#declared(kind).has(name);
-    const meant = isUnknown && this.find(kind, name) ? name : full;
-    if (this.has(kind, meant, access)) return meant;
-    const { Stack } = this.find(kind, meant) ?? {};
-    if (!this.has(kind, meant)) throw this.refusal(`${kind} ${meant}`, Stack);
+    const resolved = isUnknown && this.find(kind, name) ? name : full;
+    if (this.has(kind, resolved, access)) return resolved;
+    const { Stack } = this.find(kind, resolved) ?? {};
+    if (!this.has(kind, resolved)) throw this.refusal(`${kind} ${resolved}`, Stack);
     throw invalid(
-      `${this.title} shares the ${kind} ${meant} with ${Stack ? `stack ${Stack}` : "others"}: to change it for all of them, ${this.advice}`,
+      `${this.title} shares the ${kind} ${resolved} with ${Stack ? `stack ${Stack}` : "others"}: to change it for all of them, ${this.advice}`,
     );
   }
 
-  /** The error for something that is not the environment's. */
+  /** The error for an object outside the environment. */
   refusal(what: string, owner?: string): Error {
     const whose = owner ? `, but to stack ${owner}` : "";
     return invalid(`the ${what} does not belong to ${this.title}${whose}: to use it anyway, ${this.advice}`);
@@ -115,8 +118,8 @@ export class Scope {
   }
 }
 
-/** A shorter text is a name, even if an id begins with it. */
-const MIN_ID = 8;
+/** Shorter strings are always names, never id prefixes. */
+const MIN_ID_PREFIX = 8;
 
 function declarationsOf(environment: StackEnvironment): Declarations {
   try {

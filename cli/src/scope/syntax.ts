@@ -6,14 +6,14 @@ import type { Syntax } from "./arguments.ts";
 const SOURCE = /(?<=(?:^|,)"?(?:source|src)=)[^,"]*/gi;
 const WHOLE = /^.+$/gs;
 
-/** The value with what `resolve` makes of the name in it. */
+/** Replaces the name inside a value with the result of `resolve`. */
 export async function withName(
   text: string,
   syntax: Syntax,
   resolve: (name: string) => Promise<string>,
 ): Promise<string> {
   const replace = async (value: string, pattern: RegExp): Promise<string> => {
-    // of a repeated field, the last counts
+    // If a field is repeated, the last one wins.
     const name = value.match(pattern)?.at(-1);
     if (!name) return value;
     const full = await resolve(name);

@@ -16,8 +16,8 @@ const POLL_MS = 200;
 const leased = new Set<string>();
 
 /**
- * Waits for the service as long as a visitor would. A failure is not reported: the command goes on with any task that has started,
- * and {@link refuseSleeper} explains a missing one.
+ * Wakes the service, and waits as long as an HTTP request would. Failures are not reported: the command continues with any task
+ * that has started, and {@link throwIfAsleep} explains a missing one.
  */
 export async function keepAwake(client: Client, { ID: id, Spec }: Service): Promise<void> {
   const { sleep } = policyOfSpec(Spec);
@@ -35,23 +35,23 @@ export async function keepAwake(client: Client, { ID: id, Spec }: Service): Prom
   }
 }
 
-/** The same for a service's name or id. Returns the service, if there is one. */
+/** Like {@link keepAwake}, for a service name or id. Returns the service, if it exists. */
 export async function keepAwakeByName(
   client: Client,
   id: string,
   signal?: AbortSignal,
 ): Promise<Service | undefined> {
-  // a node that is no manager knows no services
+  // Workers cannot look up services.
   const service = await client.call("GET /services/:id", { params: { id }, signal }).catch(() => undefined);
   if (!service || (service.ID !== id && service.Spec.Name !== id)) return undefined;
   await keepAwake(client, service);
   return service;
 }
 
-/** Throws if the service of this name sleeps, and says how to wake it. */
+/** Throws an error with wake-up instructions if the service is scaled to zero. */
 export async function refuseSleeper(client: Client, name: string): Promise<void> {
   const query = { filters: JSON.stringify({ name: [name] }), status: true };
-  // a node that is no manager knows no services
+  // Workers cannot list services.
   const services = await client.call("GET /services", { query }).catch(() => []);
   if (services.some(({ Spec, ServiceStatus }) => Spec.Name === name && ServiceStatus?.Asleep))
     throw invalid(

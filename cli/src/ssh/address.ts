@@ -3,7 +3,7 @@ import { lookup } from "node:dns/promises";
 import { promisify } from "node:util";
 import { type SshTarget, targetArguments } from "./target.ts";
 
-/** The IPv4 address that ssh connects to, if this computer can tell. With `direct`, none for a machine behind a jump host. */
+/** The IPv4 address that ssh connects to, if it resolves locally. With `direct`, undefined for a machine behind a jump host. */
 export async function sshAddress(target: SshTarget, { direct = false } = {}): Promise<string | undefined> {
   try {
     const { stdout } = await promisify(execFile)("ssh", ["-G", ...targetArguments(target)], {

@@ -5,7 +5,10 @@ import { type SshTarget, targetName } from "./target.ts";
 const SSH_FAILED = 255;
 const NOT_FOUND = 127;
 
-/** Says in one sentence why `ssh` has ended, and what to do. `started`: the command on the machine had answered. `stdout`: what came instead. */
+/**
+ * Explains why `ssh` exited, and how to fix it. `started`: the remote command sent its greeting. `stdout`: the output received
+ * instead.
+ */
 export function explainSsh(
   target: SshTarget,
   status: number | null,
@@ -15,19 +18,19 @@ export function explainSsh(
 ): string {
   const name = targetName(target);
   const ssh = `ssh ${target.port ? `-p ${target.port} ` : ""}${target.user ? `${target.user}@` : ""}${target.host}`;
-  const said = `${stdout}\n${stderr}`;
-  const lines = said
+  const output = `${stdout}\n${stderr}`;
+  const lines = output
     .split(/[\r\n]+/)
     .filter((line) => line.trim() !== "" && !/^Warning: Permanently/.test(line));
   const last = lines.at(-1)?.trim().replace(/\.$/, "") ?? `ssh exited with code ${status}`;
   if (started)
     return `the SSH connection to ${name} was lost (${last}): run the command again when the machine is reachable`;
-  const otherUser = /log ?in as the user "([\w.-]{1,32})"/i.exec(said)?.[1];
+  const otherUser = /log ?in as the user "([\w.-]{1,32})"/i.exec(output)?.[1];
   if (otherUser)
     return `${name} requires logging in as ${otherUser}: use ${targetName({ ...target, user: otherUser })}`;
-  if (/password has expired|Password change required/i.test(said))
+  if (/password has expired|Password change required/i.test(output))
     return `${name} requires a password change: log in once with ${ssh}`;
-  if (/System is booting up/.test(said)) return `${name} is still booting: run the command again in a minute`;
+  if (/System is booting up/.test(output)) return `${name} is still booting: run the command again in a minute`;
   if (status === NOT_FOUND && /\bssh: (command )?not found/.test(stderr))
     return `cannot connect to ${name} because ssh is not installed: install the OpenSSH client`;
   if (status === SSH_FAILED) {

@@ -5,7 +5,7 @@ import { DaemonError } from "../error.ts";
 import { explainSsh } from "./failure.ts";
 import { type SshTarget, targetArguments, targetName } from "./target.ts";
 
-/** Everything else, and above all the check of host keys, is as the user has configured it. */
+/** All other settings, notably host key checking, come from the user's ssh configuration. */
 const OPTIONS = [
   "ConnectTimeout=15",
   "ServerAliveInterval=10",
@@ -17,7 +17,7 @@ const OPTIONS = [
 ].flatMap((option) => ["-o", option]);
 /** Includes the time to type a passphrase. */
 const GREETING_MS = 180_000;
-/** What login scripts may print before the greeting, and how much is kept of ssh's errors. */
+/** The buffer limit for output before the greeting, and for ssh's stderr. */
 const MAX_TEXT = 65_536;
 /** A jump host's ssh may keep the pipes open after this one has ended. */
 const LAST_OUTPUT_MS = 1000;
@@ -42,11 +42,11 @@ function spawnSsh(args: string[]): ChildProcessWithoutNullStreams {
   return spawn("/bin/sh", ["-c", `trap '' INT QUIT; exec ssh "$@"`, "sh", ...args]);
 }
 
-/** Keeps later commands from using a shared connection to the machine, if there is one. Its sessions go on. */
+/** Stops a ControlMaster connection to the machine from accepting new sessions. Existing sessions continue. */
 export async function stopSharing(target: SshTarget): Promise<void> {
   const child = spawnSsh(["-O", "stop", ...targetArguments(target)]);
   const timer = setTimeout(() => child.kill(), STOP_MS);
-  // ssh fails if there is none
+  // Ignore the result: ssh fails if there is no shared connection.
   await new Promise((resolve) => child.on("close", resolve).on("error", resolve));
   clearTimeout(timer);
 }
@@ -56,9 +56,9 @@ export class SshProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #target: SshTarget;
   #started = false;
-  /** What has come instead of the greeting. */
+  /** The output received while waiting for the greeting. */
   #seen = Buffer.alloc(0);
-  /** Resolves when ssh has ended, with the error for whatever still needed it. */
+  /** Resolves when ssh exits, with the error to report to pending operations. */
   readonly ended: Promise<SshError>;
 
   constructor(target: SshTarget, command: string) {
@@ -68,7 +68,7 @@ export class SshProcess {
     running.add(child);
     let stderr = "";
     child.stderr.on("data", (chunk: Buffer) => (stderr = (stderr + chunk).slice(-MAX_TEXT)));
-    // `ended` tells why
+    // `ended` reports the cause.
     child.stdin.on("error", () => {});
     this.ended = new Promise((resolve) => {
       const end = (status: number | null, text = stderr): void => {
@@ -88,11 +88,11 @@ export class SshProcess {
     return this.#child.stdout as Socket;
   }
 
-  /** Reads the output up to the end of `greeting`, by which the command shows that it runs. */
+  /** Consumes the output through `greeting`, which shows that the remote command has started. */
   async greeted(greeting: string): Promise<void> {
     const { output } = this;
     let timer: NodeJS.Timeout | undefined;
-    // ssh ignores Ctrl-C, and would go on asking for a password.
+    // This ssh process ignores SIGINT, and would keep prompting for a password.
     const interrupt = (): void => {
       this.#child.kill();
       if (process.listenerCount("SIGINT") === 0) process.exit(130);
@@ -124,9 +124,9 @@ export class SshProcess {
     }
   }
 
-  /** Whether this program goes on for the sake of the connection. */
+  /** Sets whether the connection keeps the event loop alive. */
   hold(needed: boolean): void {
-    // A closed socket would add a listener for each call, to repeat it once it connects.
+    // On a closed socket, each ref() or unref() would leak a "connect" listener.
     const pipes = [this.input, this.output, this.#child.stderr as Socket].filter((pipe) => !pipe.destroyed);
     for (const handle of [this.#child, ...pipes])
       if (needed) handle.ref();

@@ -1,6 +1,6 @@
 import { invalid } from "@creel/shared/errors";
 
-/** A machine as `ssh` takes it. What is left out comes from the user's configuration of ssh. */
+/** An SSH destination. Omitted fields come from the user's ssh configuration. */
 export interface SshTarget {
   host: string;
   user?: string;
@@ -12,7 +12,7 @@ export interface SshTarget {
 /** Where an installed creeld listens. */
 export const NODE_SOCKET = "/run/creel/creel.sock";
 
-// No part starts with a dash, which ssh would take for an option, or has a meaning for a shell.
+// No part may start with a dash, which ssh would parse as an option, or contain shell metacharacters.
 const TARGET = /^(?:ssh:\/\/)?(?:(\w[\w.@+-]*)@)?(\w[\w.-]*|\[[\da-f:.]+\])(?::(\d{1,5}))?(\/[\w./+@-]*)?$/i;
 
 /** Parses `[ssh://][USER@]HOST[:PORT][/SOCKET]`. */

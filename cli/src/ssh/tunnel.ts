@@ -1,5 +1,5 @@
-// Many connections to a daemon in one SSH session, as streams of HTTP/2: sshd limits sessions and new connections to about ten,
-// and each costs a login. `creel system dial-stdio` is the other end.
+// Multiplexes daemon connections as HTTP/2 streams over one SSH session, because sshd limits sessions and pending connections
+// to about ten, and each costs a login. The remote end is `creel system dial-stdio`.
 import type { ClientHttp2Stream, ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex, type Readable, type Writable } from "node:stream";
@@ -9,14 +9,14 @@ import { NODE_SOCKET, type SshTarget, targetName } from "./target.ts";
 
 /** Both ends send this first. No request of Docker's clients starts with its first byte. */
 export const GREETING = "\0creel tunnel 1\n";
-/** Bytes under way for one connection: enough for 600 Mbit/s at 50 ms. */
+/** The flow control window per stream: enough for 600 Mbit/s at 50 ms. */
 const WINDOW = 4 << 20;
 const SESSION = { settings: { initialWindowSize: WINDOW }, maxSessionMemory: 1024 };
 
 const http2 = (): typeof import("node:http2") => process.getBuiltinModule("node:http2");
 
-/** Joins two pipes. Their end is not passed on: the owner closes the session, and knows the reason. */
-function joined(input: Readable, output: Writable): Duplex {
+/** Combines two pipes into a duplex stream. EOF is not forwarded: the owner closes the session, since it knows the cause. */
+function duplexOf(input: Readable, output: Writable): Duplex {
   const both = new Duplex({
     read: () => void input.resume(),
     write: (chunk, _, done) => void output.write(chunk, () => done()),
@@ -25,7 +25,7 @@ function joined(input: Readable, output: Writable): Duplex {
   return both;
 }
 
-/** Passes on only buffers, one at a time: in Node 20, a stream of HTTP/2 damages strings that are written together. */
+/** Wraps a stream to write only buffers, one at a time: in Node 20, HTTP/2 streams corrupt batched string writes. */
 function asSocket(stream: ClientHttp2Stream): Socket {
   const socket = new Duplex({
     read: () => void stream.resume(),
@@ -39,7 +39,7 @@ function asSocket(stream: ClientHttp2Stream): Socket {
   stream.on("data", (chunk: Buffer) => socket.push(chunk) || stream.pause());
   stream.on("end", () => socket.push(null));
   stream.on("error", (error) => socket.destroy(error));
-  // As with a socket, an error reaches whoever reads at that time.
+  // Avoid an unhandled error event; an active reader still gets the error.
   return socket.on("error", () => {}) as Socket;
 }
 
@@ -53,13 +53,13 @@ function explainSocket(target: SshTarget, code: string): DaemonError {
   );
 }
 
-/** The way to a machine's daemon. */
+/** Opens connections to a machine's daemon over SSH. */
 export interface Tunnel {
   connect(): Promise<Socket>;
   close(): void;
 }
 
-/** Starts ssh. */
+/** Starts ssh, and an HTTP/2 session over it. */
 export async function openTunnel(target: SshTarget): Promise<Tunnel> {
   const ssh = new SshProcess(target, `creel -H unix://${target.socketPath ?? NODE_SOCKET} system dial-stdio`);
   ssh.input.write(GREETING);
@@ -68,7 +68,7 @@ export async function openTunnel(target: SshTarget): Promise<Tunnel> {
   await ssh.greeted(GREETING);
   const session = http2().connect("http://creeld", {
     ...SESSION,
-    createConnection: () => joined(ssh.output, ssh.input),
+    createConnection: () => duplexOf(ssh.output, ssh.input),
   });
   session.on("connect", () => session.setLocalWindowSize(4 * WINDOW));
   session.on("error", () => ssh.close());
@@ -103,7 +103,7 @@ export function serveTunnel(
   connect: () => Promise<Socket>,
 ): Promise<void> {
   output.write(GREETING);
-  const session = http2().performServerHandshake(joined(input, output), SESSION);
+  const session = http2().performServerHandshake(duplexOf(input, output), SESSION);
   session.on("connect", () => session.setLocalWindowSize(4 * WINDOW));
   session.on("stream", (stream: ServerHttp2Stream) => {
     stream.on("error", () => {});
@@ -126,6 +126,6 @@ function relay(stream: ServerHttp2Stream, socket: Socket): void {
   stream.respond({ ":status": 200 });
   stream.pipe(socket).pipe(stream);
   stream.on("close", () => socket.destroy());
-  // What the daemon has sent is delivered, also if it has not read everything.
+  // Deliver the daemon's response even if it closed without reading the whole request.
   socket.on("error", () => {}).on("close", () => stream.resume().end());
 }

@@ -1,4 +1,4 @@
-// Creel's labels for the Traefik routers of a stack's services.
+// Translates the Traefik routers of a stack's services into Creel route labels.
 
 import { isDeepStrictEqual } from "node:util";
 import { ROUTE_LABEL } from "@creel/shared/labels";
@@ -11,22 +11,21 @@ import { type Draft, holdBackNeighbours, holdBackOutranked, shareHost } from "./
 import { hostsOf, type Match, matchesOf, possibleHosts, Untranslatable } from "./rule.ts";
 import { fromVersion1, Settings } from "./settings.ts";
 
-/** One route, or one router of which none could be made. Its labels have their whole keys. */
+/** A route with its full label keys. If `missing` is not empty, the router could not be translated completely. */
 export type ConvertedRoute = Pick<Draft, "router" | "labels" | "missing">;
 
 export interface ConvertedService {
   key: string;
   routes: ConvertedRoute[];
-  /** What the user has to do, and what is dropped without harm. */
+  /** Manual steps for the user, and harmless settings that were dropped. */
   notes: string[];
 }
 
 type Services = Record<string, Service>;
 
-/** What the routers of all services share. */
-interface Surroundings {
+interface ConversionContext {
   services: Services;
-  /** Of Traefik itself, as far as its command and environment tell. */
+  /** Traefik's static configuration, from its command and environment. */
   settings: Settings;
   /** The middlewares that the services do not define themselves. */
   elsewhere: Settings;
@@ -37,7 +36,7 @@ const SECURE_ENTRY_POINT = /^(web-?secured?|https|secure)$/i;
 const ROUTER_KEYS =
   /^(rule|rulesyntax|entrypoints|middlewares|service|priority|tls|tls\.(certresolver|domains.*)|observability\..*)$/i;
 const SERVICE_KEYS = /^loadbalancer\.(server\.(port|scheme)|sticky.*|passhostheader|healthcheck\..*|swarm)$/i;
-/** Those of the two lists that get a note. */
+/** Accepted router and service keys that are dropped with a note. */
 const DROPPED_KEYS = /^(tls\.domains|observability|loadbalancer\.sticky\.cookie\.)/i;
 const MAX_MIDDLEWARES = 100;
 
@@ -57,21 +56,21 @@ export function middlewaresOf(services: Service[]): [string, string][] {
 
 /** `elsewhere`: middlewares that the services do not define themselves. */
 export function convertServices(services: Services, elsewhere: [string, string][]): ConvertedService[] {
-  const surroundings = { services, settings: traefikSettings(services), elsewhere: new Settings(elsewhere) };
+  const context = { services, settings: traefikSettings(services), elsewhere: new Settings(elsewhere) };
   const shared = middlewaresOf(Object.values(services));
   const converted = Object.entries(services).flatMap(([key, service]) => {
     const labels = traefikLabels(service);
     if (labels.names().length === 0) return [];
     const notes = new Set<string>();
     const middlewares = new Settings([...shared, ...middlewaresOf([service])]);
-    const converter = new Converter(surroundings, labels, middlewares, notes);
+    const converter = new Converter(context, labels, middlewares, notes);
     const draftsOf = (routers: string[]) =>
-      withoutPlainTwins(routers.flatMap((it) => converter.routesOf(it)));
+      mergeHttpRouters(routers.flatMap((it) => converter.routesOf(it)));
     if (isTraefik(service.image))
       return [
-        { key, drafts: draftsOf(forOthers(labels)).map(ofTraefik), notes: new Set([traefikNote(labels)]) },
+        { key, drafts: draftsOf(routersForOtherServices(labels)).map(holdBackTraefikRouter), notes: new Set([traefikNote(labels)]) },
       ];
-    return [{ key, drafts: [...draftsOf(labels.at("http.routers").names()), ...others(labels)], notes }];
+    return [{ key, drafts: [...draftsOf(labels.at("http.routers").names()), ...unsupportedDrafts(labels)], notes }];
   });
   const secure = converted.flatMap(({ drafts }) => drafts.filter(({ isPlain }) => !isPlain));
   const checked = converted.map(({ key, drafts, notes }) => {
@@ -83,7 +82,7 @@ export function convertServices(services: Services, elsewhere: [string, string][
   holdBackOutranked(all);
   holdBackNeighbours(all);
   return checked
-    .map(({ key, drafts, notes }) => ({ key, routes: drafts.map(named), notes }))
+    .map(({ key, drafts, notes }) => ({ key, routes: drafts.map(toNamedRoute), notes }))
     .filter(({ routes, notes }) => routes.length + notes.length > 0);
 }
 
@@ -99,8 +98,8 @@ function traefikSettings(services: Services): Settings {
   return new Settings(entries.map((it) => [it.slice(2, it.indexOf("=")), it.slice(it.indexOf("=") + 1)]));
 }
 
-/** Those of Traefik's own routers that may guard another service. */
-function forOthers(labels: Settings): string[] {
+/** The routers on the Traefik service itself that may protect another service. */
+function routersForOtherServices(labels: Settings): string[] {
   return labels
     .at("http.routers")
     .names()
@@ -111,8 +110,8 @@ function forOthers(labels: Settings): string[] {
     });
 }
 
-function ofTraefik(draft: Draft): Draft {
-  const isHarmless = draft.missing.length === 0 && draft.isPlain && leadsToHttps(draft);
+function holdBackTraefikRouter(draft: Draft): Draft {
+  const isHarmless = draft.missing.length === 0 && draft.isPlain && redirectsToHttps(draft);
   return isHarmless
     ? draft
     : { ...draft, missing: ["it is defined on the Traefik service: move it to the service it routes to"] };
@@ -124,9 +123,9 @@ function traefikNote(labels: Settings): string {
   return `this is Traefik: remove it once the other services have their labels${own}`;
 }
 
-/** What is no HTTP router, or lacks one. */
-function others(labels: Settings): Draft[] {
-  const lacking = (router: string, missing: string): Draft => ({
+/** Untranslatable drafts for TCP and UDP routers, and for a service that relies on the default router. */
+function unsupportedDrafts(labels: Settings): Draft[] {
+  const untranslatable = (router: string, missing: string): Draft => ({
     router,
     hosts: [],
     labels: {},
@@ -137,39 +136,42 @@ function others(labels: Settings): Draft[] {
     labels.at("http.routers").names().length === 0 && labels.at("http.services").names().length > 0;
   return [
     ...(hasDefaultRule
-      ? [lacking("default", "it has no rule, so its host depends on Traefik's default rule")]
+      ? [untranslatable("default", "it has no rule, so its host depends on Traefik's default rule")]
       : []),
     ...["tcp", "udp"].flatMap((protocol) =>
       labels
         .at(`${protocol}.routers`)
         .names()
         .map((router) =>
-          lacking(router, `routes support only HTTP: publish the ${protocol.toUpperCase()} port`),
+          untranslatable(router, `routes support only HTTP: publish the ${protocol.toUpperCase()} port`),
         ),
     ),
   ];
 }
 
-/** One route serves both schemes. Unless both routers do the same, HTTP only leads to HTTPS, which opens nothing. */
-function withoutPlainTwins(drafts: Draft[]): Draft[] {
-  const isTwin = (plain: Draft, secure: Draft) =>
+/**
+ * Merges each HTTP router into its HTTPS counterpart. HTTP is served only if both behave the same; otherwise it redirects to
+ * HTTPS, which exposes nothing new.
+ */
+function mergeHttpRouters(drafts: Draft[]): Draft[] {
+  const isCounterpart = (plain: Draft, secure: Draft) =>
     plain.isPlain &&
     !secure.isPlain &&
     plain.labels.hosts !== undefined &&
     plain.labels.hosts === secure.labels.hosts &&
     plain.labels.paths === secure.labels.paths;
   return drafts
-    .filter((plain) => !drafts.some((secure) => isTwin(plain, secure)))
+    .filter((plain) => !drafts.some((secure) => isCounterpart(plain, secure)))
     .map((draft) => {
       const { https, ...labels } = draft.labels;
-      const plain = draft.isPlain ? draft : drafts.find((each) => isTwin(each, draft));
+      const plain = draft.isPlain ? draft : drafts.find((each) => isCounterpart(each, draft));
       const servesHttp = plain?.missing.length === 0 && isDeepStrictEqual(plain.labels, labels);
-      if (draft.isPlain && leadsToHttps(draft)) return draft;
+      if (draft.isPlain && redirectsToHttps(draft)) return draft;
       return { ...draft, labels: { ...labels, ...(servesHttp && !https && { https: "optional" }) } };
     });
 }
 
-function leadsToHttps({ labels, hosts }: Draft): boolean {
+function redirectsToHttps({ labels, hosts }: Draft): boolean {
   return (
     labels.https === "redirect" ||
     (redirectsAll(labels, hosts, "http") && !redirectsAll(labels, hosts, "https"))
@@ -183,10 +185,13 @@ function redirectsAll(labels: RouteLabels, hosts: string[], scheme: string): boo
   );
 }
 
-/** Every route leads HTTP to HTTPS. One for a router that does nothing else would open the service by HTTPS, past its guards. */
+/**
+ * Drops routers that only redirect to HTTPS, as every route does that. Translating one would expose the service over HTTPS
+ * without its access controls.
+ */
 function withoutRedirectors(drafts: Draft[], secure: Draft[], notes: Set<string>): Draft[] {
   return drafts.filter((draft) => {
-    if (!draft.isPlain || !leadsToHttps(draft)) return true;
+    if (!draft.isPlain || !redirectsToHttps(draft)) return true;
     const isNeeded = !secure.some((other) => shareHost(draft, other)) && draft.labels.hosts !== "*";
     if (isNeeded) draft.missing.push("it only redirects to HTTPS, but its host has no HTTPS router");
     else notes.add(`the router ${draft.router} is dropped: every route redirects HTTP to HTTPS`);
@@ -195,7 +200,7 @@ function withoutRedirectors(drafts: Draft[], secure: Draft[], notes: Set<string>
 }
 
 /** The route of a service's `i`th draft. All but the first get a name. */
-function named({ router, labels, missing }: Draft, i: number, drafts: Draft[]): ConvertedRoute {
+function toNamedRoute({ router, labels, missing }: Draft, i: number, drafts: Draft[]): ConvertedRoute {
   const nth = drafts.slice(0, i + 1).filter((each) => each.router === router).length;
   const name = i === 0 ? "" : `${router.replace(/[^\w-]/g, "-")}${nth > 1 ? `-${nth}` : ""}.`;
   const entries = Object.entries(labels).map(([key, it]) => [ROUTE_LABEL + name + key, it]);
@@ -206,7 +211,7 @@ function named({ router, labels, missing }: Draft, i: number, drafts: Draft[]): 
 function holdBackInvalid(drafts: Draft[]): void {
   const accepted: Record<string, string> = {};
   for (const [i, draft] of drafts.entries()) {
-    const { labels } = named(draft, i, drafts);
+    const { labels } = toNamedRoute(draft, i, drafts);
     try {
       validPolicyOf({ labels: { ...accepted, ...labels } }, "routes");
     } catch (error) {
@@ -218,13 +223,13 @@ function holdBackInvalid(drafts: Draft[]): void {
 
 /** Translates the routers of one service. */
 class Converter {
-  readonly #around: Surroundings;
+  readonly #context: ConversionContext;
   readonly #labels: Settings;
   readonly #middlewares: Settings;
   readonly #notes: Set<string>;
 
-  constructor(around: Surroundings, labels: Settings, middlewares: Settings, notes: Set<string>) {
-    this.#around = around;
+  constructor(context: ConversionContext, labels: Settings, middlewares: Settings, notes: Set<string>) {
+    this.#context = context;
     this.#labels = labels;
     this.#middlewares = middlewares;
     this.#notes = notes;
@@ -245,7 +250,7 @@ class Converter {
       this.#notes.add(`the priority of ${router} is dropped: an exact host and the longest path win`);
     this.#noteDropped(settings, `the router ${router}`);
     const isHidden = ["docker", "swarm"].some((it) =>
-      this.#around.settings.isFalse(`providers.${it}.exposedbydefault`),
+      this.#context.settings.isFalse(`providers.${it}.exposedbydefault`),
     );
     if (isHidden && !this.#labels.isTrue("enable"))
       missing.push("Traefik does not serve it, because the service has no traefik.enable label");
@@ -266,10 +271,10 @@ class Converter {
         isPlain,
         rank: { ...match, priority: Number(settings.get("priority")) || (rule ?? "").length },
       };
-      this.#apply([...this.#middlewaresAt(entryPoints), ...settings.list("middlewares")], draft, match.paths);
-      draft.isPlain ||= leavesTlsToOthers && leadsToHttps(draft);
+      this.#applyMiddlewares([...this.#middlewaresAt(entryPoints), ...settings.list("middlewares")], draft, match.paths);
+      draft.isPlain ||= leavesTlsToOthers && redirectsToHttps(draft);
       const isRedirect =
-        (draft.isPlain && leadsToHttps(draft)) || redirectsAll(draft.labels, draft.hosts, "https");
+        (draft.isPlain && redirectsToHttps(draft)) || redirectsAll(draft.labels, draft.hosts, "https");
       if (settings.get("service") === "noop@internal" && !isRedirect)
         draft.missing.push("noop@internal blocks requests that a route would forward to the service");
       if (match.paths.some((path) => !path.endsWith("/")))
@@ -280,9 +285,9 @@ class Converter {
     });
   }
 
-  /** Those that Traefik's settings put before the routers of these entry points, or of all. */
+  /** The middlewares that the static configuration attaches to these entry points (default: all). */
   #middlewaresAt(entryPoints: string[]): string[] {
-    const all = this.#around.settings.at("entrypoints");
+    const all = this.#context.settings.at("entrypoints");
     const names = entryPoints.length > 0 ? entryPoints : all.names();
     return [...new Set(names.flatMap((name) => all.list(`${name}.http.middlewares`)))];
   }
@@ -317,14 +322,14 @@ class Converter {
     });
   }
 
-  #apply(names: string[], { labels, missing }: Draft, paths: string[]): void {
+  #applyMiddlewares(names: string[], { labels, missing }: Draft, paths: string[]): void {
     const queue = [...names];
     for (let count = 0, used = queue.shift(); used !== undefined; count++, used = queue.shift()) {
       if (count === MAX_MIDDLEWARES) return void missing.push("a circular middleware chain");
       const name = used.replace(/@.*/, "");
       // a label may define another middleware with the name of one in a file
       const isOwn = !used.endsWith("@file") && this.#middlewares.names().includes(name.toLowerCase());
-      const middleware = (isOwn ? this.#middlewares : this.#around.elsewhere).at(name);
+      const middleware = (isOwn ? this.#middlewares : this.#context.elsewhere).at(name);
       if (middleware.names().length === 0)
         missing.push(`the middleware ${used} is defined elsewhere: specify its file with --middlewares`);
       const provider = used.slice(name.length);
@@ -345,7 +350,7 @@ class Converter {
   }
 
   #urlOf(name: string): string {
-    for (const [key, service] of Object.entries(this.#around.services)) {
+    for (const [key, service] of Object.entries(this.#context.services)) {
       const server = traefikLabels(service).at(
         `http.services.${name.replace(/@.*/, "")}.loadbalancer.server`,
       );
@@ -365,7 +370,7 @@ function matchLabels(match: Match): RouteLabels {
   });
 }
 
-/** Adds to `missing` why the work could not be done. */
+/** Runs `work`, and records an {@link Untranslatable} error in `missing`. */
 function attempt<T>(missing: string[], what: string, work: () => T): T | undefined {
   try {
     return work();

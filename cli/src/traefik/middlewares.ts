@@ -1,32 +1,31 @@
-// Traefik's middlewares as labels of a route.
+// Translates Traefik middlewares into route labels.
 import { regExpOf, Untranslatable } from "./rule.ts";
 import type { Settings } from "./settings.ts";
 
-/** By their keys after `creel.http.`. */
+/** Route labels, without the `creel.http.` prefix. */
 export type RouteLabels = Record<string, string>;
 
-/** Where a middleware is used. */
 export interface Use {
-  /** Of the middleware. */
+  /** The middleware's name. */
   name: string;
   paths: string[];
   /** The URL, without a path, of a service that Traefik knows by this name. */
   urlOf(service: string): string;
-  /** Tells what the user has to do besides. */
+  /** Adds a note for the user. */
   ask(text: string): void;
 }
 
 interface Translation {
   /** The options that `labels` reads. */
   options?: RegExp;
-  /** Those that get only a note, as they keep nobody out. Any other cannot be translated. */
+  /** Options that do not restrict access, and are dropped with a note. Any option in neither pattern is untranslatable. */
   dropped?: RegExp;
-  labels(options: Settings, use: Use): RouteLabels;
+  labels(options: Settings, context: Use): RouteLabels;
 }
 
 const YEAR_SECONDS = 31_536_000;
-/** Options of the middleware `headers` that set one field of answers: to their own value, or to this one if they are true. */
-const FIELDS: Record<string, [field: string, value?: string]> = {
+/** Options of `headers` that set one response header: to the option's value or, for booleans, to the value given here. */
+const RESPONSE_HEADERS: Record<string, [field: string, value?: string]> = {
   framedeny: ["X-Frame-Options", "DENY"],
   contenttypenosniff: ["X-Content-Type-Options", "nosniff"],
   browserxssfilter: ["X-XSS-Protection", "1; mode=block"],
@@ -73,7 +72,7 @@ const TRANSLATIONS: Record<string, Translation> = {
   },
   headers: {
     options: new RegExp(
-      `^(custom(request|response)headers\\..+|sts\\w+|sslredirect|${Object.keys(FIELDS).join("|")})$`,
+      `^(custom(request|response)headers\\..+|sts\\w+|sslredirect|${Object.keys(RESPONSE_HEADERS).join("|")})$`,
     ),
     dropped: /^(forcestsheader|sslproxyheaders\..+)$/,
     labels: headers,
@@ -111,8 +110,8 @@ const TRANSLATIONS: Record<string, Translation> = {
   },
 };
 
-/** Throws unless all that the middleware does has labels. */
-export function middlewareLabels(type: string, options: Settings, use: Use): RouteLabels {
+/** Translates one middleware. Throws {@link Untranslatable} if any of its behaviour has no equivalent. */
+export function middlewareLabels(type: string, options: Settings, context: Use): RouteLabels {
   const translation = Object.hasOwn(TRANSLATIONS, type) ? TRANSLATIONS[type] : undefined;
   if (!translation) throw new Untranslatable(`Creel has no equivalent of ${type}`);
   const unread = options
@@ -122,8 +121,8 @@ export function middlewareLabels(type: string, options: Settings, use: Use): Rou
   const unknown = unread.filter((key) => !translation.dropped?.test(key.toLowerCase()));
   const named = (keys: string[]): string => keys.map((key) => `${type}.${key}`).join(", ");
   if (unknown.length > 0) throw new Untranslatable(`Creel has no equivalent of ${named(unknown)}`);
-  if (unread.length > 0) use.ask(`dropped from the middleware ${use.name}: ${named(unread)}`);
-  return translation.labels(options, use);
+  if (unread.length > 0) context.ask(`dropped from the middleware ${context.name}: ${named(unread)}`);
+  return translation.labels(options, context);
 }
 
 /** Whether one of the route's `redirects` is known to match. */
@@ -131,12 +130,12 @@ export function redirectsUrl({ redirects }: RouteLabels, url: string): boolean {
   return redirects?.split("\n").some((line) => regExpOf(line.replace(/ .*/, ""))?.test(url)) ?? false;
 }
 
-/** Those that have a value. */
+/** Omits the labels without a value. */
 export function labelsOf(labels: Record<string, string | undefined | false>): RouteLabels {
   return Object.fromEntries(Object.entries(labels).flatMap(([key, value]) => (value ? [[key, value]] : [])));
 }
 
-/** A route whose secret is missing is refused, so it is never open. */
+/** Fails closed: the managers reject the route until the user adds the secret. */
 function basicAuth(options: Settings, { name, ask }: Use): RouteLabels {
   const secret = `${name.replace(/[^\w.-]/g, "-")}-users`;
   const isBcrypt = options.list("users").every((user) => /:\$2[aby]\$/.test(user));
@@ -151,7 +150,7 @@ function basicAuth(options: Settings, { name, ask }: Use): RouteLabels {
 
 function headers(options: Settings): RouteLabels {
   const labels: RouteLabels = options.isTrue("sslredirect") ? { https: "redirect" } : {};
-  for (const [option, [field, value]] of Object.entries(FIELDS)) {
+  for (const [option, [field, value]] of Object.entries(RESPONSE_HEADERS)) {
     const text = value === undefined ? options.get(option) : options.isTrue(option) && value;
     if (text) labels[`response-header.${field}`] = text.replace(/\s+/g, " ");
   }
@@ -168,7 +167,7 @@ function headers(options: Settings): RouteLabels {
   return labels;
 }
 
-/** Never more than Traefik allows. */
+/** Converts a rate limit, rounding down. */
 function rate(options: Settings, { ask }: Use): RouteLabels {
   const [, count, unit] = /^(\d+)([smh]?)$/.exec(options.get("period") ?? "1s") ?? [];
   const seconds = Number(count) * ({ m: 60, h: 3_600 }[unit ?? ""] ?? 1);

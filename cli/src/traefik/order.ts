@@ -1,18 +1,22 @@
-// Traefik applies middlewares in the order of their list, and Creel the rules of a route in a fixed one (docs/networking/middleware.md).
+// Traefik applies middlewares in list order, but Creel applies a route's rules in a fixed order
+// (docs/networking/middleware.md).
 import type { RouteLabels, Use } from "./middlewares.ts";
 import { Untranslatable } from "./rule.ts";
 import { listOf } from "./settings.ts";
 
-const REQUEST_FIELD = "request-header.";
+const REQUEST_HEADER = "request-header.";
 
-/** Adds the labels of a middleware to those of the ones before it. Throws if Creel's order would let in something else. */
+/**
+ * Merges the next middleware's labels into `labels`. Throws if they conflict, or if Creel's order would admit different
+ * requests.
+ */
 export function append(labels: RouteLabels, more: RouteLabels, { ask }: Use): void {
   const earlier = { ...labels };
   for (const [key, value] of Object.entries(more)) {
     const before = labels[key];
-    if (before === undefined || key.startsWith(REQUEST_FIELD)) labels[key] = value;
+    if (before === undefined || key.startsWith(REQUEST_HEADER)) labels[key] = value;
     else if (key === "redirects") labels[key] = `${before}\n${value}`;
-    // an answer passes the first middleware last
+    // Responses pass through the middlewares in reverse, so the first one's response headers win.
     else if (before !== value && !/^(response-header\.|hsts$)/.test(key))
       throw new Untranslatable(`a route has only one ${key}`);
   }
@@ -27,22 +31,22 @@ export function append(labels: RouteLabels, more: RouteLabels, { ask }: Use): vo
     }
 }
 
-/** Whether `second` works on what `first` has changed, though Creel applies it earlier. */
+/** Whether `second` depends on a change by `first`, although Creel would apply `second` earlier. */
 function dependsOn(second: string, first: string, value: string): boolean {
   if (first === "strip-path") return second === "forward-auth" || second === "redirects";
   if (first === "forward-auth-headers") {
-    const field = second === "basic-auth" ? "authorization" : fieldOf(second);
-    return field !== undefined && listOf(value.toLowerCase()).includes(field);
+    const header = second === "basic-auth" ? "authorization" : requestHeaderOf(second);
+    return header !== undefined && listOf(value.toLowerCase()).includes(header);
   }
-  const field = fieldOf(first);
-  if (second === "basic-auth") return field === "authorization";
-  if (second === "redirects") return field === "host";
-  // Creel tells the service the true scheme
+  const header = requestHeaderOf(first);
+  if (second === "basic-auth") return header === "authorization";
+  if (second === "redirects") return header === "host";
+  // Creel already forwards the real scheme.
   return (
-    second === "forward-auth" && field !== undefined && !(field === "x-forwarded-proto" && value === "https")
+    second === "forward-auth" && header !== undefined && !(header === "x-forwarded-proto" && value === "https")
   );
 }
 
-function fieldOf(key: string): string | undefined {
-  return key.startsWith(REQUEST_FIELD) ? key.slice(REQUEST_FIELD.length).toLowerCase() : undefined;
+function requestHeaderOf(key: string): string | undefined {
+  return key.startsWith(REQUEST_HEADER) ? key.slice(REQUEST_HEADER.length).toLowerCase() : undefined;
 }

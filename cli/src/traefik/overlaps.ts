@@ -1,21 +1,22 @@
-// Holds back routes that would get requests which Traefik gives to another router, and so let them past its guard.
+// Marks routes as untranslatable if they would receive requests that Traefik sends to another router, bypassing its access
+// controls.
 import { ANY_HOST } from "@creel/shared/policy";
 import { type RouteLabels, redirectsUrl } from "./middlewares.ts";
 import { type Match, matchesHost } from "./rule.ts";
 
-/** What decides which of two routers gets a request in Traefik. */
+/** The match and priority by which Traefik chooses between routers. */
 export interface Rank extends Match {
-  /** The router's own, or else the length of its rule. */
+  /** The explicit priority, or else the rule's length. */
   priority: number;
 }
 
-/** A route before it has a name, or a router of which none could be made. */
+/** A router's translation, possibly incomplete, before the route is named. */
 export interface Draft {
   router: string;
-  /** As Creel writes them, in lower case; of a rule that cannot be translated, all that it may match. */
+  /** Lowercase, in Creel's syntax. For an untranslatable rule, all hosts that it may match. */
   hosts: string[];
   labels: RouteLabels;
-  /** What could not be translated. Then the labels must not be used as they are: what is missing may be the authentication. */
+  /** The untranslatable parts. If there are any, the labels are unsafe to use, since authentication may be among them. */
   missing: string[];
   /** The router is reached only by HTTP. */
   isPlain: boolean;
@@ -26,18 +27,21 @@ export interface Draft {
 type Ranked = Draft & { rank: Rank };
 
 const GUARDS = ["basic-auth", "forward-auth", "allow", "rate", "max-body"];
-/** For the first part of a wildcard's hosts. */
-const SOME_NAMES = ["a", "0", "a-0", "a.b"];
+/** Sample subdomains that are substituted for wildcards. */
+const SAMPLE_SUBDOMAINS = ["a", "0", "a-0", "a.b"];
 
 const servesHttp = ({ isPlain, labels }: Draft): boolean => isPlain || labels.https === "optional";
 const pathsOf = ({ rank }: Ranked): string[] => (rank.paths.length > 0 ? rank.paths : ["/"]);
-const bare = (path: string): string => path.replace(/\/$/, "");
+const withoutTrailingSlash = (path: string): string => path.replace(/\/$/, "");
 
-/** Tries a request on each side of each border between the routers, as Traefik and as Creel would route it. */
+/**
+ * Routes sample requests around each host and path boundary by both Traefik's and Creel's rules, and holds back any route that
+ * would take a request from a stricter router.
+ */
 export function holdBackOutranked(drafts: Draft[]): void {
   const all = drafts.filter((draft): draft is Ranked => draft.rank !== undefined);
   const names = all.flatMap(({ hosts }) =>
-    hosts.flatMap((it) => SOME_NAMES.map((name) => it.replace("*", name))),
+    hosts.flatMap((it) => SAMPLE_SUBDOMAINS.map((name) => it.replace("*", name))),
   );
   const held = new Set<Draft>();
   for (const host of new Set(names)) {
@@ -45,18 +49,18 @@ export function holdBackOutranked(drafts: Draft[]): void {
     const levels = [host, host.replace(/^[^.]+/, "*"), ANY_HOST].map((it) =>
       all.filter(({ hosts }) => hosts.includes(it)),
     );
-    const prefixes = [...routers, ...levels.flat()].flatMap(pathsOf).map(bare);
+    const prefixes = [...routers, ...levels.flat()].flatMap(pathsOf).map(withoutTrailingSlash);
     for (const path of new Set(
       prefixes.flatMap((it) => [it || "/", `${it}/`, it ? `${it}2` : "/2", `${it}/2`]),
     )) {
       const matching = routers.filter((router) => pathsOf(router).some((it) => path.startsWith(it)));
-      for (const route of takersInCreel(levels, path).filter((it) => !held.has(it))) {
+      for (const route of winnersInCreel(levels, path).filter((it) => !held.has(it))) {
         const rivals = [
           matching.filter((it) => !it.isPlain),
           servesHttp(route) ? matching.filter(servesHttp) : [],
         ];
         const other = rivals
-          .flatMap((each) => takersInTraefik(each, route))
+          .flatMap((each) => winnersInTraefik(each, route))
           .find((it) => isStricter(it, route, host + path));
         if (!other) continue;
         held.add(route);
@@ -68,27 +72,27 @@ export function holdBackOutranked(drafts: Draft[]): void {
   }
 }
 
-/** The exact host comes first, and then the longest path of whole segments. */
-function takersInCreel(levels: Ranked[][], path: string): Ranked[] {
-  const fit = (route: Ranked): number =>
+/** The routes that Creel would choose: the most specific host wins, then the longest path of whole segments. */
+function winnersInCreel(levels: Ranked[][], path: string): Ranked[] {
+  const matchLength = (route: Ranked): number =>
     pathsOf(route)
-      .map(bare)
+      .map(withoutTrailingSlash)
       .reduce((most, it) => (`${path}/`.startsWith(`${it}/`) ? Math.max(most, it.length) : most), -1);
-  const routes = levels.map((level) => level.filter((it) => fit(it) >= 0)).find((it) => it.length > 0) ?? [];
-  return routes.filter((route) => routes.every((other) => fit(other) <= fit(route)));
+  const routes = levels.map((level) => level.filter((it) => matchLength(it) >= 0)).find((it) => it.length > 0) ?? [];
+  return routes.filter((route) => routes.every((other) => matchLength(other) <= matchLength(route)));
 }
 
-/** Those that get the request for some client of `route`: the highest priority wins, and of two equal ones either may. */
-function takersInTraefik(matching: Ranked[], route: Ranked): Ranked[] {
+/** The routers that Traefik may choose for a client of `route`: the highest priority wins, and ties are ambiguous. */
+function winnersInTraefik(matching: Ranked[], route: Ranked): Ranked[] {
   const forAll = matching.filter((it) => it === route || it.rank.clients.length === 0);
   return matching.filter(({ rank }) => forAll.every((other) => other.rank.priority <= rank.priority));
 }
 
-/** Whether the router keeps something from its service that the route would pass on. */
+/** Whether the router blocks, redirects or strips something that the route would forward. */
 function isStricter({ labels, rank }: Ranked, route: Ranked, address: string): boolean {
   const url = `https://${address}`;
   if (redirectsUrl(route.labels, url)) return false;
-  // other clients than those of the rule go on to the next router
+  // A ClientIP rule does not block: other clients fall through to the next router.
   const keys = GUARDS.filter((key) => key !== "allow" || rank.clients.length === 0);
   const isGuard = (key: string): boolean =>
     keys.includes(key) || (key.startsWith("request-header.") && labels[key] === "");
@@ -98,20 +102,23 @@ function isStricter({ labels, rank }: Ranked, route: Ranked, address: string): b
   );
 }
 
-/** Without the route of `/admin`, that of `/` would get its requests, and let them past its authentication. */
+/**
+ * Holds back routes that share a host with an untranslatable one. Without the `/admin` route, `/` would serve its requests
+ * unauthenticated.
+ */
 export function holdBackNeighbours(drafts: Draft[]): void {
-  const lacking = drafts.filter(({ missing }) => missing.length > 0);
-  // the list grows meanwhile
-  for (const other of lacking)
+  const incomplete = drafts.filter(({ missing }) => missing.length > 0);
+  // The list grows during iteration, which makes this transitive.
+  for (const other of incomplete)
     for (const route of drafts) {
       if (route.missing.length > 0 || !shareHost(route, other) || (other.isPlain && !servesHttp(route)))
         continue;
       route.missing.push(`it could receive requests for router ${other.router}`);
-      lacking.push(route);
+      incomplete.push(route);
     }
 }
 
-/** A wildcard of Traefik may stand for several parts of a name. */
+/** Whether two drafts may match the same host. A Traefik wildcard can span several DNS labels. */
 export function shareHost(one: Draft, other: Draft): boolean {
   const covers = (a: string, b: string): boolean => a === b || (a.startsWith("*") && b.endsWith(a.slice(1)));
   return one.hosts.some((a) => other.hosts.some((b) => covers(a, b) || covers(b, a)));

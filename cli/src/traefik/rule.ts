@@ -1,12 +1,12 @@
-// The rule of a Traefik router, as hosts and paths.
+// Parses a Traefik router's rule into hosts, paths and client addresses.
 import { ANY_HOST } from "@creel/shared/policy";
 
-/** What has no equivalent among Creel's labels. */
+/** Thrown for a Traefik setting that Creel's labels cannot express. */
 export class Untranslatable extends Error {}
 
 /** The requests to one of these hosts and paths, from one of these clients. An empty list stands for all. */
 export interface Match {
-  /** A wildcard begins with a pattern for the characters that it stands for: `[a-z]*.example`. */
+  /** A wildcard's `*` is preceded by the character class that it matches: `[a-z]*.example`. */
   hosts: string[];
   paths: string[];
   clients: string[];
@@ -17,23 +17,23 @@ const MAX_MATCHES = 100;
 const MAX_TOKENS = 1_000;
 const TOKEN = /\w+\((?:\s*(?:`[^`]*`|"[^"]*")\s*,?)*\s*\)|&&|\|\||\S/g;
 
-/** The hosts as Creel writes them. */
+/** The hosts in Creel's syntax. */
 export function hostsOf({ hosts }: Match): string[] {
   return hosts.length > 0 ? [...new Set(hosts.map((host) => host.replace(/^.*\*/, "*")))] : [ANY_HOST];
 }
 
-/** Whether Traefik finds the host, in lower case, among these. */
+/** Whether Traefik would match this lowercase host. */
 export function matchesHost({ hosts }: Match, host: string): boolean {
   const fits = (each: string): boolean => {
-    const [, sign, domain] = /^(.*)\*(.*)/.exec(each.toLowerCase()) ?? [];
+    const [, characterClass, domain] = /^(.*)\*(.*)/.exec(each.toLowerCase()) ?? [];
     if (domain === undefined) return each.toLowerCase() === host;
     const name = host.slice(0, host.length - domain.length);
-    return host.endsWith(domain) && (regExpOf(`^${sign || "[^.]"}+$`)?.test(name) ?? true);
+    return host.endsWith(domain) && (regExpOf(`^${characterClass || "[^.]"}+$`)?.test(name) ?? true);
   };
   return hosts.length === 0 || hosts.some(fits);
 }
 
-/** A pattern of Go; undefined if JavaScript cannot read it. */
+/** Compiles a Go regular expression; undefined if it is invalid in JavaScript. */
 export function regExpOf(pattern: string): RegExp | undefined {
   try {
     return new RegExp(
@@ -41,7 +41,7 @@ export function regExpOf(pattern: string): RegExp | undefined {
       pattern.startsWith("(?i)") ? "i" : "",
     );
   } catch {
-    // the caller assumes what is safe
+    // Callers fall back to the safe assumption.
     return undefined;
   }
 }
@@ -57,44 +57,44 @@ export function possibleHosts(rule: string): string[] {
 }
 
 /**
- * The rule's alternatives; those that differ only in their hosts, or only in their paths, are one.
- * `isRough`: a condition that cannot be translated holds for all requests.
+ * Parses a rule into its alternatives, merging those that differ in only one field. With `isApproximate`, only host conditions
+ * count, and all others match every request.
  */
-export function matchesOf(rule: string, isRough = false): Match[] {
+export function matchesOf(rule: string, isApproximate = false): Match[] {
   const tokens = rule.match(TOKEN) ?? [];
   const unreadable = () => new Untranslatable(`the rule ${rule.slice(0, 200)}`);
   const skip = (token: string): boolean => tokens[0] === token && tokens.shift() === token;
-  function any(): Match[] {
-    const matches = all();
-    while (skip("||")) matches.push(...all());
+  function parseOr(): Match[] {
+    const matches = parseAnd();
+    while (skip("||")) matches.push(...parseAnd());
     return matches;
   }
-  function all(): Match[] {
-    let matches = one();
+  function parseAnd(): Match[] {
+    let matches = parseTerm();
     while (skip("&&")) {
-      const others = one();
-      matches = matches.flatMap((match) => others.map((other) => both(match, other)));
+      const others = parseTerm();
+      matches = matches.flatMap((match) => others.map((other) => intersect(match, other)));
       if (matches.length > MAX_MATCHES) throw unreadable();
     }
     return matches;
   }
-  function one(): Match[] {
-    if (isRough && skip("!")) return one().slice(0, 1).fill(ALL);
+  function parseTerm(): Match[] {
+    if (isApproximate && skip("!")) return parseTerm().slice(0, 1).fill(ALL);
     if (!skip("(")) {
       const token = tokens.shift() ?? "";
-      if (isRough) return [(/^host/i.test(token) && matcherOf(token)) || ALL];
+      if (isApproximate) return [(/^host/i.test(token) && matcherOf(token)) || ALL];
       return [matcherOf(token) ?? fail(unreadable())];
     }
-    const matches = any();
+    const matches = parseOr();
     return skip(")") ? matches : fail(unreadable());
   }
-  function both(a: Match, b: Match): Match {
+  function intersect(a: Match, b: Match): Match {
     const either = (key: keyof Match) =>
-      a[key].length > 0 && b[key].length > 0 && !isRough ? fail(unreadable()) : [...a[key], ...b[key]];
+      a[key].length > 0 && b[key].length > 0 && !isApproximate ? fail(unreadable()) : [...a[key], ...b[key]];
     return { hosts: either("hosts"), paths: either("paths"), clients: either("clients") };
   }
   if (tokens.length > MAX_TOKENS) throw unreadable();
-  const matches = any();
+  const matches = parseOr();
   if (tokens.length > 0) throw unreadable();
   return merged(merged(merged(matches, "clients"), "hosts"), "paths");
 }
@@ -119,8 +119,8 @@ function matcherOf(token: string): Match | undefined {
 /** Patterns for any host, and for any subdomain, in the syntax of Traefik 2 or 3. */
 function wildcardOf(pattern: string): string[] {
   const anyName = /^\^?(?:\{\w+(?::(\.|\[[^\]]+\])[+*])?\}|(\.|\[[^\]]+\])[+*])((?:\\?\.[\w-]+)*)\$?$/;
-  const [, inBraces, sign = inBraces ?? "", domain] = anyName.exec(pattern) ?? [];
-  return domain === undefined ? [] : [`${sign}*${domain.replaceAll("\\", "")}`];
+  const [, inBraces, characterClass = inBraces ?? "", domain] = anyName.exec(pattern) ?? [];
+  return domain === undefined ? [] : [`${characterClass}*${domain.replaceAll("\\", "")}`];
 }
 
 function merged(matches: Match[], key: keyof Match): Match[] {

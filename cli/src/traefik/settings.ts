@@ -1,6 +1,6 @@
 // Traefik's labels and configuration files, as a tree of settings.
 
-/** Settings by their keys, which Traefik reads in any case. */
+/** Settings with dotted, case-insensitive keys. */
 export class Settings {
   /** By the key in lower case. */
   readonly #entries = new Map<string, { key: string; value: string }>();
@@ -30,7 +30,7 @@ export class Settings {
     return listOf(this.get(key) ?? "");
   }
 
-  /** What lies below a key. */
+  /** The subtree below a key. */
   at(key: string): Settings {
     const start = `${key.toLowerCase()}.`;
     const below = this.entries().filter(([each]) => each.toLowerCase().startsWith(start));
@@ -53,7 +53,7 @@ export function flatten(value: unknown, key = ""): [string, string][] {
   return inner.length > 0 ? inner : [[key, "true"]];
 }
 
-/** The keys of a frontend of Traefik 1 that are options of a middleware since. */
+/** Maps Traefik 1 frontend keys to the middleware options of later versions. */
 const MIDDLEWARE_KEYS: [RegExp, string][] = [
   [/^auth\.forward\./i, "forwardauth."],
   [/^auth\.basic(\.users)?$/i, "basicauth.users"],
@@ -63,10 +63,10 @@ const MIDDLEWARE_KEYS: [RegExp, string][] = [
   [/^redirect\.(?=regex|replacement)/i, "redirectregex."],
 ];
 
-/** In which Traefik 1 applies them; all others follow. */
+/** The order in which Traefik 1 applies these middlewares; all others follow. */
 const ORDER = ["stripprefix", "ipallowlist", "redirectscheme", "redirectregex", "headers"];
 
-/** The labels of Traefik 1, without `traefik.`, as those of later versions. Segments inherit all other labels. */
+/** Converts Traefik 1 labels (without `traefik.`) to the later format. Segments inherit all other labels. */
 export function fromVersion1(labels: Settings): Settings {
   const segments = labels.names().filter((name) =>
     labels
