@@ -28,9 +28,9 @@ const MEANS_DOCKER = [
 interface Mention {
   place: string;
   line: string;
-  /** The sentence tells the reader to type it; elsewhere `creel` may be its subject. */
+  /** Matches sentences that instruct the reader to run a command; elsewhere `creel` may be the subject. */
   isAdvised: boolean;
-  /** What follows the program's name, up to the end of the phrase. */
+  /** The words after the program's name, up to the end of the phrase. */
   words: string[];
 }
 
@@ -63,7 +63,7 @@ async function resolve(command: Command, words: string[]): Promise<[Command, str
   return child ? resolve(await loadCommand(child), rest) : [command, words];
 }
 
-describe("commands that messages advise", () => {
+describe("commands suggested in messages", () => {
   const program = makeProgram();
 
   it("exist, with their options", async () => {
@@ -98,7 +98,7 @@ describe("commands that messages advise", () => {
     assert.deepEqual(wrong, []);
   });
 
-  it("are creel's also where the API must answer in dockerd's words", () => {
+  it("name creel even where the API must use dockerd's wording", () => {
     const { message } = new CreelError("not_a_manager");
     assert.match(message, /Use "docker swarm init" or "docker swarm join"/);
     assert.match(errorText(new DaemonError(503, message)), /Use "creel swarm init" or "creel swarm join"/);
@@ -110,7 +110,7 @@ describe("commands that messages advise", () => {
     assert.equal(errorText(error), "creel: cannot access /no/such.context: no such file or directory");
   });
 
-  it("says that an answer was cut off", async () => {
+  it("reports a truncated response", async () => {
     const server = createServer((_, response) => response.write("half", () => response.destroy()));
     await once(server.listen(0, "127.0.0.1"), "listening");
     const [response] = await once(

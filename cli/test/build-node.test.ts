@@ -28,7 +28,7 @@ describe("the build nodes of creel up", () => {
     ]);
   });
 
-  it("do not pass a broken Dockerfile on to the manager", async () => {
+  it("do not retry a broken Dockerfile on the manager", async () => {
     const run = new BuildNodes(context, [ready]).run((_, node) =>
       Promise.reject(new Error(`exit 1 on ${node}`)),
     );

@@ -3,14 +3,14 @@ import { resolveCall } from "../src/rest/calls.ts";
 import type { Client } from "../src/rest/client.ts";
 
 describe("calls of the contract's routes", () => {
-  it("put names into the path, where only those of images keep their slashes", () => {
+  it("encode path parameters, preserving slashes only in image names", () => {
     const params = { id: "a/b?", name: "host:5000/a b" };
     assert.equal(resolveCall("GET /services/:id/logs", { params }).path, "/services/a%2Fb%3F/logs");
     assert.equal(resolveCall("GET /images/*name/json", { params }).path, "/images/host%3A5000/a%20b/json");
   });
 });
 
-/** The check of types fails if one of these mistakes compiles. */
+/** Type checking fails if one of these invalid calls compiles. */
 export async function mistakes(client: Client): Promise<unknown> {
   // @ts-expect-error no such route
   await client.call("GET /service");

@@ -12,7 +12,7 @@ describe("options before the command", () => {
     return [...globals, ...words].join(" ");
   }
 
-  it("move behind it, and select Compose's meaning", async () => {
+  it("are moved after it, and select the Compose command", async () => {
     for (const [line, expected] of Object.entries({
       "-f a.yaml -c prod -pshop logs -f": "-c prod compose logs --file=a.yaml --project=shop -f",
       "compose --ansi never -e staging --profile=x up": "-e staging compose up --profile=x",

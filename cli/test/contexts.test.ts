@@ -97,7 +97,7 @@ describe("the daemon's address", () => {
     assert.deepEqual(store.list(), []);
   });
 
-  it("refuses names that docker refuses, and files that are not JSON", () => {
+  it("rejects names that docker rejects, and files that are not JSON", () => {
     const store = new ContextStore(dir);
     for (const Name of ["default", "a/b", "-x", "a"])
       assert.throws(() => store.save({ Name, Metadata: {}, Endpoints: {} }, {}), /reserved|invalid/);

@@ -7,7 +7,7 @@ import { makeProgram } from "../src/program.ts";
 /** The commands that docs/reference/cli.md names as missing. */
 const MISSING = ["checkpoint", "manifest", "trust", "volume update"];
 
-describe("creel's help beside docker's", () => {
+describe("creel's help compared with docker's", () => {
   // Without a daemon docker lists everything. Its build is not that of a plugin.
   const env = {
     ...process.env,
@@ -21,7 +21,7 @@ describe("creel's help beside docker's", () => {
       .filter(([line]) => !/kube|orchestrator|--namespace|--all-namespaces/i.test(line))
       .flatMap(([, flags]) => flags!.split(", "));
 
-  /** What docker's help of a command and of those below it has, and creel's lacks. */
+  /** The entries in docker's help for a command and its subcommands that creel lacks. */
   async function lacking(command: Command, path: string[], seen: string[]): Promise<string[]> {
     const theirs = execFileSync("docker", [...path, "--help"], { env, encoding: "utf8", stdio: "pipe" });
     const ours = optionsIn((await loadCommand(command)).helpInformation());
@@ -40,7 +40,7 @@ describe("creel's help beside docker's", () => {
       for (const [, name] of list!.matchAll(/^ {2}([\w-]+) /gm)) {
         const child = command.commands.find((each) => [each.name(), ...each.aliases()].includes(name!));
         const words = [...path, name!];
-        // Its shells are arguments here.
+        // In creel, the shells are arguments instead of subcommands.
         if (name === "completion") continue;
         if (child) found.push(...(await lacking(child, words, seen)));
         else if (!MISSING.includes(words.join(" "))) found.push(words.join(" "));

@@ -78,14 +78,14 @@ describe("doctor", () => {
     const hung = new DaemonError(503, "creel-engine has not responded");
     assert.match(of(checkDaemon(hung, "1", true), "creeld").means, /^creeld is running/);
   });
-  it("fails if a remote node's checks break off, but not if the node does not offer them", async () => {
+  it("fails if a remote node's checks are interrupted, but not if they are unsupported", async () => {
     const statuses = { 0: "missing", 500: "missing", 403: "unknown", 404: "unknown", 501: "unknown" };
     for (const [code, expected] of Object.entries(statuses)) {
       const client = { call: () => Promise.reject(new DaemonError(Number(code), "no")) } as unknown as Client;
       assert.equal(of(await examineByApi(client), "machine").status, expected, code);
     }
   });
-  it("summarizes its findings", () => {
+  it("summarizes its results", () => {
     const finding = (status: Finding["status"], means = ""): Finding => ({
       area: "kernel",
       name: "x",

@@ -8,7 +8,7 @@ import { readSource } from "../src/machines/download.ts";
 describe("a download", () => {
   const archive = gzipSync("content");
   const server = createServer(({ url = "", headers }, response) => {
-    // a proxy is asked for a whole URL
+    // Proxy requests contain the absolute URL.
     const path = url.replace("http://release.invalid", "");
     if (path === "/moved") response.writeHead(302, { location: "a.tgz" }).end();
     else if (path === "/endless") response.writeHead(302, { location: path }).end();
@@ -30,7 +30,7 @@ describe("a download", () => {
   });
 
   for (const way of ["directly", "through a proxy"])
-    it(`gets the very bytes ${way}, with a password, and says why it fails without showing that`, async () => {
+    it(`gets the exact bytes ${way}, with a password that errors do not reveal`, async () => {
       process.env.http_proxy = way === "directly" ? "" : `http://${address}`;
       const host = way === "directly" ? address : "release.invalid";
       const read = (path: string, password = "p%40ss", limit = 1000) =>

@@ -22,7 +22,7 @@ class Manager {
   now = 0;
   tasksEndAt = 0;
   updatedAt: number | undefined;
-  /** The status with which it refuses pauses. */
+  /** The HTTP status with which the manager rejects pauses. */
   refusal: number | undefined;
   readonly pauses: { from: number; until: number }[] = [];
   readonly client = {
@@ -97,14 +97,14 @@ describe("a drain by the client, behind a load balancer", () => {
     assert.deepEqual(manager.pauses, [{ from: 0, until: 0 }]);
   });
 
-  it("is undone also by managers that know no pauses", async () => {
+  it("can be undone on managers that do not support pauses", async () => {
     const manager = new Manager();
     for (manager.refusal of [404, 409, 501]) await manager.update("--availability", "active");
     manager.refusal = 500;
     await assert.rejects(manager.update("--availability", "active"), /refused/);
   });
 
-  it("can be awaited until the node's tasks have ended", async () => {
+  it("can wait until the node's tasks have stopped", async () => {
     const manager = new Manager();
     manager.tasksEndAt = 20_000;
     await assert.rejects(waitUntilEmpty(manager.client, NODE, 5_000), /node2 is drained, but /);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { tlsStatus } from "../src/commands/node/list.ts";
 
 describe("the TLS status of a node", () => {
-  it("tells whether its certificate is of the cluster's current root", () => {
+  it("shows whether its certificate is from the cluster's current root CA", () => {
     const node = (TLSInfo?: object) => ({
       Description: { Hostname: "node1", Engine: { EngineVersion: "1" }, ...(TLSInfo && { TLSInfo }) },
     });

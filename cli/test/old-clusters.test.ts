@@ -67,7 +67,7 @@ describe("cluster upgrade", () => {
     }) as Node;
   const manager = node("new", "0.4.0", {});
 
-  it("refuses a manager older than 0.4.0", () => {
+  it("rejects a manager older than 0.4.0", () => {
     const nodes = [manager, node("old", "0.3.0", {})];
     assert.throws(() => requireUpgradePath(nodes, nodes), WAY_UP);
   });

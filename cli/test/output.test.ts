@@ -77,7 +77,7 @@ describe("tables", () => {
   const keeps = (text: string, ...parts: string[]) => {
     for (const part of parts) assert.ok(text.includes(part), `${part} is not in\n${text}`);
   };
-  it("keep the names, nodes, states and errors of tasks, and give up ids", () => {
+  it("keep the names, nodes, states and errors of tasks, and drop ids", () => {
     const image = "registry.example.com/shop/web:2026-12-01";
     const text = at80([
       ["ID", "NAME", "IMAGE", "NODE", "DESIRED STATE", "CURRENT STATE", "ERROR", "PORTS"],
@@ -157,7 +157,7 @@ describe("tables", () => {
       "COMMAND",
     );
   });
-  it("are not cut if there is room", () => {
+  it("are not truncated if they fit", () => {
     assert.equal(formatTable(rows, { width: 200 }), formatTable(rows));
     assert.equal(truncate("abc", 3), "abc");
     assert.equal(truncate("abcd", 3), "ab…");

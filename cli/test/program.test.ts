@@ -85,7 +85,7 @@ describe("completion", () => {
     assert.deepEqual(await words("-H", "unix:///none.sock", "network", "pr"), ["prune"]);
     assert.deepEqual(await words("node", "update", "--role", "worker", "--availability", "d"), ["drain"]);
   });
-  it("offers nothing if no daemon answers", async () => {
+  it("offers nothing if no daemon responds", async () => {
     assert.deepEqual(await words("-H", "unix:///none.sock", "rm", ""), []);
   });
 });
@@ -106,7 +106,7 @@ describe("bin/creel", () => {
   });
   const run = (...args: string[]) =>
     spawnSync(creel, ["-H", "unix:///nowhere/creel.sock", ...args], { encoding: "utf8" });
-  it("ends with docker's exit statuses", () => {
+  it("exits with docker's exit codes", () => {
     assert.equal(run("--version").stdout, `Creel version ${VERSION}\n`);
     assert.equal(run("ps", "--help").status, 0);
     assert.match(run("help", "service", "scale").stdout, /^Usage: creel service scale /);

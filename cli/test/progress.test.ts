@@ -24,7 +24,7 @@ async function outcome(client: object, query: VerdictQuery = {}): Promise<Servic
 }
 
 describe("following the managers' verdicts", () => {
-  it("goes on after a lost connection, with the time at which it began", async () => {
+  it("resumes after a lost connection, with the original start time", async () => {
     const asked: VerdictQuery[] = [];
     async function* lines(_: string, { query }: { query: VerdictQuery }): AsyncGenerator<Verdicts> {
       const State = asked.push(query) === 1 ? "converging" : "converged";
@@ -37,7 +37,7 @@ describe("following the managers' verdicts", () => {
     );
   });
 
-  it("stops an upgrade for a service that is worse off, but not for one that was broken before", () => {
+  it("stops an upgrade for a service that regressed, but not for one that was already broken", () => {
     assert.equal(lostTasks([verdict()], [verdict()]), undefined);
     assert.match(
       lostTasks([verdict()], [verdict({ State: "converging", Ready: 1 })])!,

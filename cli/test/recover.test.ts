@@ -7,15 +7,15 @@ const state = (id: string, day: number, ...tags: string[]) => ({
   tags: [...tags, "cluster=a"],
 });
 
-describe("the state that a recovery takes", () => {
-  it("is the last one, also after an earlier recovery", () => {
+describe("the state that a recovery restores", () => {
+  it("is the latest, even after an earlier recovery", () => {
     const all = [state("01", 1), state("02", 2), state("03", 3, "writer=x")];
     assert.equal(chooseState(all, undefined, undefined).id, "03");
     assert.equal(chooseState(all, "02", "a").id, "02");
     assert.throws(() => chooseState(all, undefined, "b"), /no backup of the state of cluster b/);
   });
 
-  it("is the user's choice if two clusters have written side by side", () => {
+  it("must be chosen by the user if two clusters wrote concurrently", () => {
     const twins = [state("01", 1), state("02", 2, "writer=x"), state("03", 3), state("04", 4, "writer=x")];
     assert.throws(
       () => chooseState(twins, undefined, "a"),

@@ -5,7 +5,7 @@ import { followOperations } from "../src/commands/operation/follow.ts";
 import type { Context } from "../src/context.ts";
 import { DaemonError } from "../src/error.ts";
 
-/** A context whose manager answers with `answer`. */
+/** A context whose manager responds with `answer`. */
 function contextWith(answer: (route: string) => unknown, printed: string[] = []): Context {
   const client = { clock: clientClock, call: async (route: string) => answer(route) };
   return { client, print: (line: string) => printed.push(line) } as unknown as Context;
@@ -55,7 +55,7 @@ describe("retiring a node", () => {
     assert.equal((await planRetirement(context, "b")).name, "b");
   });
 
-  it("says once for which member a move waits, also without a terminal", async () => {
+  it("reports once which member a move waits for, even without a terminal", async () => {
     const move = {
       ID: "1",
       Kind: "move" as const,

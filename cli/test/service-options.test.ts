@@ -18,7 +18,7 @@ describe("the table of a service's options", () => {
       assert.ok(stackSpecs("shop", stack).services[0]?.TaskTemplate.ContainerSpec[name]);
     });
 
-  it("has a flag that begins with no- off until it is given", () => {
+  it("leaves a --no-* flag off by default", () => {
     const row = { ...SERVICE_OPTIONS[0], type: "flag", flag: ["no-swap", "", "never swap"] } as ServiceOption;
     const valueAfter = (...args: string[]): unknown =>
       new Command().addOption(flagOf(row)).parse(args, { from: "user" }).opts()[flagOf(row).attributeName()];

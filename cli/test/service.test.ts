@@ -182,7 +182,7 @@ describe("a service's spec", () => {
     });
   });
 
-  it("takes command lines apart as a shell does", () => {
+  it("splits command lines as a shell does", () => {
     assert.deepEqual(shellWords(`sh -c "echo 'a b' \\"c\\"" 'd e' "" f\\ g`), [
       "sh",
       "-c",

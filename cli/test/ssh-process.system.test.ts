@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { SshProcess } from "../src/ssh/process.ts";
 import { parseTarget } from "../src/ssh/target.ts";
 
-describe("an ssh process that has ended", () => {
-  it("can be closed at each attempt to reconnect without collecting listeners", async () => {
+describe("an ssh process that has exited", () => {
+  it("can be closed repeatedly without leaking listeners", async () => {
     const { PATH } = process.env;
     process.env.PATH = "/nonexistent";
     const ssh = new SshProcess(parseTarget("root@127.0.0.1"), "true");

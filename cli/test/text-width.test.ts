@@ -19,7 +19,7 @@ describe("the width of text", () => {
     assert.equal(truncateMiddle("日本語です.1", 8), "日…す.1");
   });
 
-  it("is the library's also where that is not loaded", () => {
+  it("matches the library on the fast path that does not load it", () => {
     for (let code = 0; code < 0x2800; code++) {
       const text = String.fromCharCode(code);
       assert.equal(visibleWidth(text), stringWidth(text), code.toString(16));

@@ -222,10 +222,10 @@ describe("Traefik's labels", () => {
     [[SITE, "M.sso.compress=true", "R.a.middlewares=sso@file"], /sso@file is defined elsewhere/],
   ];
   for (const [lines, cause] of refused)
-    it(`are named where they cannot be translated: ${lines.at(-1)}`, () =>
+    it(`are reported if untranslatable: ${lines.at(-1)}`, () =>
       assert.match(convert(lines)[0]!.missing.join(), cause));
 
-  it("give no route that Traefik's priorities keep behind another one's guard", () => {
+  it("produce no route that would bypass a protected router with higher priority", () => {
     const guarded = using("ipallowlist.sourcerange=10.0.0.0/8");
     const api = "R.api.rule=Host(`a.example`) && PathPrefix(`/api`)";
     const missing = (...lines: string[]) => convert([...guarded, ...lines]).flatMap((it) => it.missing);
@@ -240,7 +240,7 @@ describe("Traefik's labels", () => {
     assert.match(missing("R.b.rule=Host(`b.example`)", ...everywhere).join(), /protected router all/);
   });
 
-  it("give no route that would get the requests of one whose guard is not translated", () => {
+  it("produce no route that would bypass an untranslatable protected router", () => {
     const routes = convert([
       ...[SITE, "R.other.rule=Host(`b.example`)"],
       ...["R.admin.rule=Host(`A.example`) && PathPrefix(`/admin`)", "R.admin.middlewares=sso@file"],
@@ -311,15 +311,15 @@ describe("Traefik's labels", () => {
     ],
   ];
   for (const [what, lines, cause] of besideOpen)
-    it(`give no open route that gets what a guard had: ${what}`, () =>
+    it(`produce no public route for previously protected requests: ${what}`, () =>
       assert.match(convert(lines)[0]!.missing.join(), cause));
 
-  it("give an open route beside a guarded prefix that ends with a slash", () => {
+  it("produce a public route next to a protected prefix that ends with a slash", () => {
     const lines = [SITE, ...guarded("Host(`a.example`) && PathPrefix(`/admin/`)", `M.m.${PASSWORD}`)];
     assert.equal(labelsOf(lines)["g.paths"], "/admin/");
   });
 
-  it("heed what the file says of Traefik itself", () => {
+  it("respect Traefik's own configuration in the compose file", () => {
     const missing = (traefik: Service) =>
       convertServices(
         { web: service([SITE]), traefik: { ...traefik, image: "traefik:v3" } },
@@ -334,7 +334,7 @@ describe("Traefik's labels", () => {
     assert.equal(missing(service(guarded(ADMIN, "R.g.service=api@internal"))), "");
   });
 
-  it("get a note for what is dropped without harm", () => {
+  it("get a note for harmless dropped settings", () => {
     const lines = chain(
       `${PASSWORD} basicauth.realm=x`,
       "ratelimit.average=5 ratelimit.burst=2",

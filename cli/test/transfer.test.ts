@@ -26,7 +26,7 @@ async function shown(messages: object[], terminal: { columns: number; rows: numb
   return { text, failure };
 }
 
-/** What a terminal shows of a text in which the cursor goes up and all below it is cleared. */
+/** Simulates the terminal's screen for output that moves the cursor up and clears the lines below. */
 function screen(text: string): string[] {
   const lines: string[] = [];
   for (const part of text.replaceAll(`${ESC}[J`, "").split(`${ESC}[`)) {
@@ -77,7 +77,7 @@ describe("the progress of a pull", () => {
     assert.match(drawn.at(-1)!, /^l0: Downloading/);
   });
 
-  it("ends with the error that the daemon sends", async () => {
+  it("fails with the daemon's error", async () => {
     const { failure } = await shown([PULL[0]!, { error: "no space left", errorDetail: {} }], undefined);
     assert.equal((failure as Error).message, "no space left");
   });

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { Values } from "../../src/compose/convert/places.ts";
 import { chunksOf, isInFixedChunks } from "../../src/compose/paths/chunks.ts";
 
-describe("the chunks of sent files", () => {
+describe("the chunks of uploaded files", () => {
   const data = createHash("shake128", { outputLength: 6 << 20 }).digest();
 
   it("add up to the data, and are at most 512 KiB", () => {

@@ -18,7 +18,7 @@ function load(
 }
 
 describe("the cluster's values in compose files", () => {
-  it("come before the shell and .env, in all that can take them", () => {
+  it("override the shell and .env in all keys that allow them", () => {
     const { model, contents } = load({
       ".env": "PW=laptop\nURL=db://%{PW}@db",
       "web.env": "FROM_FILE=%{PW}",
@@ -53,7 +53,7 @@ configs: {conf: {content: "password $PW"}}`,
     "build.secrets": "build: {secrets: [key]}",
     environment: "environment: [$PW=1]",
   }))
-    it(`are refused in ${key}`, () => {
+    it(`are rejected in ${key}`, () => {
       const compose = `services: {web: {image: web, ${service}}}\nsecrets: {key: {environment: PW}}`;
       assert.throws(
         () => load({ labels: "a=$PW", "compose.yaml": compose }),

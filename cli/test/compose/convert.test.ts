@@ -6,7 +6,7 @@ const specs = (text: string) => stackSpecs("shop", load({ "a.yaml": text }));
 const service = (keys: string) => specs(`services: {web: {image: a, ${keys}}}`).services[0]!;
 const container = (keys: string) => service(keys).TaskTemplate.ContainerSpec;
 
-// what docker stack sends as well is compared with it in docker-stack.system.test.ts
+// Fields that docker stack also sends are compared in docker-stack.system.test.ts.
 describe("a compose file's service for the API", () => {
   it("keeps keys that docker stack drops", () => {
     assert.deepEqual(container("tmpfs: ['/run:size=64m,mode=1777,noexec', /tmp]").Mounts, [
@@ -56,7 +56,7 @@ describe("a compose file's service for the API", () => {
     assert.equal(image("b:2"), "b:2");
   });
 
-  it("sends a credential spec, for the API to refuse", () => {
+  it("sends a credential spec, for the API to reject", () => {
     const { services, configs } = specs(
       "services: {web: {image: a, credential_spec: {config: c}}}\nconfigs: {c: {content: x}}",
     );

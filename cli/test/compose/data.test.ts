@@ -10,7 +10,7 @@ import { loadStack } from "../../src/compose/load.ts";
 import { type ClusterPaths, type DeployedMount, volumeName } from "../../src/compose/paths/known.ts";
 import { type Place, type PlaceOptions, placePaths } from "../../src/compose/paths/places.ts";
 
-describe("the paths of a stack, from one deployment to the next", () => {
+describe("bind-mounted paths across deployments", () => {
   let root: string;
   let Memory: StackMemory;
   let cluster: ClusterPaths;
@@ -44,7 +44,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
       execFileSync("git", args, { cwd: dir });
     return dir;
   }
-  /** Places the paths, and makes the cluster remember them. Returns them as they are shown, with the trees that are sent. */
+  /** Resolves the paths and records them in the fake cluster. Returns them by portable path, with the uploaded trees. */
   function deploy(
     dir: string,
     volumes: string,
@@ -84,7 +84,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
   }
   const long = (source: string, more: string) => `{type: bind, source: ${source}, target: /t, ${more}}`;
 
-  it("are data by what is in them, by git, or because the file says so", () => {
+  it("are classified as data by content, by git, or by declaration", () => {
     const dir = inGit(
       folder("p", { ".gitignore": "*.jpg", "kept/.gitkeep": "", "kept/a.jpg": "a", "src/a": "a" }),
     );
@@ -100,7 +100,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     assert.throws(() => deploy(dir, "./pg:/p", { overwrite: ["pg"] }), /no deployment overwrites/);
   });
 
-  it("are not read if they are not to be sent, or belong to another service", () => {
+  it("are not read if their upload is disabled, or they belong to another service", () => {
     const dir = folder("p", { "pg/large": Buffer.alloc(17 << 20) });
     assert.throws(() => deploy(dir, "./pg:/p"), /too large.*x-creel-send: false/);
     assert.deepEqual(deploy(dir, "./pg:/p", { keys: ["b"] }), {});
@@ -108,7 +108,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     assert.match(deploy(dir, "./pg:/p")["./pg"]!.notices[0]!.Text, /files of this machine are not sent/);
   });
 
-  it("lose only the files that git had, and keep the database among source", () => {
+  it("delete only git-tracked files, and retain a database among source files", () => {
     const ignore = { ".gitignore": "*.jpg\n*.db" };
     deploy(
       inGit(folder("p", { ...ignore, "app/a": "1", "app/old": "1", "app/x.jpg": "x", "app/app.db": "1" })),
@@ -123,7 +123,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     );
   });
 
-  it("keep a file that git did not have, until a later deployment asks to delete it", () => {
+  it("retain an untracked file until a later deployment requests its deletion", () => {
     deploy(folder("p", { "app/a": "1", "app/lib/old": "1" }), "./app:/a");
     const dir = folder("q", { "app/a": "2" });
     const { tree, notices } = deploy(dir, "./app:/a")["./app"]!;
@@ -134,7 +134,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     assert.deepEqual(deploy(dir, "./app:/a")["./app"]!.notices, []);
   });
 
-  it("lose the old name of a renamed directory without git, except for files that were not sent again", () => {
+  it("delete the old copy of an untracked renamed directory, except files that were not uploaded again", () => {
     deploy(folder("p", { "app/old/a": "1", "app/old/sub/b": "2" }), "./app:/a");
     const files = { "app/new/a": "1", "app/new/sub/b": "2", "app/new/c": "3" };
     const renamed = deploy(folder("q", files), "./app:/a")["./app"]!;
@@ -206,7 +206,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     );
   });
 
-  it("share a writable file with the writable folder around it", () => {
+  it("share a writable file with its writable parent directory", () => {
     const places = deploy(folder("p", { "app/users.yml": "1" }), "./app/users.yml:/u", {}, "./app:/app");
     const { Volume, Subpath } = places["./app/users.yml"]?.record ?? {};
     assert.deepEqual([Volume, Subpath], [places["./app"]?.record.Volume, "content/users.yml"]);
@@ -223,13 +223,13 @@ describe("the paths of a stack, from one deployment to the next", () => {
     assert.equal(deploy(dir, "./a.conf:/t", { resetPath: ["a.conf"] })["./a.conf"]?.record.Kind, "mixed");
   });
 
-  it("stay configuration when a folder around them becomes data", () => {
+  it("stay configuration when a parent directory becomes data", () => {
     deploy(folder("p", { "data/conf/a": "1" }), "./data/conf:/c:ro");
     const { kind, record } = deploy(folder("q"), "./data/conf:/c:ro", {}, "./data:/d")["./data/conf"]!;
     assert.deepEqual([kind, record.Kind, record.Volume], ["sent", "configuration", undefined]);
   });
 
-  it("are found where release 0.3.0 has put them, which kept no record", () => {
+  it("are found in the unrecorded locations of release 0.3.0", () => {
     cluster.Volumes = [volumeName("s", "./data"), volumeName("s", "./app.db", true)];
     mounts = [{ Type: "bind", Source: "/srv/shop/rows", Target: "/r" }];
     const dir = folder("p", { "data/up/a": "laptop", "app.db": "laptop", "rows/a": "laptop" });
@@ -247,7 +247,7 @@ describe("the paths of a stack, from one deployment to the next", () => {
     );
   });
 
-  it("on a node are kept to it, and created there if the file asks for that", () => {
+  it("on a node are pinned to it, and created there if the compose file requests it", () => {
     const dir = folder("p");
     cluster.Nodes[1]!.Paths = [dir, "/srv/data", "/srv/conf"];
     const places = deploy(

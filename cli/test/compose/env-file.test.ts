@@ -29,7 +29,7 @@ describe("env files", () => {
   for (const [text, expected] of cases)
     it(JSON.stringify(text), () => assert.deepEqual(parse(text), expected));
 
-  it("warns of a value that loses a part to a variable that is not set", () => {
+  it("warns if a value references an unset variable", () => {
     const problems = new Problems();
     const found = parseEnvFile("t.env", "A='pa$word9'\nB=pa$word9\nC=${NONE:-}", () => undefined, problems);
     assert.deepEqual([...found.values()], ["pa$word9", "pa", ""]);
@@ -40,7 +40,7 @@ describe("env files", () => {
     );
   });
 
-  it("names the line of a mistake", () => {
+  it("reports the line of an error", () => {
     assert.throws(() => parse('A="1\n2"\nB="unclosed\nC=1'), /t\.env:3:1: B: a " is not closed/);
     assert.throws(() => parse("A=1\nA B=1"), /t\.env:2:1: "A B=1" is not NAME=value/);
     assert.throws(() => parse("A=${bad"), /invalid value: a } is missing/);

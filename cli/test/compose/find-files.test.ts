@@ -24,7 +24,7 @@ describe("the files of a project", () => {
     return { ...found, image: model.services.a?.image };
   }
 
-  it("include an override file of any spelling, and name the one that is passed over", () => {
+  it("include an override file of any spelling, and warn about the ignored one", () => {
     const other = open({ "compose.yaml": FILE, "compose.override.yml": "services: {a: {image: other}}" });
     assert.deepEqual([other.image, other.warnings], ["other", []]);
     const both = open({ "compose.override.yaml": "services: {a: {image: same}}" });
@@ -40,7 +40,7 @@ describe("the files of a project", () => {
     assert.throws(() => open({}, { COMPOSE_ENV_FILES: "three" }), /three: no such file or directory/);
   });
 
-  it("are looked for in --project-directory, which has the variables and is the base of paths", () => {
+  it("are found in --project-directory, which is also the base for .env and paths", () => {
     open({ "compose.yaml": FILE, ".env": "A=here", "app/compose.yaml": FILE, "app/.env": "B=there" });
     for (const file of [undefined, ["compose.yaml"]]) {
       const found = findFiles({ file, projectDirectory: "app" }, { env: {}, folder });
@@ -49,7 +49,7 @@ describe("the files of a project", () => {
     }
   });
 
-  it("do not include the .env of a folder below the project, which is said", () => {
+  it("exclude a subdirectory's .env, with a warning", () => {
     assert.deepEqual(open({ "compose.yaml": FILE, ".env": "", "part/.env": "A=part" }).warnings, []);
     assert.match(
       findFiles({}, { env: {}, folder: join(folder, "part") }).warnings.join(),

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { load, one } from "./support.ts";
 
-describe("files that docker compose takes", () => {
+describe("files that docker compose accepts", () => {
   const containerOf = (text: string) => stackSpecs("s", one(text)).services[0]?.TaskTemplate.ContainerSpec;
 
   it("refer to an external secret or config by its key", () => {
@@ -31,7 +31,7 @@ configs: {conf: {external: true}}`);
     ]);
   });
 
-  it("need the env_file only of the services that are asked for", () => {
+  it("need the env_file only of the selected services", () => {
     const files = { "a.yaml": "services: {a: {image: x}, b: {image: x, env_file: absent.env}}" };
     assert.ok(load(files, {}, { services: ["a"] }).model.services.a);
     assert.throws(() => load(files, {}, { services: ["b"] }), /absent\.env: no such file or directory/);

@@ -34,7 +34,7 @@ describe("a compose file", () => {
     assert.deepEqual(web("tmpfs: /run").tmpfs, ["/run"]);
   });
 
-  it("is told where a required key has a wrong value", () => {
+  it("reports the position of a required key with an invalid value", () => {
     for (const [lines, key] of [
       ["env_file: [{path: {}}]", "env_file[0].path"],
       ["volumes: [{type: volume, target: 5}]", "volumes[0].target"],
@@ -46,7 +46,7 @@ describe("a compose file", () => {
       );
   });
 
-  it("may have services that only want each other started", () => {
+  it("may have cyclic service_started dependencies", () => {
     const { warnings } = one("services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}");
     assert.match(
       warnings.join("\n"),
@@ -66,7 +66,7 @@ secrets: {s: {external: true}}`,
     );
   });
 
-  it("is read in every encoding that names itself, and with any line ends", () => {
+  it("is read in every self-identifying encoding, and with any line endings", () => {
     const text = `${service('labels: {greeting: "Grüße"}')}\n    env_file: e.env\n`;
     const env = "NAME=Zoë\nB=2\n";
     const utf16 = (each: string) => Buffer.from(`\uFEFF${each}`, "utf16le");
@@ -83,7 +83,7 @@ secrets: {s: {external: true}}`,
     }
   });
 
-  it("is refused, by line, if it is not text or has spaces that YAML does not know", () => {
+  it("is rejected, with the line, if it is binary or has invalid whitespace", () => {
     const latin1 = (text: string) => Buffer.from(text, "latin1");
     const files = {
       "a.yaml": latin1(service("labels: {a: Grüße}")),
@@ -191,7 +191,7 @@ services:
     );
   });
 
-  it("takes cycles and modes that name unknown services, as earlier releases did, and warns by line", () => {
+  it("accepts cycles and modes that name unknown services, as earlier releases did, with warnings", () => {
     const { warnings, model } = one(`services:
   a: {image: a, depends_on: {b: {condition: service_healthy}}}
   b: {image: a, network_mode: "service:a"}
@@ -212,7 +212,7 @@ services:
     assert.deepEqual(waits, [[], ["a"], [], []]);
   });
 
-  it("takes any value for the keys that 0.2.0 ignored, and warns of a malformed one by line", () => {
+  it("accepts any value for the keys that 0.2.0 ignored, and warns about malformed ones", () => {
     const keys =
       `annotations attach blkio_config build cgroup cgroup_parent cgroupns_mode container_name cpu_count cpu_percent cpu_period
       cpu_rt_period cpu_rt_runtime depends_on develop device_cgroup_rules domainname expose external_links gpus links mac_address
@@ -239,7 +239,7 @@ services:
     ]);
   });
 
-  it("refuses a malformed build that is needed", () => {
+  it("rejects a malformed build that is needed", () => {
     const error = /a\.yaml:1:\d+: services\.a\.build\.targt: unknown key/;
     assert.match(wrong("services: {a: {build: {targt: x}}}"), error);
     assert.throws(
@@ -272,7 +272,7 @@ configs: {c: {content: "level=$LEVEL"}}`,
   });
 });
 
-describe("a compose file with mistakes", () => {
+describe("an invalid compose file", () => {
   const cases: [string, string, RegExp][] = [
     [
       "a key",
@@ -383,7 +383,7 @@ describe("a compose file with mistakes", () => {
     ["extends in a ring", "services: {a: {extends: b}, b: {extends: a}}", /a extends itself/],
   ];
   for (const [what, text, expected] of cases) {
-    it(`says where ${what} is wrong`, () => assert.match(wrong(text), expected));
+    it(`reports the error's position: ${what}`, () => assert.match(wrong(text), expected));
   }
 
   it("reports all errors at once, sorted", () => {

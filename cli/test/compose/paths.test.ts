@@ -66,7 +66,7 @@ describe("a compose file for one machine", () => {
     ].join(", ");
   }
 
-  it("has its paths mounted, sent or created", () => {
+  it("has its paths mounted, uploaded or created", () => {
     write({ "conf/a": "a", "empty/.gitkeep": "", "app.db": "rows" });
     assert.equal(mounted("./conf:/c", { nodes: [["conf"], ["conf"]] }), "bind ./conf /c");
     assert.equal(mounted("./conf:/c", { nodes: [[], ["conf"]] }), "bind ./conf /c, node.id==n1");
@@ -78,7 +78,7 @@ describe("a compose file for one machine", () => {
     assert.equal(mounted("/etc/passwd:/p, /run/x.sock:/s"), "volume s_etc-passwd /p, bind /run/x.sock /s");
   });
 
-  it("finds its data where it is, whatever the client has now", () => {
+  it("finds its existing data regardless of the client's files", () => {
     const volume = deployed("a: {image: a, volumes: [./data:/d]}").a!.Spec.TaskTemplate.ContainerSpec
       .Mounts![0]!.Source!;
     write({ "data/laptop.db": "rows" });
@@ -94,7 +94,7 @@ describe("a compose file for one machine", () => {
     assert.equal(mounted("./rows:/d", { mounts: bind("/srv/shop/rows") }), "bind /srv/shop/rows /d");
   });
 
-  it("shows a service the folders below its own that others write to", () => {
+  it("mounts nested directories that other services write to", () => {
     const { a, b } = deployed(
       "a: {image: a, volumes: [./data/db:/d]}, b: {image: b, volumes: [./data:/all]}",
     );
@@ -115,7 +115,7 @@ describe("a compose file for one machine", () => {
     );
   });
 
-  it("sends the same for the same content, without what is mounted over", () => {
+  it("uploads identical data for identical content, excluding shadowed paths", () => {
     const parts = () =>
       deployed("a: {image: a, volumes: [./app:/app:ro, /app/modules]}").a!.Spec.TaskTemplate.ContainerSpec
         .SentFiles![0]!.Parts;
@@ -128,7 +128,7 @@ describe("a compose file for one machine", () => {
     assert.notDeepEqual(parts(), first);
   });
 
-  it("has jobs where services run once, but not where a server is not to be restarted", () => {
+  it("treats one-off services as jobs, but not servers without restarts", () => {
     const all =
       deployed(`awaited: {image: a}, alone: {image: a, restart: "no"}, nightly: {image: a, labels: [creel.schedule=@daily]},
       server: {image: a, restart: "no", ports: ["80"]}, needed: {image: a, restart: "no"}, worker: {image: a, restart: on-failure},

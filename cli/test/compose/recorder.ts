@@ -19,7 +19,7 @@ export class Recorder {
   private constructor(socket: string) {
     this.socket = socket;
     this.#server = createServer((request, response) => {
-      void this.#answer(request).then(([status, body]) => {
+      void this.#respond(request).then(([status, body]) => {
         response.writeHead(status, {
           "Content-Type": "application/json",
           "Api-Version": "1.51",
@@ -49,7 +49,7 @@ export class Recorder {
     this.#server.closeAllConnections();
   }
 
-  async #answer(request: IncomingMessage): Promise<[number, unknown]> {
+  async #respond(request: IncomingMessage): Promise<[number, unknown]> {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk as Buffer);
     const url = new URL(request.url!, "http://x");

@@ -1,6 +1,6 @@
 import { type LoadedStack, type LoadOptions, loadStack } from "../../src/compose/load.ts";
 
-/** Loads a stack of files that exist only here: by name, in the folder /stack. */
+/** Loads a stack from in-memory files in the directory /stack. */
 export function load(
   files: Record<string, string | Buffer>,
   env: Record<string, string> = {},
@@ -15,11 +15,11 @@ export function load(
   return loadStack(paths, { read, env, folder: "/stack" }, o);
 }
 
-/** One file of these services. */
+/** Loads a stack from a single compose file. */
 export const one = (text: string, env: Record<string, string> = {}, more: Record<string, string> = {}) =>
   load({ "a.yaml": text, ...more }, env);
 
-/** What is said to be wrong. */
+/** The error message from loading a compose file, or "nothing". */
 export function wrong(
   text: string,
   env: Record<string, string> = {},

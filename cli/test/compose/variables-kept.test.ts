@@ -4,7 +4,7 @@ import { load, one } from "./support.ts";
 
 const variable = (inner: string) => `\${${inner}}`;
 
-describe("compose files whose variables are not replaced", () => {
+describe("compose files loaded without interpolation", () => {
   const [port, data, count] = [
     `${variable("PORT:-8080")}:80`,
     `${variable("DATA:-./d")}:/d`,
@@ -19,7 +19,7 @@ describe("compose files whose variables are not replaced", () => {
     mem_swappiness: "$N"
     deploy: {replicas: "${count}"}`;
 
-  it("keep them in ports, mounts and numbers, also through a merge", () => {
+  it("keep variables in ports, mounts and numbers, even through a merge", () => {
     const files = { "a.yaml": text, "b.yaml": 'services: {web: {ports: ["$MORE"]}}' };
     const { web } = JSON.parse(render(load(files, {}, { raw: true }).model, true, "json")).services;
     assert.deepEqual(web.ports, [
@@ -30,14 +30,14 @@ describe("compose files whose variables are not replaced", () => {
     assert.deepEqual([web.volumes, web.deploy.replicas, web.mem_swappiness], [[data], count, "$N"]);
   });
 
-  it("are still refused for a value without a variable", () => {
+  it("are still rejected for an invalid literal value", () => {
     assert.throws(
       () => load({ "a.yaml": text.replace("90:90", "x") }, {}, { raw: true }),
       /"x" is not a port/,
     );
   });
 
-  it("list each of them once", () => {
+  it("list each variable once", () => {
     const uses = [...load({ "a.yaml": text }, {}, { raw: true }).variables.values()];
     assert.deepEqual(
       uses.map((use) => Object.values(use).join("|")),
@@ -54,7 +54,7 @@ describe("compose files whose variables are not replaced", () => {
   });
 });
 
-describe("what docker compose refuses, and earlier releases took", () => {
+describe("input that docker compose rejects but earlier releases accepted", () => {
   it("gets a warning", () => {
     const { warnings } = one(`services:
   a: {image: a, container_name: x, healthcheck: {test: check, start_interval: 1s}}

@@ -39,7 +39,7 @@ describe("variables", () => {
     [`${"${NO:-".repeat(20)}x${"}".repeat(20)}`, /nested deeper/],
   ];
   for (const [text, expected] of failures)
-    it(`refuses ${text.slice(0, 20)}`, () => {
+    it(`rejects ${text.slice(0, 20)}`, () => {
       const found = put(text);
       assert.ok(typeof found === "object", String(found));
       assert.match(found.why, expected);

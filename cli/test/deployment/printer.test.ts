@@ -39,7 +39,7 @@ describe("the progress of a deployment in a log", () => {
     return lines;
   }
 
-  it("has only milestones if no wait lasts", () => {
+  it("has only milestones if all waits are short", () => {
     assert.deepEqual(everyday(), ["web: ready", PROBATION]);
   });
 
@@ -72,7 +72,7 @@ describe("the progress of a deployment in a log", () => {
     );
   });
 
-  it("reports a crash loop, in which no state lasts", () => {
+  it("reports a crash loop, in which the state keeps changing", () => {
     const { lines, wait } = setUp();
     for (let i = 0; i < 14; i++) wait(5, i % 2 ? "starting" : "restart-delay");
     assert.deepEqual(lines, ["web: 0 of 1 task running; restart-delay (1m0s so far)"]);

@@ -111,7 +111,7 @@ describe("the end of a deployment's output", () => {
   });
 });
 
-describe("what runs after a failure", () => {
+describe("the summary of running versions after a failure", () => {
   type Tasks = [createdAt: number, isUpToDate: boolean][];
   const rolledBackAt = (seconds: number) =>
     site({}, { UpdateStatus: { State: "rollback_completed", StartedAt: time(seconds) } });

@@ -54,7 +54,7 @@ describe("environments", () => {
     assert.match(warnings.join(), /environment production gets values from it/);
   });
 
-  it("are not those of a project further down, nor in a compose file of that name", () => {
+  it("do not apply to a nested project, and are not read from a compose file named creel.yaml", () => {
     write({ "example/compose.yaml": "services: {}", "src/main.c": "" });
     assert.equal(findEnvironments(join(folder, "example")), undefined);
     assert.equal(findEnvironments(join(folder, "src"))?.size, 2);
@@ -66,7 +66,7 @@ describe("environments", () => {
     );
   });
 
-  it("are not overlooked for a slip in the first key or the file's name", () => {
+  it("are detected despite a typo in the top-level key or the file name", () => {
     write({ "creel.yaml": FILE.replace("environments", "enviroments") });
     assert.throws(() => findEnvironments(folder), /did you mean environments/);
     rmSync(join(folder, "creel.yaml"));
@@ -74,7 +74,7 @@ describe("environments", () => {
     assert.throws(() => findEnvironments(folder), /rename it to creel.yaml/);
   });
 
-  it("have their mistakes reported by line", () => {
+  it("report errors by line", () => {
     const parse = (text: string) => () => parseEnvironments(`environments:\n${text}`, folder);
     assert.throws(parse("  a: {stack: a, files: a, profile: b}"), /creel.yaml:2:27: .*did you mean profiles/);
     assert.throws(parse("  a: {files: a}"), /stack is missing/);
@@ -88,7 +88,7 @@ describe("environments", () => {
     assert.throws(() => environmentNamed("stagin", folder), /did you mean staging/);
   });
 
-  it("give CI a document also if a preview fails before anything is done", () => {
+  it("print a JSON result for CI even if a preview fails early", () => {
     const env = { ...process.env, DOCKER_CONFIG: folder, CREEL_HOST: `unix://${folder}/none.sock` };
     const failure = (...command: string[]): string => {
       const args = [...command, "--preview", "a", "--json"];

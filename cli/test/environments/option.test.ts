@@ -9,14 +9,14 @@ async function leavesOf(command: Command): Promise<Command[]> {
 }
 
 describe("the option --environment", () => {
-  it("is one of every command about a stack, or about one of its services, jobs or volumes", async () => {
+  it("exists on every command for a stack or its services, jobs or volumes", async () => {
     const isAboutStack = (command: Command) =>
       /^creel (up|down|stack|env|plan up|port-forward)\b/.test(fullName(command)) ||
       command.registeredArguments.some((each) => /^(stack|service|job|volume)\b/.test(each.name()));
     const without = (await leavesOf(makeProgram()))
       .filter(isAboutStack)
       .filter(({ options }) => !options.some(({ long }) => long === "--environment"));
-    // it is told its stack and its files
+    // This command takes its stack and files explicitly.
     assert.deepEqual(without.map(fullName), ["creel stack deploy"]);
   });
 });

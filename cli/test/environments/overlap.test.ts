@@ -17,7 +17,7 @@ const mounting = (...Mounts: Mounts): Use[] =>
   usesOf([{ TaskTemplate: { ContainerSpec: { Mounts } } }], new Map());
 const bind = (Source: string, ReadOnly = false): Use[] => mounting({ Type: "bind", Source, ReadOnly });
 
-describe("what two environments would both use", () => {
+describe("an overlap between two environments", () => {
   it("is a path that one writes to, or a part of it", () => {
     assert.deepEqual(overlap(bind("/srv/a/b", true), bind("/srv/a"), []), ["the path /srv/a/b"]);
     assert.deepEqual(overlap(bind("/srv"), bind("/srv/a", true), []), ["the path /srv"]);

@@ -89,7 +89,7 @@ describe("previews", () => {
     ]);
   });
 
-  it("sleep as a whole, and have names, volumes and images of their own", () => {
+  it("scale to zero together, and have their own names, volumes and images", () => {
     const model = load(`services:
   web:
     build: {context: ., tags: [acme/shop:next]}
@@ -120,7 +120,7 @@ networks: {default: {name: shop}}`);
     assert.deepEqual([model.volumes, model.networks], [{ data: {} }, { default: {} }]);
   });
 
-  it("refuse a creel.yaml in which they could meet an environment, or would have one host", () => {
+  it("reject a creel.yaml in which they could collide with an environment, or share a host", () => {
     const parse = (from: string, to: string) => () => parseEnvironments(FILE.replace(from, to), folder);
     assert.throws(
       parse("stack: shop,", "stack: shop-preview-a,"),

@@ -43,7 +43,7 @@ describe("a promotion", () => {
       "web.build.target",
     ]);
   });
-  it("leaves another program as the files name it", () => {
+  it("does not promote an image from a different repository", () => {
     const { named, warnings } = choose({ mail: { image: "postfix" } });
     assert.equal(named.size, 0);
     assert.match(warnings.join(), /staging does not run postfix:latest/);

@@ -21,7 +21,7 @@ describe("names in an environment", () => {
     { volumes: { db: { name: "test-db", external: true }, media: { external: true } } },
   );
 
-  it("mean its own objects", () => {
+  it("resolve to its own objects", () => {
     const names = ["uploads", "shop_uploads", "db", "test-db", "gone"].map((name) =>
       scope.resolve("volume", name, "change"),
     );
@@ -29,7 +29,7 @@ describe("names in an environment", () => {
     assert.equal(scope.resolve("volume", "dump", "create"), "shop_dump");
   });
 
-  it("are refused for what is another's or nobody's, whatever they begin with", () => {
+  it("are rejected for foreign or unowned objects, regardless of prefix", () => {
     for (const name of ["eu_data", "shop_eu_data", "dump", "/srv/prod", "/srv"])
       assert.throws(
         () => scope.resolve("volume", name, "use"),
@@ -38,7 +38,7 @@ describe("names in an environment", () => {
       );
   });
 
-  it("reach what is shared only to use it", () => {
+  it("allow using shared objects, but not changing them", () => {
     assert.equal(scope.resolve("volume", "media", "use"), "media");
     assert.throws(
       () => scope.resolve("volume", "media", "change"),

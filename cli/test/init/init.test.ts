@@ -42,7 +42,7 @@ describe("creel init", () => {
     loadEnvironment(environmentNamed(name, folder), { clusterValues: new Set(values) }, { env: {}, folder })
       .model;
 
-  it("says what production would lose, and what staging would get of production's", async () => {
+  it("warns about hosts that production would lose, and production settings that staging would inherit", async () => {
     write({
       "compose.yaml": `services:
   web: {image: x, env_file: .env, labels: {creel.http.hosts: "shop.example,www.shop.example", creel.http.port: "80"}}`,
@@ -54,7 +54,7 @@ describe("creel init", () => {
     assert.match(steps.join("\n"), /compose.prod.yaml is also used outside production/);
   });
 
-  it("makes a site of a Dockerfile, by its questions", async () => {
+  it("creates a site from a Dockerfile interactively", async () => {
     write(DOCKERFILE);
     const lines = [
       "",
@@ -168,7 +168,7 @@ secrets: {url: {file: url.txt}}`,
     assert.deepEqual(previewNamed("pr-1", folder).profiles, ["a"]);
   });
 
-  it("stops if the project would mean something else", async () => {
+  it("stops if the project would resolve differently", async () => {
     write({
       "compose.yaml": "include: [db/compose.yaml]",
       "db/compose.yaml": `services: {db: {image: "postgres:\${MAJOR:-17}"}}`,
@@ -227,7 +227,7 @@ secrets: {url: {file: url.txt}}`,
     }
   });
 
-  it("takes the route that the files have", async () => {
+  it("reuses an existing route", async () => {
     const site = (hosts: string) => `services: {web: {labels: {creel.http.hosts: "${hosts}"}}}`;
     write({ "compose.yaml": "services: {web: {image: x}}", "compose.prod.yaml": site("$HOST") });
     await assert.rejects(init({}), /--hostname: a value is required/);
@@ -258,7 +258,7 @@ secrets: {url: {file: url.txt}}`,
     for (const name of Object.keys(own)) assert.equal(readFileSync(join(folder, name), "utf8"), "mine");
   });
 
-  it("refuses what it cannot use, or would have to guess", async () => {
+  it("rejects invalid or ambiguous input", async () => {
     write({ "notes.txt": "" });
     await assert.rejects(init({}), /no Compose file or Dockerfile/);
     write({ "compose.yaml": "services: {a: {image: x}, b: {image: x}}" });
@@ -274,7 +274,7 @@ secrets: {url: {file: url.txt}}`,
       await assert.rejects(init(o), new RegExp(`--${Object.keys(o).at(-1)}: `));
   });
 
-  it("lets nothing that a branch's author chooses into a command, and gives previews only their own secret", async () => {
+  it("keeps branch-controlled text out of commands, and gives previews only their own secret", async () => {
     write(DOCKERFILE);
     const { files } = await init({ ...ALL, ci: "github" });
     const github = parse(files.get(".github/workflows/creel.yml") ?? "").jobs;
