@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { invalid } from "@creel/shared";
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import { placeholderFor } from "@creel/shared/env-placeholders";
-import { hiding } from "@creel/shared/kinds/stack-env";
+import { createRedactor } from "@creel/shared/kinds/stack-env";
 import { expandTemplate, type TemplateContext } from "@creel/shared/task-template";
 import { LOCAL_ADMIN } from "../src/access.ts";
 import type { ClusterView } from "../src/backend.ts";
@@ -57,7 +57,7 @@ describe("the values of creel env in a request", () => {
   it("are taken out of errors", async () => {
     const failing = valuesOf({ shop: "s3cret" }).hideInErrors(() => Promise.reject(invalid("bad s3cret")));
     await assert.rejects(failing, { code: "invalid_parameter", message: "bad <hidden>" });
-    const hide = hiding(["1", "hidden", 'a"b-c', "first line\nsecond line\n"]);
+    const hide = createRedactor(["1", "hidden", 'a"b-c', "first line\nsecond line\n"]);
     assert.equal(hide('1 hidden "a\\"b-c" second line'), '1 <hidden> "<hidden>" <hidden>');
   });
 });

@@ -27,7 +27,8 @@ export async function impliedEnvironment(
     const key = Object.keys(model?.[`${kind}s`] ?? {}).find(
       (each) => name === each || name.startsWith(`${each}.`),
     );
-    if (key === undefined || (await existsOnCurrentDaemon(context, command, kind, key, name))) return undefined;
+    if (key === undefined || (await existsOnCurrentDaemon(context, command, kind, key, name)))
+      return undefined;
   }
   return environment;
 }

@@ -7,7 +7,7 @@ import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
 import type { Finding } from "../src/commands/doctor/finding.ts";
 import { checkKernel, type Kernel } from "../src/commands/doctor/kernel.ts";
-import { examineByApi } from "../src/commands/doctor/remote.ts";
+import { checkViaApi } from "../src/commands/doctor/remote.ts";
 import { DaemonError } from "../src/error.ts";
 import type { Client } from "../src/rest/client.ts";
 
@@ -82,7 +82,7 @@ describe("doctor", () => {
     const statuses = { 0: "missing", 500: "missing", 403: "unknown", 404: "unknown", 501: "unknown" };
     for (const [code, expected] of Object.entries(statuses)) {
       const client = { call: () => Promise.reject(new DaemonError(Number(code), "no")) } as unknown as Client;
-      assert.equal(of(await examineByApi(client), "machine").status, expected, code);
+      assert.equal(of(await checkViaApi(client), "machine").status, expected, code);
     }
   });
   it("summarizes its results", () => {

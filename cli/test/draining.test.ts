@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import type { Node } from "@creel/shared/api/nodes";
 import { Command } from "commander";
 import type { Bind } from "../src/command.ts";
-import { carryOut } from "../src/commands/dashboard/actions.ts";
+import { applyAction } from "../src/commands/dashboard/actions.ts";
 import { update } from "../src/commands/node/nodes.ts";
 import type { Context } from "../src/context.ts";
-import { turnAwayBefore } from "../src/machines/balancers.ts";
+import { drainBehindBalancer } from "../src/machines/balancers.ts";
 import { waitUntilEmpty } from "../src/machines/draining.ts";
 import type { Client } from "../src/rest/client.ts";
 
@@ -69,7 +69,7 @@ describe("a drain by the client, behind a load balancer", () => {
     const manager = new Manager();
     let drainedAt = 0;
     const drain = async () => (drainedAt = manager.now);
-    await turnAwayBefore(manager.client, NODE, 1_000_000, () => {}, drain);
+    await drainBehindBalancer(manager.client, NODE, 1_000_000, () => {}, drain);
     assert.equal(drainedAt, 1_000_000);
     let pausedUntil = 0;
     for (const { from, until } of manager.pauses) {
@@ -82,7 +82,7 @@ describe("a drain by the client, behind a load balancer", () => {
 
   it("waits also in the dashboard, unless its plan is stale", async () => {
     const manager = new Manager();
-    const drain = (Version: number) => carryOut(manager.client, { Kind: "drain", ID: NODE.ID, Version });
+    const drain = (Version: number) => applyAction(manager.client, { Kind: "drain", ID: NODE.ID, Version });
     await assert.rejects(drain(0), /out of sequence/);
     assert.equal(manager.pauses.length, 0);
     await drain(1);

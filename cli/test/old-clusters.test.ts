@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import type { Node } from "@creel/shared/api/nodes";
 import { requireUpgradePath } from "../src/commands/cluster/upgrade.ts";
 import { planRemoval } from "../src/commands/stack/remove.ts";
-import { askForPaths } from "../src/commands/stack/up/inspect.ts";
+import { queryNodePaths } from "../src/commands/stack/up/inspect.ts";
 import type { Context } from "../src/context.ts";
 import { Client } from "../src/rest/client.ts";
 
@@ -24,7 +24,7 @@ describe("the client of an old cluster", () => {
     await once(server.listen(0, "127.0.0.1"), "listening");
     const client = new Client({ host: "127.0.0.1", port: (server.address() as AddressInfo).port });
     const stack = { model: { services: {} }, folder: "/shop", localPaths: new Map(), positions: new Map() };
-    return await askForPaths({ client } as Context, "shop", stack);
+    return await queryNodePaths({ client } as Context, "shop", stack);
   }
 
   it("says how to upgrade 0.2.0, which lacks the route", () => assert.rejects(deploy("0.2.0"), WAY_UP));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
 import { countText, failureText } from "../src/commands/service/progress.ts";
 import { followVerdicts } from "../src/live/verdicts.ts";
-import { lostTasks } from "../src/machines/services.ts";
+import { findRegression } from "../src/machines/services.ts";
 import type { Client } from "../src/rest/client.ts";
 
 const verdict = (more: Partial<ServiceVerdict> = {}): ServiceVerdict => ({
@@ -38,14 +38,14 @@ describe("following the managers' verdicts", () => {
   });
 
   it("stops an upgrade for a service that regressed, but not for one that was already broken", () => {
-    assert.equal(lostTasks([verdict()], [verdict()]), undefined);
+    assert.equal(findRegression([verdict()], [verdict()]), undefined);
     assert.match(
-      lostTasks([verdict()], [verdict({ State: "converging", Ready: 1 })])!,
+      findRegression([verdict()], [verdict({ State: "converging", Ready: 1 })])!,
       /has 1 of its 2 tasks/,
     );
-    assert.match(lostTasks([verdict()], [verdict({ State: "stuck" })])!, /has not converged again/);
+    assert.match(findRegression([verdict()], [verdict({ State: "stuck" })])!, /has not converged again/);
     const broken = verdict({ State: "stuck", Ready: 1 });
-    assert.equal(lostTasks([broken], [broken]), undefined);
+    assert.equal(findRegression([broken], [broken]), undefined);
   });
 });
 

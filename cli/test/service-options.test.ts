@@ -4,7 +4,7 @@ import { Command } from "commander";
 import { flagOf } from "../src/commands/service/option-flags.ts";
 import { stackSpecs } from "../src/compose/convert/stack.ts";
 import { IGNORED } from "../src/compose/read/service.ts";
-import { one } from "./compose/support.ts";
+import { loadOne } from "./compose/support.ts";
 
 const IN_COMPOSE = { flag: "true", bytes: "1m", text: "a", numbers: "0-1", devices: "[/dev/fuse]" };
 
@@ -12,7 +12,7 @@ describe("the table of a service's options", () => {
   for (const { name, type, composeKey, choice } of SERVICE_OPTIONS)
     it(`takes ${composeKey} from a compose file`, () => {
       assert.ok(!IGNORED.includes(composeKey), `remove ${composeKey} from IGNORED`);
-      const stack = one(
+      const stack = loadOne(
         `services: {web: {image: a, ${composeKey}: ${choice?.values[0] ?? IN_COMPOSE[type]}}}`,
       );
       assert.ok(stackSpecs("shop", stack).services[0]?.TaskTemplate.ContainerSpec[name]);

@@ -35,7 +35,7 @@ import { useDefaults } from "./container-defaults.ts";
 import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
 import { dataRootChanged, recordDataRoot, requireDataRoot } from "./data-root-disk.ts";
-import { machineExaminer } from "./doctor.ts";
+import { doctorRunner } from "./doctor.ts";
 import { EngineSupervisor } from "./engine-supervisor.ts";
 import { hostPaths } from "./host-paths.ts";
 import { startImageGc } from "./image-gc.ts";
@@ -200,7 +200,7 @@ export async function startDaemon(
       events,
       stackTags,
       measureOwnFiles: () => measureOwnFiles(config.dataRoot),
-      examineMachine: machineExaminer(config.dataRoot, () => cluster.local().state === "active"),
+      examineMachine: doctorRunner(config.dataRoot, () => cluster.local().state === "active"),
       facts,
       metrics,
       registry,

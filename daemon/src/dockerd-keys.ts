@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 /** Keys of dockerd's file that make no difference to creeld, with the reason. */
-export const WITHOUT_EFFECT: Record<string, string> = {
+export const IGNORED_DOCKERD_KEYS: Record<string, string> = {
   "api-cors-header": "the API never sends CORS headers",
   builder: "build-cache-size limits the cache, and allow-insecure-builds grants entitlements",
   containerd: "Creel does not use containerd",
@@ -32,7 +32,7 @@ export const WITHOUT_EFFECT: Record<string, string> = {
 };
 
 /** Keys that affect container privileges or networking. Only the values in `fits` are accepted; `instead` is the advice. */
-export const REFUSED: Record<string, { fits: unknown[]; instead: string }> = {
+export const UNSUPPORTED_DOCKERD_KEYS: Record<string, { fits: unknown[]; instead: string }> = {
   "allow-direct-routing": { fits: [false], instead: "publish the containers' ports" },
   "allow-nondistributable-artifacts": { fits: [[]], instead: "remove it: such layers are never pushed" },
   bip6: { fits: [""], instead: "create a network with --ipv6" },
@@ -80,9 +80,9 @@ export interface DockerdKey {
 
 /** Looks up a key that creeld does not have. Undefined: dockerd does not have it either. */
 export function dockerdKey(name: string, value: unknown): DockerdKey | undefined {
-  const reason = WITHOUT_EFFECT[name];
+  const reason = IGNORED_DOCKERD_KEYS[name];
   if (reason !== undefined) return { refused: false, text: `${name} has no effect: ${reason}` };
-  const rule = REFUSED[name];
+  const rule = UNSUPPORTED_DOCKERD_KEYS[name];
   if (rule === undefined) return undefined;
   if (rule.fits.some((each) => isDeepStrictEqual(each, value))) return { refused: false, text: "" };
   return { refused: true, text: `${name} is a dockerd setting that Creel does not support: ${rule.instead}` };

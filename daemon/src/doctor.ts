@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60_000;
  * Returns a function that checks this machine for remote clients. It spawns `creel doctor`, where the checks live because they
  * must also work without creeld. Concurrent calls share one run.
  */
-export function machineExaminer(dataRoot: string, isActive: () => boolean): () => Promise<Finding[]> {
+export function doctorRunner(dataRoot: string, isActive: () => boolean): () => Promise<Finding[]> {
   let running: Promise<Finding[]> | undefined;
   const runDoctor = (): Promise<Finding[]> =>
     new Promise<string>((resolve, reject) => {

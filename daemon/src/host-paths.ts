@@ -8,7 +8,9 @@ const UNIX = "unix://";
 /** The node-specific paths that task specs can refer to. */
 export function hostPaths({ hosts, execRoot }: DaemonConfig): HostPaths {
   const unixSocket = hosts.find((host) => host.startsWith(UNIX))?.slice(UNIX.length);
-  const systemdSocket = hosts.some((host) => host.startsWith("fd://")) ? join(execRoot, "creel.sock") : undefined;
+  const systemdSocket = hosts.some((host) => host.startsWith("fd://"))
+    ? join(execRoot, "creel.sock")
+    : undefined;
   return {
     apiSocket: systemdSocket ?? (unixSocket && resolve(unixSocket)),
     isDisk: (path) => existsSync(path) && statSync(path).isBlockDevice(),

@@ -4,7 +4,7 @@ import { createServer as httpServer } from "node:http";
 import { createServer as http2Server } from "node:http2";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { ask } from "../src/proxy/ask.ts";
+import { sendHttpProbe } from "../src/proxy/ask.ts";
 
 describe("HTTP probes of a task", () => {
   const servers: Server[] = [];
@@ -17,7 +17,7 @@ describe("HTTP probes of a task", () => {
     return (server.address() as AddressInfo).port;
   }
   const askAt = (port: number, more: Partial<Check> = {}, timeoutMs = 10_000) =>
-    ask(
+    sendHttpProbe(
       "127.0.0.1",
       Check.fromPartial({ port, host: "shop.example", path: "/a", isRoute: true, ...more }),
       timeoutMs,

@@ -2,18 +2,18 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { askForNumber, numberIn } from "../src/usage/reported-number.ts";
+import { fetchCustomMetric, parseCustomMetric } from "../src/usage/reported-number.ts";
 
 describe("a task's custom autoscaling metric", () => {
   it("is the whole response body, or the sum of a Prometheus metric's samples", () => {
-    assert.equal(numberIn("42\n", undefined), 42);
+    assert.equal(parseCustomMetric("42\n", undefined), 42);
     for (const text of ["", "-1", "NaN", "0x10", "1e999", "4 2", "<html>"])
-      assert.equal(numberIn(text, undefined), undefined, text);
+      assert.equal(parseCustomMetric(text, undefined), undefined, text);
     const page =
       '# HELP jobs 9\njobs_total 1000\njobs{queue="a } b"} 3 1700000000\njobs{queue="c"} 1.5e1\r\nlost NaN\n';
-    assert.equal(numberIn(page, "jobs"), 18);
-    assert.equal(numberIn(page, "lost"), undefined);
-    assert.equal(numberIn(page, "job"), undefined);
+    assert.equal(parseCustomMetric(page, "jobs"), 18);
+    assert.equal(parseCustomMetric(page, "lost"), undefined);
+    assert.equal(parseCustomMetric(page, "job"), undefined);
   });
 
   it("is missing, with the reason, after any other response", async () => {
@@ -25,7 +25,7 @@ describe("a task's custom autoscaling metric", () => {
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
     const ask = async (path: string): Promise<string> =>
-      Object.values(await askForNumber("127.0.0.1", { port, path })).join();
+      Object.values(await fetchCustomMetric("127.0.0.1", { port, path })).join();
     try {
       assert.equal(await ask("/queue"), "7");
       assert.match(await ask("/moved"), /with status 302$/);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { type EngineClient, TASK_LABEL } from "@creel/worker";
-import { whichRun } from "../src/proxy/local-tasks.ts";
+import { filterRunningTasks } from "../src/proxy/local-tasks.ts";
 
 describe("the tasks that a node confirms as running", () => {
   it("exclude a task whose exit the engine has not noticed yet", async () => {
@@ -11,6 +11,6 @@ describe("the tasks that a node confirms as running", () => {
       state: { pid },
     }));
     const engine = { containers: { list: async () => ({ containers }) } } as unknown as EngineClient;
-    assert.deepEqual(await whichRun(["alive", "ended", "unknown"], engine), ["alive"]);
+    assert.deepEqual(await filterRunningTasks(["alive", "ended", "unknown"], engine), ["alive"]);
   });
 });

@@ -1,5 +1,5 @@
 import type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
-import type { ManagerFeature, ManagerParts } from "./feature.ts";
+import type { ManagerContext, ManagerFeature } from "./feature.ts";
 import { alerts } from "./features/alerts/feature.ts";
 import { backups } from "./features/backups/feature.ts";
 import { paths } from "./features/connectivity/feature.ts";
@@ -56,16 +56,16 @@ const BY_NAME = {
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);
 
 /** Each feature's interface to the REST API, by feature name. Private members are omitted so that the API can wrap it. */
-export type Served = {
+export type FeatureApis = {
   [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T }
     ? Pick<T, keyof T>
     : undefined;
 };
 
 /** Starts the features on a manager. */
-export function serveFeatures(parts: ManagerParts & ManagerDependencies): Served {
+export function serveFeatures(parts: ManagerContext & ManagerDependencies): FeatureApis {
   const all = Object.entries<ManagerFeature<ManagerDependencies>>(BY_NAME);
   return Object.fromEntries(
     all.map(([name, feature]) => [name, feature.serve?.({ ...parts, explainers: FEATURES })]),
-  ) as Served;
+  ) as FeatureApis;
 }

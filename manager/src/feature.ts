@@ -24,13 +24,13 @@ export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSo
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];
   /** Creates the feature's controllers, by name. Called for each leadership term. */
-  controllers?(parts: ManagerParts & Needs): Record<string, Controller>;
+  controllers?(parts: ManagerContext & Needs): Record<string, Controller>;
   /** For `creel why route`. */
   explainHost?(view: StoreView, host: string, now: Millis): HostExplanation | undefined;
   /** The route changes to show in a plan. */
   routeChanges?(before: StoreView, after: StoreView): Plan["routes"];
   /** Creates the object that serves the feature's REST API on each manager. */
-  serve?(parts: ManagerParts & Needs & HostExplainers): object;
+  serve?(parts: ManagerContext & Needs & HostExplainers): object;
 }
 
 /** A feature's explanation of a host name's state. */
@@ -48,7 +48,7 @@ export interface LoopOptions {
 }
 
 /** The manager's components that are available to features. */
-export interface ManagerParts {
+export interface ManagerContext {
   replica: Replica;
   raft: RaftServer;
   monitor: Monitor;
@@ -59,7 +59,7 @@ export interface ManagerParts {
   /** Whether the cluster had no leader between this manager's start and its election. */
   leadsAfterOutage(): boolean;
   /** Runs the loops on a fork of the store. */
-  rehearse(store: Store): Rehearsal;
+  rehearse(store: Store): ClusterSimulation;
   control(request: ControlRequest): Promise<ControlReply>;
   /** The leader comes first. */
   managers(): { addr: string }[];
@@ -72,7 +72,7 @@ export interface ManagerParts {
 }
 
 /** A simulated cluster. */
-export interface Rehearsal {
+export interface ClusterSimulation {
   readonly view: StoreView;
   apply(actions: Action[]): unknown;
   /** Runs the loops until only work that has to wait remains. */

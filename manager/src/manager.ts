@@ -5,7 +5,7 @@ import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
-import { FEATURES, RoutingTable, type Served, serveFeatures } from "./all-features.ts";
+import { FEATURES, type FeatureApis, RoutingTable, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./cluster/ca/service.ts";
 import { ImageNodes } from "./cluster/grpc/image-nodes.ts";
 import { addServices } from "./cluster/grpc/services.ts";
@@ -26,7 +26,7 @@ import { Monitor } from "./diagnostics/status/monitor.ts";
 import { withStatus } from "./diagnostics/status/why.ts";
 import { why } from "./diagnostics/why/why.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
-import type { ManagerParts } from "./feature.ts";
+import type { ManagerContext } from "./feature.ts";
 import { Orchestrator } from "./orchestration/orchestrator.ts";
 import { DryRun } from "./orchestration/plan/dry-run.ts";
 import { ChangePlan } from "./orchestration/plan/plan.ts";
@@ -74,7 +74,7 @@ export class Manager {
   /** Reports the cluster's health. */
   readonly monitor: Monitor;
   /** The features' interfaces to the REST API. */
-  readonly features: Served;
+  readonly features: FeatureApis;
   readonly #options: ManagerOptions;
   readonly #raft: RaftServer;
   readonly #replica: Replica;
@@ -116,7 +116,7 @@ export class Manager {
     this.#replica = replica;
     this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, clock, sources: FEATURES });
     this.#control = new Control({ ...common, peers });
-    const context: ManagerParts & ManagerDependencies = {
+    const context: ManagerContext & ManagerDependencies = {
       ...common,
       ...dependencies,
       raft,
@@ -132,7 +132,12 @@ export class Manager {
     };
     this.features = serveFeatures(context);
     this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
-    this.#clockWatch = new ClockWatch({ replica, clock, logger, setWorking: this.#setLeaderComponentsRunning.bind(this) });
+    this.#clockWatch = new ClockWatch({
+      replica,
+      clock,
+      logger,
+      setWorking: this.#setLeaderComponentsRunning.bind(this),
+    });
     this.#orchestrator = new Orchestrator({
       ...common,
       hasClockJumped: () => this.#clockWatch.hasJumped,

@@ -1,4 +1,4 @@
-export type { Served } from "./all-features.ts";
+export type { FeatureApis } from "./all-features.ts";
 export { announce, serveAnnouncements } from "./cluster/announcements.ts";
 export { isValidAt } from "./cluster/ca/expired.ts";
 export {
@@ -19,7 +19,7 @@ export type { Monitor } from "./diagnostics/status/monitor.ts";
 export { summariesOf } from "./diagnostics/status/summaries.ts";
 export { backupStatus, describeVolumes } from "./features/backups/describe.ts";
 export type { PlannedMigration } from "./features/docker/admin.ts";
-export type { Draft as MigrationDraft } from "./features/docker/plan/draft.ts";
+export type { MigrationDraft } from "./features/docker/plan/draft.ts";
 export { listRoutes } from "./features/sites/list.ts";
 export { usersAddress } from "./features/users/admin.ts";
 export { apiCertificate } from "./features/users/certificates.ts";

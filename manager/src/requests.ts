@@ -177,7 +177,10 @@ function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {
 }
 
 /** Rejects a request that some nodes do not support, and object writes that fail their feature's validation. */
-function checkSupported(request: ControlRequest, { view, clock }: Pick<RequestContext, "view" | "clock">): void {
+function checkSupported(
+  request: ControlRequest,
+  { view, clock }: Pick<RequestContext, "view" | "clock">,
+): void {
   checkOldNodes(request, view);
   const needs = handlerOf(request)?.needs;
   if (needs) requireFeatures([needs], view.nodes());

@@ -2,7 +2,7 @@ export type { NodeCheck, PathCheck } from "./api/nodes.ts";
 export type { PlannedAction } from "./api/plan.ts";
 export { Backoff, backoff, retryOutOfSequence } from "./async/backoff.ts";
 export { Semaphore } from "./async/semaphore.ts";
-export { inTurn } from "./async/slices.ts";
+export { runTimeSliced } from "./async/slices.ts";
 export { replyTimeout } from "./async/timeout.ts";
 export { withTimeout } from "./async/with-timeout.ts";
 export { loopFailureText } from "./diagnostics/loop-failure.ts";

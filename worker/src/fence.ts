@@ -71,7 +71,9 @@ export class Fence {
       .filter(({ nodes }) => isLost(managers) && isLost(nodes))
       .map(({ serviceId }) => serviceId);
     // no need to fence again if the session reconnected despite the partition: it delivers every change
-    const toFence = partitioned.filter((id) => !this.#fenced.has(id) && !(session.connected && this.#partitioned.has(id)));
+    const toFence = partitioned.filter(
+      (id) => !this.#fenced.has(id) && !(session.connected && this.#partitioned.has(id)),
+    );
     if (toFence.length > 0 && !signal.aborted) {
       logger.warn({ services: toFence }, "this node is cut off, and closes the addresses of primaries");
       try {

@@ -12,10 +12,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OfferLog, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { LogFolder } from "../src/volumes/continuous/log-folder.ts";
-import { changesFor, postgres, type State } from "../src/volumes/continuous/postgres.ts";
-import { gather, piecesFor } from "../src/volumes/continuous/replay.ts";
-import { retainSpans } from "../src/volumes/log-pieces.ts";
+import { WalDirectory } from "../src/volumes/continuous/log-folder.ts";
+import { postgres, reconcileStatements, type State } from "../src/volumes/continuous/postgres.ts";
+import { assembleWal, selectWalRanges } from "../src/volumes/continuous/replay.ts";
+import { retainRecoveryWindows } from "../src/volumes/log-pieces.ts";
 
 const DAY = 86_400_000;
 const T = 1_800_000_000_000;
@@ -61,7 +61,7 @@ describe("continuous backups on a node", () => {
       piece("x0", 0, 10, DAY),
     ];
     const kept = (last: number, daily: number, spared: string[] = []) => {
-      const { bases, expired } = retainSpans(snapshots, pieces, {
+      const { bases, expired } = retainRecoveryWindows(snapshots, pieces, {
         keep: { last, daily, weekly: 0, monthly: 0 },
         spared,
         now: 20 * DAY,
@@ -82,7 +82,7 @@ describe("continuous backups on a node", () => {
       piece("a4", 400, 500, T + 3 * DAY),
     ];
     const ids = (time: number, to = 300) =>
-      piecesFor(all, { chainId: "a", start: 110, end: 120 }, Replay.fromPartial({ time, to })).map(
+      selectWalRanges(all, { chainId: "a", start: 110, end: 120 }, Replay.fromPartial({ time, to })).map(
         ({ id }) => id,
       );
     assert.deepEqual([ids(0), ids(T + 1), ids(T + DAY)], [["a1", "a2"], ["a1"], ["a1", "a2"]]);
@@ -96,7 +96,7 @@ describe("continuous backups on a node", () => {
       clusterId: "c",
       writer: "",
     };
-    const folder = LogFolder.create(join(dir, "a"), owner, 1100, "x");
+    const folder = WalDirectory.create(join(dir, "a"), owner, 1100, "x");
     folder.beginSession();
     const [first = "", second = ""] = [1024, 2048].map((at) => postgres.fileAt(layout, at));
     assert.deepEqual(readdirSync(folder.log), [`${first}.partial`]);
@@ -116,7 +116,7 @@ describe("continuous backups on a node", () => {
     const pieces = [{ ...folder.stage(), id: "p", folder: folder.outgoing }];
     const log = join(dir, "log");
     assert.equal(
-      gather(
+      assembleWal(
         postgres,
         layout,
         { base: { chainId: "a", start: 1100, end: 1200 }, time: T + 1500, pieces },
@@ -133,7 +133,7 @@ describe("continuous backups on a node", () => {
   it("PostgreSQL's WAL limit is set before the slot is created, and a chain's lost slot is not recreated", () => {
     const unset = (value: string) => ({ value, isFixed: false });
     const changes = (slots: State["slots"], request = {}, more = {}, free = 2 ** 32) =>
-      changesFor(
+      reconcileStatements(
         { position: "1/0", limit: unset("100"), standbys: unset(""), slots, ...more } as State,
         OfferLog.fromPartial({ of: { chain: { id: "a", layout } }, ...request }),
         free,

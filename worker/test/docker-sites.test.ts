@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { MigratedSite } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { ListedContainer } from "../src/docker/client.ts";
 import { connectedProjects } from "../src/docker/connections.ts";
-import { pagesOf, visitSites } from "../src/docker/sites.ts";
+import { announcedHosts, probeMigratedSites } from "../src/docker/sites.ts";
 
 function container(
   project: string,
@@ -45,7 +45,7 @@ describe("the projects of a Docker server", () => {
       caddy_1: "http://f.test",
     };
     assert.equal(
-      pagesOf(labels, ["VIRTUAL_HOST=g.test,h.test", "HOST=db"]).join(" "),
+      announcedHosts(labels, ["VIRTUAL_HOST=g.test,h.test", "HOST=db"]).join(" "),
       "a.test/api b.test/api c.test/api d.test e.test f.test g.test h.test",
     );
   });
@@ -62,7 +62,7 @@ describe("the projects of a Docker server", () => {
     const sites = hosts.map((host) =>
       MigratedSite.fromPartial({ url: `http://${host}/`, host, address, port }),
     );
-    const visited = await visitSites(sites, new AbortController().signal);
+    const visited = await probeMigratedSites(sites, new AbortController().signal);
     assert.deepEqual(
       visited.filter(({ served }) => served).map(({ host }) => host),
       hosts.slice(0, 3),

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { setImmediate as tick } from "node:timers/promises";
 import { CreelError } from "@creel/shared";
-import { asOwnPause, waitingForOwnPause } from "../src/engine/own-pauses.ts";
+import { retryingAfterInternalPause, withInternalPause } from "../src/engine/own-pauses.ts";
 
 describe("a command in a paused container", () => {
   let isPaused: boolean;
-  const exec = waitingForOwnPause(async (ticks: number) => {
+  const exec = retryingAfterInternalPause(async (ticks: number) => {
     const isRefused = isPaused;
     for (let i = 0; i < ticks; i++) await tick();
     if (isRefused)
@@ -17,7 +17,7 @@ describe("a command in a paused container", () => {
 
   it("waits for an internal pause, even if that ends before the rejection arrives", async () => {
     isPaused = true;
-    const pause = asOwnPause(async () => {
+    const pause = withInternalPause(async () => {
       await tick();
       isPaused = false;
     });
@@ -27,6 +27,6 @@ describe("a command in a paused container", () => {
   it("is rejected during a user's pause", async () => {
     isPaused = true;
     await assert.rejects(exec(0), /is paused/);
-    await assert.rejects(Promise.all([asOwnPause(tick), exec(0)]), /is paused/);
+    await assert.rejects(Promise.all([withInternalPause(tick), exec(0)]), /is paused/);
   });
 });

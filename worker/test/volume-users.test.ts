@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
-import { previousUserText } from "../src/tasks/volumes.ts";
+import { volumeWaitReason } from "../src/tasks/volumes.ts";
 
 function user(id: string, service: string, started = 0, finished = 0, source = "media"): Container {
   const status = finished ? "exited" : started ? "running" : "created";
@@ -14,7 +14,7 @@ function user(id: string, service: string, started = 0, finished = 0, source = "
 
 describe("a new task whose volume a stopping task uses", () => {
   const waits = (service: string, ...others: Container[]): boolean =>
-    previousUserText("new", [user("new", "web"), user("stopping", service, 10), ...others], ({ id }) =>
+    volumeWaitReason("new", [user("new", "web"), user("stopping", service, 10), ...others], ({ id }) =>
       id === "stopping" ? id : "wanted",
     ) !== "";
 

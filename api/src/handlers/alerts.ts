@@ -12,7 +12,7 @@ import {
   ALERT_RECEIVERS,
   ALERT_SILENCES,
   ALERTS,
-  EVERYTHING,
+  ALL_SUBJECTS,
   fromStoredProblem,
   lastMessageNumber,
   MAX_SILENCE_DAYS,
@@ -43,7 +43,7 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
       Silences: byId(view.of(ALERT_SILENCES).list())
         .filter(({ until }) => until > clock.now())
         .map(({ id, until }) => ({
-          Subject: id === EVERYTHING ? "" : id,
+          Subject: id === ALL_SUBJECTS ? "" : id,
           Until: new Date(until).toISOString(),
         })),
       Firing: byId(view.of(ALERTS).list())
@@ -92,10 +92,10 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
     if (!(Seconds >= 0 && Seconds <= MAX_SILENCE_DAYS * 86_400))
       throw invalid(`a silence lasts for at most ${MAX_SILENCE_DAYS} days`);
     const silences = (await currentView()).of(ALERT_SILENCES);
-    const [id, until] = [Subject || EVERYTHING, Math.round(clock.now() + Seconds * 1000)];
+    const [id, until] = [Subject || ALL_SUBJECTS, Math.round(clock.now() + Seconds * 1000)];
     if (Seconds > 0) await cluster.control(write([ALERT_SILENCES.put({ id, meta: undefined, until })]));
     else if (silences.get(id)) await cluster.control(write([ALERT_SILENCES.remove(id)]));
-    return { Subject: id === EVERYTHING ? "" : id, Until: new Date(until).toISOString() };
+    return { Subject: id === ALL_SUBJECTS ? "" : id, Until: new Date(until).toISOString() };
   });
 }
 

@@ -10,7 +10,13 @@ import {
 } from "@creel/shared/api/http-routes";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { HTTP_SETTINGS, httpSettings, NODE_PAUSES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import {
+  HTTP_SETTINGS,
+  httpSettings,
+  NODE_PAUSES,
+  SINGLETON_ID,
+  SITE_AUTHORITY,
+} from "@creel/shared/kinds/routes";
 import { hostName, routeHost, subnet } from "@creel/shared/policy";
 import type { ApiContext } from "../context.ts";
 import { flag, integer, text } from "../http/query.ts";
@@ -50,7 +56,7 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   });
 
   rest.add("GET /creel/routes/ca", "read:route", async () => {
-    const authority = (await view()).of(SITE_AUTHORITY).get(ONLY);
+    const authority = (await view()).of(SITE_AUTHORITY).get(SINGLETON_ID);
     if (authority) return { Certificate: authority.certificate };
     throw new CreelError("conflict", {
       message: "the cluster has no CA for sites yet: it is created with the first HTTPS route",

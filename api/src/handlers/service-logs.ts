@@ -1,7 +1,7 @@
 import { messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
-import { hiding, valuesInUse } from "@creel/shared/kinds/stack-env";
+import { createRedactor, valuesInUse } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -37,7 +37,7 @@ export function serviceLogHandlers(rest: RestTable, context: ApiContext): void {
     const once = [task];
     const tasks = async () => (once.length > 0 ? once.splice(0) : undefined);
     const hide = flag(request.query, "hideValues")
-      ? hiding(valuesInUse(view, task.serviceLabels[STACK_LABEL]))
+      ? createRedactor(valuesInUse(view, task.serviceLabels[STACK_LABEL]))
       : undefined;
     await sendLogs(context, reply, options, task.spec?.container?.tty ?? false, tasks, hide);
   });

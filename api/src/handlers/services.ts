@@ -5,7 +5,7 @@ import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -76,7 +76,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
         ServiceStatus: status
           ? {
               ...toServiceStatus(service, view.tasksOfService(service.id), isReady),
-              ...(sleepsSoundly(view, service) && { DesiredTasks: 0, Asleep: true }),
+              ...(isStablyAsleep(view, service) && { DesiredTasks: 0, Asleep: true }),
             }
           : undefined,
       }));

@@ -1,4 +1,4 @@
-import type { Served } from "@creel/manager";
+import type { FeatureApis } from "@creel/manager";
 import { CreelError, invalid } from "@creel/shared";
 import {
   type Grants,
@@ -28,7 +28,7 @@ const MAX_ENTRIES = 10_000;
 /** The cluster's users, and the record of what everybody has changed. */
 export function userHandlers(rest: RestTable, context: ApiContext): void {
   const { cluster, audit } = context;
-  async function change<T>(call: (users: Served["users"]) => Promise<T>): Promise<T> {
+  async function change<T>(call: (users: FeatureApis["users"]) => Promise<T>): Promise<T> {
     const result = await call((await cluster.requireManager()).features.users);
     await context.userPortSettled?.();
     return result;

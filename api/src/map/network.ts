@@ -2,7 +2,7 @@ import { CreelError, invalid } from "@creel/shared";
 import type { Network as DockerNetwork, NetworkCreate, Subnet } from "@creel/shared/api/networks";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
-import { encryptionProbeFailure, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
 
@@ -62,7 +62,7 @@ export function toLocal(network: LocalNetwork): DockerNetwork {
  */
 export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
   const { spec } = network;
-  const failure = isEncryptionRequested(network) && !network.encrypted && encryptionProbeFailure(nodes);
+  const failure = isEncryptionRequested(network) && !network.encrypted && encryptionSupportProblem(nodes);
   const encryption: Record<string, string> = failure ? { encrypted: `not yet: ${failure}` } : {};
   const config = toSubnet({
     ...network,

@@ -7,7 +7,7 @@ import type { WithMeta } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { expiryOf, PREVIEWS, previewLimits, previewOf, previewSettings } from "@creel/shared/kinds/previews";
-import { sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { isStablyAsleep } from "@creel/shared/kinds/sleep";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf, policyOf } from "@creel/shared/policy";
@@ -70,7 +70,7 @@ function stateOf(view: ClusterView, preview: StoredPreview, services: Service[])
   if (last?.state === "failed") return "failed";
   if (services.length === 0) return "empty";
   const sites = services.filter(({ spec }) => addressesOf(policyOf(spec).routes).length > 0);
-  const sleeps = (service: Service) => sleepsSoundly(view, service);
+  const sleeps = (service: Service) => isStablyAsleep(view, service);
   return sites.length > 0 && sites.every(sleeps) ? "asleep" : "deployed";
 }
 

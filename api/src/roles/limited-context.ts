@@ -1,5 +1,5 @@
 import { createBuilder } from "@creel/builder";
-import type { Served } from "@creel/manager";
+import type { FeatureApis } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
 import type { Guard } from "../access.ts";
@@ -76,7 +76,7 @@ function limitedCluster(
         const [manager, scope] = [await cluster.requireManager(), await scopeOf(cluster)];
         const methods: Partial<ManagerBackend> = {
           features: new Proxy(manager.features, {
-            get<K extends keyof Served>(features: Served, name: K | symbol) {
+            get<K extends keyof FeatureApis>(features: FeatureApis, name: K | symbol) {
               const limit = typeof name === "string" && LIMITED_FEATURES[name];
               if (!limit) throw refuse(String(name));
               return limit(features[name], scope, () => scopeOf(cluster));
@@ -117,7 +117,7 @@ function limitedCluster(
 type Limit<T> = (whole: T, scope: Scope, currentScope: () => Promise<Scope>) => T;
 
 /** A feature that is not listed is for admins only. */
-const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
+const LIMITED_FEATURES: { [K in keyof FeatureApis]?: Limit<FeatureApis[K]> } = {
   backups: limitedVolumes,
   sites: limitedRoutes,
   volumes: (volumes, scope) => ({
@@ -129,7 +129,7 @@ const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   // it only judges the caller's own request
   policy: (policy) => policy,
   failover: (failover, scope) =>
-    onlyMethods<Served["failover"]>(
+    onlyMethods<FeatureApis["failover"]>(
       {
         list: async () =>
           (await failover.list()).filter(
@@ -143,7 +143,7 @@ const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   whatIf: (whatIf, scope) =>
     scope.user.role === "viewer"
       ? whatIf
-      : onlyMethods<Served["whatIf"]>({}, () => scope.refuse("plan the failure of a node")),
+      : onlyMethods<FeatureApis["whatIf"]>({}, () => scope.refuse("plan the failure of a node")),
   jobs: (jobs, _, currentScope) => ({
     async list() {
       const [all, current] = [await jobs.list(), await currentScope()];
@@ -152,7 +152,7 @@ const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   }),
   // only for a deployment that has been allowed
   docker: (docker, scope) =>
-    onlyMethods<Served["docker"]>({ check: (stack, specs) => docker.check(stack, specs) }, () =>
+    onlyMethods<FeatureApis["docker"]>({ check: (stack, specs) => docker.check(stack, specs) }, () =>
       scope.refuse("migrate from or to Docker"),
     ),
   stacks: (stacks, { granted }) => ({

@@ -1,10 +1,10 @@
-import type { Served } from "@creel/manager";
+import type { FeatureApis } from "@creel/manager";
 import { hostName } from "@creel/shared/policy";
 import type { Scope } from "./scope.ts";
 import { withoutCommands } from "./task-errors.ts";
 
 /** A viewer sees the requests and causes of all routes, a deployer only of hosts that are wholly their stacks'. */
-export function limitedRoutes(routes: Served["sites"], scope: Scope): Served["sites"] {
+export function limitedRoutes(routes: FeatureApis["sites"], scope: Scope): FeatureApis["sites"] {
   async function checkOwns(host: string): Promise<void> {
     if (scope.user.role === "viewer") return;
     const own = (await routes.list(false)).filter(({ Host }) => Host === hostName(host));

@@ -1,11 +1,11 @@
-import type { Served } from "@creel/manager";
+import type { FeatureApis } from "@creel/manager";
 import { onlyMethods } from "../override.ts";
 import type { Scope } from "./scope.ts";
 import { checkVolume, managesVolume } from "./volumes.ts";
 
 /** The cluster's volumes and backups, to read. The cause of a failed dump has a service's output, which a deployer sees only of their own. */
-export function limitedVolumes(admin: Served["backups"], scope: Scope): Served["backups"] {
-  const methods: Partial<Served["backups"]> =
+export function limitedVolumes(admin: FeatureApis["backups"], scope: Scope): FeatureApis["backups"] {
+  const methods: Partial<FeatureApis["backups"]> =
     scope.user.role === "viewer"
       ? {
           volumes: (sizes) => admin.volumes(sizes),

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { append, inTurn } from "@creel/shared";
+import { append, runTimeSliced } from "@creel/shared";
 import type { StepResult } from "@creel/shared/gen/engine/v1/build.ts";
 import type { Dockerfile } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
@@ -103,7 +103,7 @@ export class StageRunner {
     const { length } = selected.triggers;
     if (length > 0 && this.#context.request.classic)
       report.output(1, Buffer.from(`# Executing ${length} build trigger${length > 1 ? "s" : ""}\n`));
-    await inTurn(() => {
+    await runTimeSliced(() => {
       const image = layers.image === "" ? undefined : this.#imageId(baseImage, layers.diffIds);
       report.after(layers.step).complete({ cached: digest === "", ...(image && { image }) });
     });
@@ -155,7 +155,7 @@ export class StageRunner {
     const identity = `stage ${selected.index} instruction ${index}`;
     const report = this.#context.progress.step(step?.name ?? text, details, identity).after(below.step);
     if (!step) {
-      await inTurn(() =>
+      await runTimeSliced(() =>
         report.complete({
           cached: below.cached,
           ...(image && { image: this.#imageId(image, below.diffIds) }),
@@ -172,7 +172,7 @@ export class StageRunner {
       };
       const { result, cached, entries } = await this.#steps.run(step, start, report);
       this.#results.set(step, result);
-      await inTurn(() => report.complete({ cached, image: this.#imageId(image!, result.diffIds) }));
+      await runTimeSliced(() => report.complete({ cached, image: this.#imageId(image!, result.diffIds) }));
       return {
         image: result.image,
         diffIds: result.diffIds,

@@ -4,7 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import type { BusFlags } from "../options/bus.ts";
 import { absoluteTime } from "../options/logs.ts";
 
-export interface Wanted {
+export interface ReadMessagesOptions {
   /** The subjects for the cluster of `--bus-opt cluster=NAME`, or for all clusters. */
   subjects(cluster: string | undefined): string[];
   /** As the option `--since`; undefined: only new messages, or all if `until` has passed. */
@@ -17,7 +17,7 @@ export interface Wanted {
 /** Reads messages from the NATS servers of `--bus`. Messages from before `since` may be among them. */
 export async function* readMessages(
   { bus = "", busOpt = [] }: BusFlags,
-  { subjects, since, until, follow }: Wanted,
+  { subjects, since, until, follow }: ReadMessagesOptions,
 ): AsyncGenerator<Received> {
   const options = busOptions(bus, busOpt);
   const servers = shownServers(options);

@@ -1,4 +1,10 @@
-import { JOINING_KEYS, joinedBy, referencedService, startedTogether, volumesSource } from "./dependencies.ts";
+import {
+  cyclicDependencies,
+  JOINING_KEYS,
+  joinedBy,
+  referencedService,
+  volumesSource,
+} from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
@@ -74,7 +80,7 @@ export function checkModel(
           `services.${name}.${key}`,
           `is ignored, so the task has a namespace of its own: ${service[key]} has to be an active service of this stack that does not join ${name}`,
         );
-    for (const other of startedTogether(service, model.services))
+    for (const other of cyclicDependencies(service, model.services))
       warn(`services.${name}.depends_on.${other}`, `is not waited for: ${other} in turn depends on ${name}`);
     for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
       if (Object.hasOwn(model.services, other) || required === false) continue;

@@ -14,7 +14,11 @@ const OPEN_MAPS = /^services\.[^.]+\.(build|deploy|labels|logging|networks|sysct
 
 /** Whether a key, such as `services.web.environment.URL`, may contain a cluster value. */
 export function takesClusterValues(path: string): boolean {
-  return EXTENSION.test(path) || ALLOWED_CONTENT_KEYS.test(path) || (ALLOWED_SERVICE_KEYS.test(path) && !OPEN_MAPS.test(path));
+  return (
+    EXTENSION.test(path) ||
+    ALLOWED_CONTENT_KEYS.test(path) ||
+    (ALLOWED_SERVICE_KEYS.test(path) && !OPEN_MAPS.test(path))
+  );
 }
 
 /** Reports a problem if `text` contains a cluster value, and returns whether it does. Call it for keys that allow none. */

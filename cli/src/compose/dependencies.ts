@@ -53,12 +53,12 @@ function isReachable(
 /** The services that `service` waits for, excluding dependency cycles. */
 export function dependenciesOf(service: Service, services: Model["services"]): Map<string, Dependency> {
   const found = declaredDependencies(service, services);
-  for (const name of startedTogether(service, services)) found.delete(name);
+  for (const name of cyclicDependencies(service, services)) found.delete(name);
   return found;
 }
 
 /** Services that this one depends on, and that in turn depend on it. Stack files for Swarm have such cycles. */
-export function startedTogether(service: Service, services: Model["services"]): string[] {
+export function cyclicDependencies(service: Service, services: Model["services"]): string[] {
   const next = (each: Service) => declaredDependencies(each, services).keys();
   const joined = joinedBy(service, services).map(([, name]) => name);
   return [...next(service)].filter(

@@ -7,7 +7,7 @@ import { withDependencies } from "./dependencies.ts";
 import type { Environment } from "./environment.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
-import { normalName, Project, type Sources } from "./project.ts";
+import { type LoaderState, normalizeStackName, Project } from "./project.ts";
 import { ignoredText } from "./read/schema.ts";
 import type { Lookup } from "./variables.ts";
 
@@ -38,7 +38,7 @@ export interface LoadOptions {
 }
 
 /** A stack after reading its files. */
-export interface LoadedStack extends Pick<Sources, "localPaths" | "variables"> {
+export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables"> {
   model: Model;
   contents: Contents;
   /** The compose files, as the user names them. */
@@ -89,7 +89,7 @@ function readStack(
   const placeholders = [...(o.clusterValues ?? [])]
     .filter((name) => !name.startsWith("COMPOSE_"))
     .map((name) => [name, placeholderFor(name)]);
-  const sources: Sources = {
+  const sources: LoaderState = {
     environment: { ...environment, env: { ...environment.env, ...Object.fromEntries(placeholders) } },
     problems,
     raw: o.raw ?? false,
@@ -193,5 +193,5 @@ export function projectName({
   model,
   folder,
 }: Pick<LoadedStack, "folder"> & { model: Pick<Model, "name"> }): string {
-  return normalName(model.name || basename(folder));
+  return normalizeStackName(model.name || basename(folder));
 }

@@ -19,7 +19,7 @@ const MAX_FILES = 200;
 const KINDS = ["services", "networks", "volumes", "secrets", "configs"] as const;
 
 /** State that is shared by all projects of a stack while their files are read. */
-export interface Sources {
+export interface LoaderState {
   environment: Environment;
   problems: Problems;
   /** Do not substitute variables. */
@@ -50,7 +50,7 @@ interface LoadedFile extends ServiceFile {
 }
 
 /** Lowercases a name and strips the characters that stack names do not allow. */
-export function normalName(name: string): string {
+export function normalizeStackName(name: string): string {
   return name
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, "")
@@ -63,7 +63,7 @@ export function normalName(name: string): string {
  */
 export class Project {
   readonly folder: string;
-  readonly #state: Sources;
+  readonly #state: LoaderState;
   readonly #paths: string[];
   readonly #parent: Project | undefined;
   readonly #variables = new Map<string, string | null>();
@@ -76,7 +76,7 @@ export class Project {
   #name: string;
 
   constructor(
-    state: Sources,
+    state: LoaderState,
     { paths, folder, envFiles, ownEnvFile, name }: ProjectFiles,
     parent?: Project,
   ) {
@@ -88,7 +88,7 @@ export class Project {
     this.folder =
       folder ?? (first === "-" ? environment.folder : dirname(resolve(environment.folder, first)));
     this.#givenName = name;
-    this.#name = normalName(basename(this.folder));
+    this.#name = normalizeStackName(basename(this.folder));
     const known: Lookup = (key) => this.fromEnvironment(key) ?? this.fromEnvFile(key);
     const own = ownEnvFile ? this.#readKeyValues("", ownEnvFile, false, known) : new Map<string, null>();
     for (const [key, value] of own) this.#variables.set(key, value);
@@ -221,7 +221,7 @@ export class Project {
 
   #takeName(node: Node | undefined): void {
     const name = node && isText(node) ? expand(node.value, this.lookup, () => {}) : "";
-    if (typeof name === "string" && name !== "") this.#name = normalName(name);
+    if (typeof name === "string" && name !== "") this.#name = normalizeStackName(name);
   }
 
   #readText(path: string, position: SourcePosition | undefined): string | undefined {
@@ -278,7 +278,7 @@ export class Project {
     const { environment, problems, positions } = this.#state;
     try {
       const text = this.#decode(path, environment.read(path)) ?? "";
-      return format === "raw" ? rawValues(text) : parseEnvFile(path, text, lookup, problems);
+      return format === "raw" ? parseRawEnvFile(text) : parseEnvFile(path, text, lookup, problems);
     } catch (error) {
       const { code = "" } = error as NodeJS.ErrnoException;
       if (isRequired || !["ENOENT", "ENOTDIR", "EISDIR"].includes(code))
@@ -289,7 +289,7 @@ export class Project {
 }
 
 /** Parses an env file with `format: raw`, in which quotes and dollar signs are literal. */
-export function rawValues(text: string): Map<string, string | null> {
+export function parseRawEnvFile(text: string): Map<string, string | null> {
   const lines = text
     .split(/\r?\n/)
     .map((line) => line.trimStart())

@@ -99,7 +99,11 @@ const readFile = object<{ environments?: Record<string, Entry>; previews?: Previ
 });
 
 /** Parses a creel.yaml in `folder`. Throws one error with all problems. `displayName` is the file name in messages. */
-export function parseEnvironments(text: string, folder: string, displayName = ENVIRONMENTS_FILE): Environments {
+export function parseEnvironments(
+  text: string,
+  folder: string,
+  displayName = ENVIRONMENTS_FILE,
+): Environments {
   const problems = new Problems();
   const scope = new Scope(problems, { folder, home: process.env.HOME });
   const root = parseYaml(displayName, text, problems);
@@ -120,11 +124,13 @@ export function parseEnvironments(text: string, folder: string, displayName = EN
   for (const [name, entry] of Object.entries(environments)) {
     const key = `environments.${name}`;
     if (!NAME.test(name)) fail(key, "a name can contain only letters, digits, dots, dashes and underscores");
-    const duplicate = [...found.values()].find((other) => other.stack === entry.stack && mayMeet(other, entry));
+    const duplicate = [...found.values()].find(
+      (other) => other.stack === entry.stack && mayShareCluster(other, entry),
+    );
     if (duplicate)
       fail(key, `${duplicate.name} also uses the stack ${entry.stack}: give each its own stack or context`);
     if (previews && name === ALL_PREVIEWS) fail(key, "this name is reserved for previews: choose another");
-    if (previews && entry.stack.startsWith(`${previews.stack}-`) && mayMeet(previews, entry))
+    if (previews && entry.stack.startsWith(`${previews.stack}-`) && mayShareCluster(previews, entry))
       fail(
         key,
         `stack names starting with ${previews.stack}- are reserved for previews: use another preview prefix, such as ${project}-preview`,
@@ -154,7 +160,10 @@ export function parseEnvironments(text: string, folder: string, displayName = EN
   return found;
 }
 
-export function mayMeet(a: { context?: string | undefined }, b: { context?: string | undefined }): boolean {
+export function mayShareCluster(
+  a: { context?: string | undefined },
+  b: { context?: string | undefined },
+): boolean {
   return !a.context || !b.context || a.context === b.context;
 }
 

@@ -36,12 +36,13 @@ export function loadEnvironment(
       `WARNING: the Compose files reference .env, so ${preview ? "preview" : "environment"} ${name} gets values from it: give it a separate env_file, or list .env under its env_files`,
     );
   if (preview && !options.namesOnly && !options.raw)
-    for (const note of makePreview(stack.model, project, preview, options.services)) stack.warnings.push(note);
+    for (const note of makePreview(stack.model, project, preview, options.services))
+      stack.warnings.push(note);
   return { ...stack, nameInEnvFile: undefined };
 }
 
 /** Throws if the project defines environments. Call it when none is selected, since the files and stack would be ambiguous. */
-export function refuseToGuess(folder = "."): void {
+export function throwIfEnvironmentsDefined(folder = "."): void {
   const names = [...(findEnvironments(folder)?.keys() ?? [])];
   if (names.length > 0)
     throw new UnnamedEnvironment(

@@ -8,7 +8,7 @@ import type { StackEnvironment } from "../stack-environment.ts";
 import { loadEnvironment } from "./load.ts";
 
 /** A cluster resource that a stack uses. */
-export interface Use {
+export interface ResourceUse {
   kind: "volume" | "device" | "path" | "network" | "secret" | "config" | "host";
   name: string;
   /** Distinguishes resources with the same name: a device's server, or a host's route paths. */
@@ -25,7 +25,7 @@ interface Mount {
 }
 
 /** The parts of a service spec that reference other resources. */
-export interface UsingSpec {
+export interface ResourceReferences {
   Labels?: Record<string, string>;
   TaskTemplate: {
     Networks?: { Target: string }[];
@@ -45,35 +45,46 @@ const PER_SERVICE_TEMPLATE = /\{\{[^}]*\.(Service\.|Task\.(ID|Name))/;
 const NODE_NETWORKS = ["host", "bridge", "none"];
 
 /** The resources that these services use. `networks` maps network ids to names. */
-export function usesOf(specs: UsingSpec[], networks: Map<string, string>): Use[] {
-  return specs.flatMap(({ Labels, TaskTemplate: { Networks = [], ContainerSpec: container } }): Use[] => [
-    ...(container.Mounts ?? []).flatMap(usesOfMount),
-    ...Networks.map(({ Target }) => networks.get(Target) ?? Target)
-      .filter((name) => !NODE_NETWORKS.includes(name))
-      .map((name): Use => ({ kind: "network", name })),
-    ...(container.Secrets ?? []).map(({ SecretName: name = "" }): Use => ({ kind: "secret", name })),
-    ...(container.Configs ?? []).map(({ ConfigName: name = "" }): Use => ({ kind: "config", name })),
-    ...hostsIn({ ...container.Labels, ...Labels }),
-  ]);
+export function usesOf(specs: ResourceReferences[], networks: Map<string, string>): ResourceUse[] {
+  return specs.flatMap(
+    ({ Labels, TaskTemplate: { Networks = [], ContainerSpec: container } }): ResourceUse[] => [
+      ...(container.Mounts ?? []).flatMap(usesOfMount),
+      ...Networks.map(({ Target }) => networks.get(Target) ?? Target)
+        .filter((name) => !NODE_NETWORKS.includes(name))
+        .map((name): ResourceUse => ({ kind: "network", name })),
+      ...(container.Secrets ?? []).map(
+        ({ SecretName: name = "" }): ResourceUse => ({ kind: "secret", name }),
+      ),
+      ...(container.Configs ?? []).map(
+        ({ ConfigName: name = "" }): ResourceUse => ({ kind: "config", name }),
+      ),
+      ...hostsIn({ ...container.Labels, ...Labels }),
+    ],
+  );
 }
 
-function usesOfMount({ Type, Source: name, ReadOnly: isReadOnly = false, VolumeOptions }: Mount): Use[] {
+function usesOfMount({
+  Type,
+  Source: name,
+  ReadOnly: isReadOnly = false,
+  VolumeOptions,
+}: Mount): ResourceUse[] {
   if (!name) return [];
   if (Type === "bind") return SYSTEM_PATH.test(name) ? [] : [{ kind: "path", name, isReadOnly }];
   if (Type !== "volume") return [];
   const { device = "", o = "" } = VolumeOptions?.DriverConfig?.Options ?? {};
-  const uses: Use[] = [{ kind: "volume", name }];
+  const uses: ResourceUse[] = [{ kind: "volume", name }];
   if (device.includes("/"))
     uses.push({ kind: "device", name: device, detail: /addr=[^,]*/.exec(o)?.[0] ?? "" });
   return uses.filter((use) => !PER_SERVICE_TEMPLATE.test(use.name));
 }
 
-function hostsIn(labels: Record<string, string>): Use[] {
+function hostsIn(labels: Record<string, string>): ResourceUse[] {
   return Object.entries(labels)
     .filter(([label]) => label.startsWith(ROUTE_LABEL) && label.endsWith(".hosts"))
     .flatMap(([label, hosts]) => {
       const detail = labels[label.replace(/hosts$/, "paths")] ?? "/";
-      return hosts.split(",").map((host): Use => ({ kind: "host", name: host.trim(), detail }));
+      return hosts.split(",").map((host): ResourceUse => ({ kind: "host", name: host.trim(), detail }));
     });
 }
 
@@ -92,11 +103,11 @@ function modelOf(environment: StackEnvironment, folder: string): Model | undefin
 }
 
 /** The volumes and hosts that an environment's files declare. They are reserved even while it is not deployed. */
-export function writtenUses(environment: StackEnvironment, folder: string): Use[] {
+export function declaredUses(environment: StackEnvironment, folder: string): ResourceUse[] {
   const { volumes = {}, services = {} }: Partial<Model> = modelOf(environment, folder) ?? {};
   return [
     ...Object.entries(volumes).map(
-      ([key, { name, external }]): Use => ({
+      ([key, { name, external }]): ResourceUse => ({
         kind: "volume",
         name: name ?? (external ? key : `${environment.stack}_${key}`),
       }),
@@ -119,15 +130,15 @@ export function commonSecretFiles(
 
 const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
 
-function conflicts(a: Use, b: Use): boolean {
+function conflicts(a: ResourceUse, b: ResourceUse): boolean {
   if (a.kind !== b.kind || a.name === "") return false;
   if (a.kind !== "path") return a.name === b.name && a.detail === b.detail;
   return !(a.isReadOnly && b.isReadOnly) && (isWithin(a.name, b.name) || isWithin(b.name, a.name));
 }
 
 /** Describes the resources in both lists, such as "the volume data", except the names in `shared`. */
-export function overlap(own: Use[], other: Use[], shared: string[]): string[] {
-  const isShared = (use: Use) => shared.includes(use.name);
+export function overlap(own: ResourceUse[], other: ResourceUse[], shared: string[]): string[] {
+  const isShared = (use: ResourceUse) => shared.includes(use.name);
   const found = own.filter(
     (use) => !isShared(use) && other.some((each) => !isShared(each) && conflicts(use, each)),
   );

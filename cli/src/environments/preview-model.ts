@@ -8,7 +8,7 @@ import { dependenciesOf, JOINING_KEYS, referencedService, volumesSource } from "
 import type { Model, Service } from "../compose/model.ts";
 import { composeLabels, policyOfService } from "../policy.ts";
 import type { PreviewOptions } from "../stack-environment.ts";
-import { hostOf, plainName } from "./preview-names.ts";
+import { hostOf, slugify } from "./preview-names.ts";
 
 const MAX_SITE_NAME = 16;
 const START_PERIOD = "1m";
@@ -25,7 +25,7 @@ export function makePreview(
 ): string[] {
   const notes = dropSchedules(model, named);
   isolateImages(model, stack);
-  useOwnObjects(model);
+  isolateObjects(model);
   referByKeys(model);
   for (const service of Object.values(model.services)) {
     isolateService(service);
@@ -94,7 +94,7 @@ function isolateImages({ services }: Model, stack: string): void {
  * Scopes volumes, networks, secrets and configs to the stack. External networks, secrets and configs are retained: the managers
  * allow those that an admin has shared with previews.
  */
-export function useOwnObjects(model: Model): void {
+export function isolateObjects(model: Model): void {
   for (const [key, { labels }] of Object.entries(model.volumes))
     model.volumes[key] = labels ? { labels } : {};
   for (const network of Object.values(model.networks)) delete network.ipam;
@@ -182,7 +182,8 @@ function speedUpStartupChecks({ healthcheck }: Service): void {
  */
 function assignPreviewHosts({ services }: Model, { hostTemplate, label }: PreviewOptions): void {
   const main = hostOf(hostTemplate, label);
-  const isPreviewHost = (host: string) => host === main || [".", "-"].some((sign) => host.endsWith(sign + main));
+  const isPreviewHost = (host: string) =>
+    host === main || [".", "-"].some((sign) => host.endsWith(sign + main));
   const hostsIn = (text: string) =>
     text
       .toLowerCase()
@@ -200,7 +201,7 @@ function assignPreviewHosts({ services }: Model, { hostTemplate, label }: Previe
   const assigned = new Map<string, string>();
   const taken = new Set(routes.flatMap(({ hosts }) => hosts.filter(isPreviewHost)));
   const newHost = (original: string): string => {
-    const site = plainName(original.split(".")[0] ?? "", MAX_SITE_NAME) || "site";
+    const site = slugify(original.split(".")[0] ?? "", MAX_SITE_NAME) || "site";
     let host = main;
     // Preview labels never contain `--`, so this cannot collide with another preview.
     for (let n = 1; taken.has(host); n++) host = hostOf(hostTemplate, `${label}--${site}${n > 1 ? n : ""}`);

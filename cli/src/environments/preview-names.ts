@@ -10,7 +10,7 @@ const HASH_LENGTH = 8;
 const HASHED = new RegExp(`(^|-)[0-9a-f]{${HASH_LENGTH}}$`);
 
 /** Reduces text to lowercase letters and digits, separated by single dashes. */
-export function plainName(text: string, maxLength: number): string {
+export function slugify(text: string, maxLength: number): string {
   const words = text
     .normalize("NFKD")
     .replace(/\p{M}/gu, "")
@@ -22,9 +22,9 @@ export function plainName(text: string, maxLength: number): string {
 /** The label in a preview's stack name and hosts. A name that has to be altered gets a hash suffix, so labels stay unique. */
 export function previewLabel(prefix: string, text: string): string {
   const maxLength = Math.min(MAX_LABEL, MAX_STACK - prefix.length - 1);
-  if (plainName(text, maxLength) === text && !HASHED.test(text)) return text;
+  if (slugify(text, maxLength) === text && !HASHED.test(text)) return text;
   const hash = createHash("sha256").update(text).digest("hex").slice(0, HASH_LENGTH);
-  return [plainName(text, maxLength - HASH_LENGTH - 1), hash].filter(Boolean).join("-");
+  return [slugify(text, maxLength - HASH_LENGTH - 1), hash].filter(Boolean).join("-");
 }
 
 /** The template's host for this name. */

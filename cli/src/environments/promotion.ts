@@ -16,7 +16,7 @@ export interface Promotion {
 }
 
 /** The environment that images are promoted from. */
-export interface Source {
+export interface PromotionSource {
   name: string;
   stack: string;
   /** The running images, by service name. */
@@ -24,7 +24,7 @@ export interface Source {
 }
 
 /** The promoted images with their digests, by service key. */
-export interface Choice {
+export interface PromotedImages {
   /** For services that `creel up` would build. */
   built: Map<string, string>;
   /** For services that use a prebuilt image. */
@@ -35,8 +35,13 @@ export interface Choice {
 /**
  * Chooses the images for the services `keys`. Throws if an image would need a build, or its tag differs from the compose files.
  */
-export function chooseImages(source: Source, stack: string, { services }: Model, keys: string[]): Choice {
-  const choice: Choice = { built: new Map(), named: new Map(), warnings: [] };
+export function chooseImages(
+  source: PromotionSource,
+  stack: string,
+  { services }: Model,
+  keys: string[],
+): PromotedImages {
+  const choice: PromotedImages = { built: new Map(), named: new Map(), warnings: [] };
   const runningImage = (key: string) => source.images.get(clusterName(source.stack, key));
   const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]?.image));
   const builders = Object.keys(services).filter((key) => services[key]?.build);

@@ -85,7 +85,8 @@ function routeOf(
   const existingVariable = bare ?? braced;
   const variable = existingVariable ?? (isLiteralHostEnough ? undefined : HOST_VARIABLE);
   const labels = {
-    ...(existingVariable === undefined && !isLiteralHostEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
+    ...(existingVariable === undefined &&
+      !isLiteralHostEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
     ...(port !== undefined && { [`${ROUTE_LABEL}port`]: `${port}` }),
   };
   const { ports = [] } = service;

@@ -24,7 +24,7 @@ export interface InitOptions {
 }
 
 /** Prompts for one line of input. Undefined in non-interactive runs. */
-export type Ask = ((question: string) => Promise<string>) | undefined;
+export type Prompter = ((question: string) => Promise<string>) | undefined;
 
 /** The user's settings for the environments. */
 export interface Answers {
@@ -52,7 +52,7 @@ interface Question {
 }
 
 /** Returns the option's value, or prompts until the answer is valid. The answer `none` declines the default. */
-export async function answerTo(question: Question, ask: Ask): Promise<string | undefined> {
+export async function answerTo(question: Question, ask: Prompter): Promise<string | undefined> {
   const { option, text, given, usual, isRequired } = question;
   const problemOf = (answer: string | undefined): string | undefined => {
     try {
@@ -74,7 +74,9 @@ export async function answerTo(question: Question, ask: Ask): Promise<string | u
   }
   for (let errorLine = ""; ; ) {
     const shown = usual ?? (isRequired ? undefined : "none");
-    const answer = parseNone((await ask(`${errorLine}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || usual);
+    const answer = parseNone(
+      (await ask(`${errorLine}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || usual,
+    );
     const problem = problemOf(answer);
     if (!problem) return answer;
     errorLine = `${problem}\n`;
@@ -82,13 +84,16 @@ export async function answerTo(question: Question, ask: Ask): Promise<string | u
 }
 
 /** Creates a `check` that throws `"ANSWER" is not EXPECTED`. */
-export function must(isValid: (answer: string) => unknown, expected: string): (answer: string) => void {
+export function answerCheck(
+  isValid: (answer: string) => unknown,
+  expected: string,
+): (answer: string) => void {
   return (answer) => {
     if (!isValid(answer)) throw invalid(`"${answer}" is not ${expected}`);
   };
 }
 
-const checkHosts = must(
+const checkHosts = answerCheck(
   (text) => text.split(",").every((host) => hostName(host.trim())),
   "a hostname, such as shop.example.com",
 );
@@ -98,7 +103,7 @@ export async function askForEnvironments(
   project: ProjectFiles,
   o: InitOptions,
   selected: string | undefined,
-  ask: Ask,
+  ask: Prompter,
 ): Promise<Answers> {
   const prompt = (question: Question) => answerTo(question, ask);
   const stack = await prompt({
@@ -107,7 +112,7 @@ export async function askForEnvironments(
     given: o.stack,
     usual: project.name || undefined,
     isRequired: true,
-    check: must(
+    check: answerCheck(
       (name) => STACK_NAME.test(name) && name.length <= MAX_STACK,
       `a name of up to ${MAX_STACK} letters, digits, dots, dashes and underscores`,
     ),
@@ -122,7 +127,8 @@ export async function askForEnvironments(
   const route = await askForRoute(project, o, ask);
   if (route.hostname === undefined && (o.stagingHostname ?? o.previewDomain ?? o.service ?? o.port))
     throw invalid("also specify the production hostname with --hostname");
-  const promptIfRouted = (question: Question) => (route.hostname === undefined ? undefined : prompt(question));
+  const promptIfRouted = (question: Question) =>
+    route.hostname === undefined ? undefined : prompt(question);
   const stagingHostname = await promptIfRouted({
     option: "--staging-hostname",
     text: "Staging hostname",
@@ -136,7 +142,7 @@ export async function askForEnvironments(
     option: "--preview-domain",
     text: "Domain for branch previews, such as preview.example.com",
     given: o.previewDomain,
-    check: must((name) => hostName(`pr-1.${name}`), "a domain, such as preview.example.com"),
+    check: answerCheck((name) => hostName(`pr-1.${name}`), "a domain, such as preview.example.com"),
   });
   const stagingContext = await answerTo(
     {
@@ -154,7 +160,7 @@ export async function askForEnvironments(
 async function askForRoute(
   project: ProjectFiles,
   o: InitOptions,
-  ask: Ask,
+  ask: Prompter,
 ): Promise<Pick<Answers, "hostname" | "service" | "port">> {
   const { services } = project.stack.model;
   const likely = o.service ?? project.likelySite();
@@ -180,7 +186,7 @@ async function askForRoute(
       given: o.service,
       usual: likely,
       isRequired: true,
-      check: must((key) => keys.includes(key), `one of ${keys.join(", ")}`),
+      check: answerCheck((key) => keys.includes(key), `one of ${keys.join(", ")}`),
     },
     keys.length === 1 || written !== undefined ? undefined : ask,
   );
@@ -191,7 +197,7 @@ async function askForRoute(
       text: `Port that ${service} listens on (optional if its image exposes only one)`,
       given: o.port,
       usual: hasRoute ? undefined : project.likelyPort(services[service ?? ""] ?? {})?.toString(),
-      check: must((text) => /^[1-9]\d*$/.test(text) && Number(text) < 65_536, "a port"),
+      check: answerCheck((text) => /^[1-9]\d*$/.test(text) && Number(text) < 65_536, "a port"),
     },
     hasRoute ? undefined : ask,
   );

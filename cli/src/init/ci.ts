@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { VERSION } from "@creel/shared/version";
 import { checkoutOf, repositoryOf } from "../compose/paths/git.ts";
 import type { Environments } from "../environments/file.ts";
-import { type Ask, answerTo, type InitOptions, must } from "./answers.ts";
-import { GITHUB_NOTES, githubPlace, githubWorkflow } from "./github.ts";
-import { gitlabPlace, gitlabWorkflow, hasMergeRequestPipelines } from "./gitlab.ts";
+import { answerCheck, answerTo, type InitOptions, type Prompter } from "./answers.ts";
+import { GITHUB_NOTES, githubSecretLocation, githubWorkflow } from "./github.ts";
+import { gitlabSecretLocation, gitlabWorkflow, hasMergeRequestPipelines } from "./gitlab.ts";
 import { ProjectImages } from "./images.ts";
 import { CLIENT_VARIABLE, commandsToAdd, creelOn, type Deployer, pipelineOf } from "./pipeline.ts";
 
@@ -27,7 +27,7 @@ export async function askForWorkflow(
   environments: Environments,
   created: ReadonlyMap<string, string>,
   o: InitOptions,
-  ask: Ask,
+  ask: Prompter,
 ): Promise<Workflow | undefined> {
   const { root = folder, within = "", mainBranch } = checkoutOf(folder) ?? {};
   const has = (path: string) => existsSync(join(root, path));
@@ -38,7 +38,7 @@ export async function askForWorkflow(
       text: "CI provider: github, gitlab or none",
       given: o.ci,
       usual: has(GITLAB_FILE) ? "gitlab" : has(".github") ? "github" : byRemote,
-      check: must((name) => name === "github" || name === "gitlab", "github, gitlab or none"),
+      check: answerCheck((name) => name === "github" || name === "gitlab", "github, gitlab or none"),
     },
     ask,
   );
@@ -50,12 +50,12 @@ export async function askForWorkflow(
       given: o.branch,
       usual: mainBranch ?? "main",
       isRequired: true,
-      check: must((name) => /^\w[\w./-]*$/.test(name), "a branch name of letters, digits and . _ / -"),
+      check: answerCheck((name) => /^\w[\w./-]*$/.test(name), "a branch name of letters, digits and . _ / -"),
     },
     ask,
   );
   const pipeline = pipelineOf(environments, new ProjectImages(folder, created), branch ?? "", within);
-  const secretLocation = ci === "github" ? githubPlace : gitlabPlace;
+  const secretLocation = ci === "github" ? githubSecretLocation : gitlabSecretLocation;
   const stepFor = (deployer: Deployer): string =>
     `Create a deployer, and store the output as ${deployer.secret}, ${secretLocation(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
   const { previews } = environments;

@@ -6,7 +6,7 @@ import { ROUTE_LABEL } from "@creel/shared/labels";
 import { type LoadedStack, loadStack } from "../compose/load.ts";
 import { differingPaths } from "../differences.ts";
 import type { Answers } from "./answers.ts";
-import { type Sources, variablesToSet } from "./environments.ts";
+import { type EnvironmentSources, variablesToSet } from "./environments.ts";
 import { HOSTS_LABEL, type ProjectFiles } from "./project.ts";
 import { usedVariables } from "./values.ts";
 
@@ -18,10 +18,10 @@ const EXPECTED_DIFFERENCES = /^secrets\..+\.(file|environment)$|\.environment\.C
 const MISSING = "#";
 
 /** Throws if the new sources, with the values that the user is told to set, resolve differently from `files`. Returns notes. */
-export function checkMeaning(
+export function checkEquivalent(
   project: ProjectFiles,
   files: string[],
-  sources: Sources,
+  sources: EnvironmentSources,
   answers: Answers,
 ): string[] {
   const { folder } = project;
@@ -71,7 +71,9 @@ export function checkMeaning(
   const isRouteKey = (path: string): boolean =>
     ROUTE_KEYS.some((key) => `${path}.`.startsWith(`services.${answers.service}.${key}.`));
   const differences = [
-    ...differingPaths(before.model, after.model).filter((path) => !EXPECTED_DIFFERENCES.test(path) && !isRouteKey(path)),
+    ...differingPaths(before.model, after.model).filter(
+      (path) => !EXPECTED_DIFFERENCES.test(path) && !isRouteKey(path),
+    ),
     ...[...before.contents.secrets]
       .filter(([key, data]) => `${data}` !== MISSING && !after.contents.secrets.get(key)?.equals(data))
       .map(([key]) => `secrets.${key}`),

@@ -13,7 +13,7 @@ const HEADING = "Deployment environments: creel up -e NAME. Do not put secrets h
 const MAX_PREFIX = 22;
 
 /** The files of an environment, and the variable that has its host name. */
-export interface Sources {
+export interface EnvironmentSources {
   files: string[];
   hostVariable: string | undefined;
   profiles: string[];
@@ -22,9 +22,13 @@ export interface Sources {
 }
 
 /** The text of creel.yaml. Previews are made of staging's files. */
-export function environmentsText(answers: Answers, production: Sources, staging: Sources): string {
+export function environmentsText(
+  answers: Answers,
+  production: EnvironmentSources,
+  staging: EnvironmentSources,
+): string {
   const { stack, context, hostname, stagingContext, stagingHostname, previewDomain } = answers;
-  const from = ({ files, hostVariable, profiles }: Sources, host: string | undefined) => ({
+  const from = ({ files, hostVariable, profiles }: EnvironmentSources, host: string | undefined) => ({
     files: inline(files),
     profiles: profiles.length > 0 ? inline(profiles) : undefined,
     variables: hostVariable && { [hostVariable]: host },
@@ -59,7 +63,7 @@ export function environmentsText(answers: Answers, production: Sources, staging:
  */
 export function variablesToSet(
   project: ProjectFiles,
-  { files, hostVariable, values }: Sources,
+  { files, hostVariable, values }: EnvironmentSources,
 ): { kept: string[]; open: string[] } {
   const wanted = [...usedVariables(project, files)]
     .filter(([name, isRequired]) => isRequired || values.get(name))
@@ -76,12 +80,14 @@ export function variablesToSet(
       return false;
     }
   };
-  const { kept = [], open = [] } = Object.groupBy(wanted, (name) => (canBeClusterValue(name) ? "kept" : "open"));
+  const { kept = [], open = [] } = Object.groupBy(wanted, (name) =>
+    canBeClusterValue(name) ? "kept" : "open",
+  );
   return { kept, open };
 }
 
 /** The resources that staging and production cannot share on one cluster: published ports and literal hosts. */
-export function exclusiveParts(project: ProjectFiles, files: string[]): string[] {
+export function exclusiveResources(project: ProjectFiles, files: string[]): string[] {
   const written = project.load(files, { namesOnly: true, raw: true }).model.services;
   return Object.entries(project.load(files, { namesOnly: true }).model.services).flatMap(
     ([key, { ports = [] }]) => [

@@ -97,15 +97,18 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
         steps: steps("Deploy", deploy.deployers, deploy.commands),
       }),
       ...(previews && {
-        preview: job(`github.event_name == 'pull_request' && github.event.action != 'closed' && ${IS_TRUSTED_PULL_REQUEST}`, {
-          environment: { name: "preview", url: expression("steps.creel.outputs.address") },
-          steps: steps(
-            "Deploy the preview",
-            [previews],
-            [...PREVIEW_UP, 'echo "address=$address" >> "$GITHUB_OUTPUT"'],
-            true,
-          ),
-        }),
+        preview: job(
+          `github.event_name == 'pull_request' && github.event.action != 'closed' && ${IS_TRUSTED_PULL_REQUEST}`,
+          {
+            environment: { name: "preview", url: expression("steps.creel.outputs.address") },
+            steps: steps(
+              "Deploy the preview",
+              [previews],
+              [...PREVIEW_UP, 'echo "address=$address" >> "$GITHUB_OUTPUT"'],
+              true,
+            ),
+          },
+        ),
         "remove-preview": job(`github.event.action == 'closed' && ${IS_TRUSTED_PULL_REQUEST}`, {
           steps: steps("Remove the preview", [previews], [PREVIEW_DOWN], true),
         }),
@@ -116,7 +119,7 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
 }
 
 /** Describes where the user must store a deployer's secret. */
-export function githubPlace(isForPreviews: boolean, branch: string): string {
+export function githubSecretLocation(isForPreviews: boolean, branch: string): string {
   return isForPreviews
     ? "a repository secret"
     : `a secret of the GitHub environment production, restricted to the branch ${branch}`;

@@ -98,6 +98,6 @@ export function gitlabWorkflow(
 }
 
 /** Describes where the user must store a deployer's secret. */
-export function gitlabPlace(isForPreviews: boolean): string {
+export function gitlabSecretLocation(isForPreviews: boolean): string {
   return `a masked variable that is ${isForPreviews ? "not " : ""}protected`;
 }

@@ -10,10 +10,15 @@ import {
   parseEnvironments,
 } from "../environments/file.ts";
 import { additionsFor } from "./additions.ts";
-import { type Answers, type Ask, askForEnvironments, type InitOptions } from "./answers.ts";
+import { type Answers, askForEnvironments, type InitOptions, type Prompter } from "./answers.ts";
 import { askForWorkflow } from "./ci.ts";
-import { checkMeaning } from "./compare.ts";
-import { environmentsText, exclusiveParts, type Sources, variablesToSet } from "./environments.ts";
+import { checkEquivalent } from "./compare.ts";
+import {
+  type EnvironmentSources,
+  environmentsText,
+  exclusiveResources,
+  variablesToSet,
+} from "./environments.ts";
 import { ProjectFiles } from "./project.ts";
 
 /** Paths are relative to the project directory. */
@@ -35,7 +40,7 @@ export async function planInit(
   folder: string,
   o: InitOptions,
   selected: string | undefined,
-  ask: Ask,
+  ask: Prompter,
 ): Promise<InitPlan> {
   const plan: InitPlan = { files: new Map(), kept: [], notes: [], steps: [] };
   const environments = isTaken(join(folder, ENVIRONMENTS_FILE))
@@ -68,7 +73,7 @@ async function planEnvironments(
   project: ProjectFiles,
   o: InitOptions,
   selected: string | undefined,
-  ask: Ask,
+  ask: Prompter,
 ): Promise<Environments> {
   const answers = await askForEnvironments(project, o, selected, ask);
   const hasStagingOrPreviews = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
@@ -106,7 +111,7 @@ async function planEnvironments(
       `${productionOverride} is also used outside production in ${ENVIRONMENTS_FILE}: check that it contains no production password, env_file or server.`,
     );
   const exclusive =
-    staging === production && answers.stagingHostname ? exclusiveParts(project, staging.files) : [];
+    staging === production && answers.stagingHostname ? exclusiveResources(project, staging.files) : [];
   if (exclusive.length > 0)
     plan.steps.push(
       `Staging and production both use ${exclusive.join(", ")}: on the same cluster, each needs its own.`,
@@ -129,15 +134,15 @@ function withOverrideFile(
   files: string[],
   answers: Answers,
   name: string,
-): Sources {
+): EnvironmentSources {
   const { text, hostVariable, notes, values } = additionsFor(project, files, answers);
-  const sources: Sources = { files, hostVariable, values, profiles: project.profiles };
+  const sources: EnvironmentSources = { files, hostVariable, values, profiles: project.profiles };
   if (text !== undefined) {
     let path = `${name}.yaml`;
     for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;
     project.created.set(path, text);
     sources.files = [...files, path];
   }
-  plan.notes = [...new Set([...plan.notes, ...notes, ...checkMeaning(project, files, sources, answers)])];
+  plan.notes = [...new Set([...plan.notes, ...notes, ...checkEquivalent(project, files, sources, answers)])];
   return sources;
 }

@@ -6,7 +6,7 @@ import { readText } from "@creel/shared/text";
 import { parseEnvFile } from "../compose/env-file.ts";
 import type { Service } from "../compose/model.ts";
 import { Problems } from "../compose/problems.ts";
-import { rawValues } from "../compose/project.ts";
+import { parseRawEnvFile } from "../compose/project.ts";
 import type { Lookup } from "../compose/variables.ts";
 import type { ProjectFiles } from "./project.ts";
 
@@ -30,7 +30,7 @@ export function fileVariables(
     };
     const text = textIn(path) ?? "";
     for (const [name, value] of format === "raw"
-      ? rawValues(text)
+      ? parseRawEnvFile(text)
       : parseEnvFile(path, text, known, new Problems()))
       found.set(name, { path, value });
   }

@@ -11,7 +11,7 @@ const INTERRUPTED = 130;
 export const OUTAGE_MS = 60_000;
 
 /** A long-running operation, such as a deployment, backup, job run or node retirement. */
-export interface LongWork<State> {
+export interface FollowedOperation<State> {
   /** The message after Ctrl-C that says what continues in the cluster. Absent if the client itself does the work. */
   afterwards?: string;
   /** From the managers' stream, or {@link polled}. */
@@ -21,7 +21,7 @@ export interface LongWork<State> {
 }
 
 /** Shows an operation until it finishes, and returns its last state. Ctrl-C stops the waiting, not the operation. */
-export async function follow<State>({ warn }: Context, work: LongWork<State>): Promise<State> {
+export async function follow<State>({ warn }: Context, work: FollowedOperation<State>): Promise<State> {
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
   if (work.afterwards) process.once("SIGINT", stop);
@@ -45,7 +45,7 @@ export async function until<State>(
   throw new DaemonError(0, "the manager closed the connection");
 }
 
-export interface Polling {
+export interface PollOptions {
   signal?: AbortSignal;
   everyMs?: number;
   outageMs?: number;
@@ -55,7 +55,7 @@ export interface Polling {
 /** Polls `request` and yields each response. Errors are tolerated for `outageMs`, unless the daemon rejected the request. */
 export async function* polled<State>(
   request: () => Promise<State>,
-  { signal, everyMs = POLL_MS, outageMs = 0, clock = clientClock }: Polling = {},
+  { signal, everyMs = POLL_MS, outageMs = 0, clock = clientClock }: PollOptions = {},
 ): AsyncGenerator<State> {
   for (let lastSuccessAt = clock.now(); ; signal?.throwIfAborted()) {
     try {

@@ -85,7 +85,12 @@ export class ProgressLog {
 
   #log({ subject, reason, text, detail }: Wait): void {
     const now = this.#clock.now();
-    const wait: TrackedWait = this.#waits.get(subject) ?? { reason, since: now, reasonSince: now, loggedAt: now };
+    const wait: TrackedWait = this.#waits.get(subject) ?? {
+      reason,
+      since: now,
+      reasonSince: now,
+      loggedAt: now,
+    };
     this.#waits.set(subject, wait);
     if (wait.reason !== reason) Object.assign(wait, { reason, reasonSince: now });
     const line = printable(detail ? `${text}; ${detail}` : text);

@@ -18,7 +18,10 @@ export async function* followVerdicts(
   for (;;) {
     try {
       const open = (connectionSignal: AbortSignal) =>
-        client.lines("GET /creel/verdicts", { query: { ...query, follow: true, since }, signal: connectionSignal });
+        client.lines("GET /creel/verdicts", {
+          query: { ...query, follow: true, since },
+          signal: connectionSignal,
+        });
       for await (const line of liveLines(open, signal)) {
         [since, failingSince] = [line.Since, undefined];
         yield line;

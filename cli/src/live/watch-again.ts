@@ -1,7 +1,7 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
-import { chooseAgain } from "../rest/dial.ts";
+import { resetManagerChoice } from "../rest/dial.ts";
 
 /** The HTTP status of a node that is not a manager, is locked, or is stopping. */
 const NOT_SERVING = 503;
@@ -10,7 +10,7 @@ const NOT_SERVING = 503;
  * Reconnects a watch that worked before. If its manager was retired meanwhile, tries another one from the context. The node's
  * own error is replaced, because it would advise creating a new cluster.
  */
-export async function* watchAgain(
+export async function* reconnectWatch(
   client: Client,
   watch: () => AsyncIterable<OverviewChanges>,
 ): AsyncGenerator<OverviewChanges> {
@@ -19,7 +19,7 @@ export async function* watchAgain(
       return yield* watch();
     } catch (error) {
       if (!(error instanceof DaemonError) || error.status !== NOT_SERVING) throw error;
-      await chooseAgain(client.host);
+      await resetManagerChoice(client.host);
     }
   }
   throw new DaemonError(

@@ -2,7 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
-import { watchAgain } from "./watch-again.ts";
+import { reconnectWatch } from "./watch-again.ts";
 
 /** The manager sends a line every five seconds. */
 const IDLE_TIMEOUT_MS = 15_000;
@@ -51,7 +51,7 @@ export async function* watchForever(
   while (!signal.aborted) {
     try {
       const watch = () => watchOnce(client, signal);
-      for await (const changes of hasConnected ? watchAgain(client, watch) : watch()) {
+      for await (const changes of hasConnected ? reconnectWatch(client, watch) : watch()) {
         hasConnected = true;
         yield changes;
       }

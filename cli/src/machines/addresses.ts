@@ -5,7 +5,7 @@ import { BlockList, isIPv4 } from "node:net";
 import { isPrivate } from "@creel/shared/public-address";
 import { InvalidArgumentError } from "commander";
 import { quote } from "../ssh/target.ts";
-import type { Facts } from "./facts.ts";
+import type { MachineFacts } from "./facts.ts";
 import type { Machine } from "./machine.ts";
 
 /** The port on which nodes serve each other. */
@@ -51,7 +51,10 @@ export function parseSubnet(text: string): BlockList {
 }
 
 /** A machine's candidate addresses, best first: private, public, then its public NAT address. */
-export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string | undefined): string[] {
+export function candidatesOf(
+  { addresses, bridged, uplink }: MachineFacts,
+  ssh: string | undefined,
+): string[] {
   const own = addresses.filter(
     (address) => !bridged.includes(address) || address === ssh || address === uplink,
   );
@@ -63,7 +66,7 @@ export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string 
 
 /** The address for a single-node cluster. Prefers a private network, where later nodes will probably be. */
 export function soleAddress(
-  { addresses, uplink }: Facts,
+  { addresses, uplink }: MachineFacts,
   candidates: string[],
   ssh: string | undefined,
 ): string | undefined {

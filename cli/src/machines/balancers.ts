@@ -6,14 +6,14 @@ import type { Command } from "commander";
 import type { DaemonError } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
-import { troubleOf } from "./nodes.ts";
+import { nodeReadinessProblem } from "./nodes.ts";
 
 /** Three health checks at the typical interval. */
 export const DEFAULT_WAIT_MS = 30_000;
 /** Pauses are short and renewed at this interval, so that they expire soon after an interrupted command. */
 export const RENEW_MS = 30_000;
 /** How long a pause lasts beyond its next renewal. */
-export const SPARE_MS = 60_000;
+export const PAUSE_MARGIN_MS = 60_000;
 
 export interface BalancerOptions {
   /** In nanoseconds. */
@@ -43,7 +43,7 @@ export async function canBePaused(client: Client, nodeId: string): Promise<boole
   const balanced = await balancedNodes(client);
   if (!balanced.includes(nodeId)) return false;
   const takesTraffic = (node: Node): boolean =>
-    balanced.includes(node.ID) && node.Spec.Availability !== "drain" && !troubleOf(node);
+    balanced.includes(node.ID) && node.Spec.Availability !== "drain" && !nodeReadinessProblem(node);
   const ready = (await client.call("GET /nodes")).filter(takesTraffic).map(({ ID }) => ID);
   return ready.includes(nodeId) && ready.length > 1;
 }
@@ -63,7 +63,7 @@ export async function resumeTraffic(client: Client, nodeId: string): Promise<voi
 }
 
 /** Calls `drain`. If the node is behind a load balancer, first pauses its traffic and waits for the balancer to notice. */
-export async function turnAwayBefore(
+export async function drainBehindBalancer(
   client: Client,
   { ID: id, Description, Status }: Node,
   waitMs: number,
@@ -72,7 +72,8 @@ export async function turnAwayBefore(
 ): Promise<void> {
   const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
   if (!isBalanced) return void (await drain());
-  const pauseFor = (remainingMs: number) => pauseTraffic(client, id, Math.min(remainingMs, RENEW_MS) + SPARE_MS);
+  const pauseFor = (remainingMs: number) =>
+    pauseTraffic(client, id, Math.min(remainingMs, RENEW_MS) + PAUSE_MARGIN_MS);
   await pauseFor(waitMs);
   print(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
   for (let remainingMs = waitMs; remainingMs > 0; remainingMs -= RENEW_MS) {

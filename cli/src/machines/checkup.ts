@@ -2,8 +2,10 @@ import type { Client } from "../rest/client.ts";
 import { type Machine, onAll } from "./machine.ts";
 
 /** Collects warnings about newly joined machines from `creel doctor` and `creel status`. */
-export async function checkUp(cluster: Client, machines: Machine[]): Promise<string[]> {
-  const machineWarnings = await onAll(machines, (machine) => orWarning(machine.name, doctorWarnings(machine)));
+export async function checkJoinedMachines(cluster: Client, machines: Machine[]): Promise<string[]> {
+  const machineWarnings = await onAll(machines, (machine) =>
+    orWarning(machine.name, doctorWarnings(machine)),
+  );
   return [...machineWarnings.flat(), ...(await orWarning("the cluster", statusWarnings(cluster)))];
 }
 

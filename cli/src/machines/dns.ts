@@ -5,7 +5,7 @@ import { unlessOlderDaemon } from "../error.ts";
 import { OUTAGE_MS, polled, until } from "../live/follow.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
-import { pauseTraffic, RENEW_MS, SPARE_MS } from "./balancers.ts";
+import { PAUSE_MARGIN_MS, pauseTraffic, RENEW_MS } from "./balancers.ts";
 import type { Report } from "./progress.ts";
 
 /** The value of {@link dnsWaitOption}. */
@@ -34,14 +34,15 @@ export async function leaveDns(
   report: Report,
 ): Promise<{ warning: string | undefined } | undefined> {
   const { clock } = client;
-  const fetchState = (): Promise<DnsWithdrawal> => client.call("GET /creel/nodes/:id/dns", { params: { id } });
+  const fetchState = (): Promise<DnsWithdrawal> =>
+    client.call("GET /creel/nodes/:id/dns", { params: { id } });
   const first = await fetchState().catch(unlessOlderDaemon);
   if (!first?.LimitSeconds) return undefined;
   const deadline = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
   let renewAt = 0;
   async function renewPauseAndPoll(): Promise<DnsWithdrawal> {
     if (clock.now() >= renewAt) {
-      await pauseTraffic(client, id, RENEW_MS + SPARE_MS);
+      await pauseTraffic(client, id, RENEW_MS + PAUSE_MARGIN_MS);
       renewAt = clock.now() + RENEW_MS;
     }
     const state = await fetchState();

@@ -17,7 +17,7 @@ const MAX_REDIRECTS = 20;
 export const isUrl = (source: string): boolean => /^https?:\/\//.test(source);
 
 /** Strips credentials and the query (possibly a signature) from a URL, for messages. File paths are unchanged. */
-export const shown = (source: string): string =>
+export const redactSource = (source: string): string =>
   isUrl(source) ? source.replace(/\/\/[^/]*@/, "//").replace(/\?.*/, "") : source;
 
 /** Avoids `fetch`, which would decompress a .tgz sent with `Content-Encoding: gzip`, and rejects URLs with passwords. */
@@ -72,6 +72,8 @@ export async function readSource(what: string, source: string, maxBytes = MAX_BY
     return await readAll(await open(source), maxBytes, invalid(`it is larger than ${binarySize(maxBytes)}`));
   } catch (error) {
     const { message } = ((error as Error).cause ?? error) as Error;
-    throw invalid(`cannot read ${what} ${shown(source)}: ${message.replace(source, shown(source))}`);
+    throw invalid(
+      `cannot read ${what} ${redactSource(source)}: ${message.replace(source, redactSource(source))}`,
+    );
   }
 }

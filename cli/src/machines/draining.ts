@@ -1,7 +1,7 @@
 // Waits for a drained node's tasks to stop.
 import type { Node } from "@creel/shared/api/nodes";
 import type { Client } from "../rest/client.ts";
-import { waitUntilWell } from "./progress.ts";
+import { waitUntilNoProblem } from "./progress.ts";
 import { neededMember, servicesOf } from "./services.ts";
 
 /** States in which a task has, or is about to have, a container. */
@@ -23,7 +23,7 @@ export async function tasksLeftOn(
 
 /** Waits until a drained node can be switched off. */
 export function waitUntilEmpty(client: Client, node: Node, timeoutMs: number): Promise<void> {
-  return waitUntilWell(
+  return waitUntilNoProblem(
     client,
     timeoutMs,
     () => tasksLeftOn(client, node),

@@ -19,7 +19,9 @@ export async function exposureProblems(client: Client): Promise<string[]> {
   );
   const usesProxy = process.env.https_proxy || process.env.HTTPS_PROXY;
   if (nodes.length === 0 || client.host.socketPath !== undefined || usesProxy) return known;
-  const attempts = nodes.map(({ PublicAddress, Open, Hostname }) => probePorts(PublicAddress, Open, Hostname));
+  const attempts = nodes.map(({ PublicAddress, Open, Hostname }) =>
+    probePorts(PublicAddress, Open, Hostname),
+  );
   // Behind NAT, the only known address is the one at which this client reaches a manager.
   if (nodes.every(({ PublicAddress }) => !PublicAddress)) {
     const ports = nodes.map(({ Open }) => Open).reduce((a, b) => a.filter((port) => b.includes(port)));

@@ -15,7 +15,7 @@ const MAX_CLOCK_ERROR_MS = 30 * 60_000;
 const ARCHITECTURES: Record<string, string> = { x86_64: "amd64", aarch64: "arm64" };
 
 /** A machine's system properties and the state of its Creel installation. */
-export interface Facts {
+export interface MachineFacts {
   system: string;
   /** Debian's architecture names: amd64, arm64. */
   architecture: string;
@@ -79,12 +79,12 @@ export async function waitForCloudInit(machine: Machine, onWait: () => void): Pr
 }
 
 /** Gathers facts without changing the machine. Waits for any installation in progress. */
-export async function factsOf(machine: Machine): Promise<Facts> {
+export async function gatherFacts(machine: Machine): Promise<MachineFacts> {
   const output = await machine.run("examine the system", SCRIPT, { timeoutMs: INSTALL_MS });
   return parseFacts(output, Date.now());
 }
 
-function parseFacts(output: string, now: number): Facts {
+function parseFacts(output: string, now: number): MachineFacts {
   const all = (key: string): string[] =>
     output.split("\n").flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
   const one = (key: string): string => all(key)[0] ?? "";
@@ -92,7 +92,7 @@ function parseFacts(output: string, now: number): Facts {
     text.split(" ").reduce((bytes, factor) => bytes * Number(factor), 1),
   );
   const root = one("root");
-  const installed = (): Facts["installed"] => {
+  const installed = (): MachineFacts["installed"] => {
     if (root === "/usr/lib/creel" && one("deb"))
       return / ok (installed|triggers)/.test(one("deb")) ? "deb" : undefined;
     return root === "" ? undefined : one("checkout") ? "checkout" : "tgz";
@@ -122,7 +122,7 @@ function parseFacts(output: string, now: number): Facts {
 }
 
 /** Explains why a machine cannot be a node with any package; undefined if it can. */
-export function unfitness(name: string, facts: Facts): string | undefined {
+export function unmetRequirement(name: string, facts: MachineFacts): string | undefined {
   if (facts.system !== "Linux") return `${name} runs ${facts.system}: nodes need Linux`;
   if (compareNatural(facts.kernel, OLDEST_KERNEL) < 0)
     return `${name} runs Linux ${facts.kernel}, and Creel needs ${OLDEST_KERNEL} or newer: boot a newer kernel`;

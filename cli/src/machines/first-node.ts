@@ -7,8 +7,8 @@ import { sshAddress } from "../ssh/address.ts";
 import { probe } from "./addresses.ts";
 import type { JoiningMachine } from "./joining.ts";
 import { onAll } from "./machine.ts";
-import { STEP_MS, sshTargetOf, troubleOf } from "./nodes.ts";
-import { waitUntilWell } from "./progress.ts";
+import { nodeReadinessProblem, STEP_MS, sshTargetOf } from "./nodes.ts";
+import { waitUntilNoProblem } from "./progress.ts";
 
 /**
  * A better `ADDRESS:PORT` for the only node, reachable from all joining machines and preferably private; undefined to keep the
@@ -46,9 +46,11 @@ export async function moveNode(cluster: Client, { ID: id }: Node, endpoint: stri
   await cluster.call("POST /creel/address", { body: { AdvertiseAddr: endpoint, FollowAddress: true } });
   const findProblem = async (): Promise<string | undefined> => {
     const node = await cluster.call("GET /nodes/:id", { params: { id } });
-    return node.ManagerStatus?.Addr === endpoint ? troubleOf(node) : "it still has its old address";
+    return node.ManagerStatus?.Addr === endpoint
+      ? nodeReadinessProblem(node)
+      : "it still has its old address";
   };
-  await waitUntilWell(
+  await waitUntilNoProblem(
     cluster,
     STEP_MS,
     findProblem,

@@ -1,6 +1,6 @@
 import { stopSharing } from "../ssh/process.ts";
 import { quote } from "../ssh/target.ts";
-import { DIGEST_FILE, type Facts, INSTALL_MS, LOCK } from "./facts.ts";
+import { DIGEST_FILE, INSTALL_MS, LOCK, type MachineFacts } from "./facts.ts";
 import { FIND_ROOT, type Machine } from "./machine.ts";
 import type { Package } from "./package.ts";
 import type { Report } from "./progress.ts";
@@ -45,7 +45,12 @@ const INSTALL = {
 };
 
 /** Uploads and installs a package. After the upload, the installation continues even if the client disconnects. */
-export async function install(machine: Machine, facts: Facts, pack: Package, report: Report): Promise<void> {
+export async function install(
+  machine: Machine,
+  facts: MachineFacts,
+  pack: Package,
+  report: Report,
+): Promise<void> {
   const script = `${DEFINE_ADD}
     dir=$(mktemp -d /var/tmp/creel-package.XXXXXX); trap 'rm -f "$dir"/creel.*; rmdir "$dir"' EXIT; chmod 755 "$dir"
     cat > "$dir/creel.${pack.kind}"
@@ -72,7 +77,7 @@ export async function install(machine: Machine, facts: Facts, pack: Package, rep
 const PROGRAMS = { restic: "backups", rsync: "volume moves" };
 
 /** Installs the programs that Creel recommends, and lets the user reach creeld. Returns warnings. */
-export async function prepareSystem(machine: Machine, { user }: Facts): Promise<string[]> {
+export async function prepareSystem(machine: Machine, { user }: MachineFacts): Promise<string[]> {
   const script = `${DEFINE_ADD}
     ${ACQUIRE_LOCK}
     ${user ? `usermod --append --groups creel ${quote(user)}` : ""}

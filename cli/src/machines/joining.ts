@@ -11,14 +11,14 @@ import { sshAddress } from "../ssh/address.ts";
 import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";
 import { CLUSTER_PORT, type ClusterPorts, candidatesOf, DATA_PATH_PORT, probe } from "./addresses.ts";
-import { type Facts, factsOf, unfitness, waitForCloudInit } from "./facts.ts";
+import { gatherFacts, type MachineFacts, unmetRequirement, waitForCloudInit } from "./facts.ts";
 import { firewallCommands } from "./firewalls.ts";
 import { install, prepareSystem } from "./install.ts";
 import { type Machine, onAll, throwAll } from "./machine.ts";
 import { changeNode, SSH_LABEL, STEP_MS, waitForNode } from "./nodes.ts";
 import type { Package } from "./package.ts";
 import { packageSource } from "./package-sources.ts";
-import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
+import { type MachineLines, type Report, waitUntilNoProblem } from "./progress.ts";
 
 /** Overlay networks reach a new node within seconds. */
 const CONNECTIVITY_TIMEOUT_MS = 15_000;
@@ -30,7 +30,7 @@ const SWARM_GOSSIP_PORT = 7946;
 
 export interface JoiningMachine {
   machine: Machine;
-  facts: Facts;
+  facts: MachineFacts;
   /** Absent until Creel is installed. */
   info?: Info;
   /** The package to install, if Creel is missing. */
@@ -81,8 +81,8 @@ export async function examine(
 async function examineOne(machine: Machine, o: JoiningOptions, report: Report): Promise<JoiningMachine> {
   report("checking");
   await waitForCloudInit(machine, () => report("waiting for cloud-init"));
-  const facts = await factsOf(machine);
-  const problem = unfitness(machine.name, facts);
+  const facts = await gatherFacts(machine);
+  const problem = unmetRequirement(machine.name, facts);
   if (problem) throw invalid(problem);
   const joining: JoiningMachine = { machine, facts, candidates: [], port: o.port ?? CLUSTER_PORT };
   if (facts.installed) joining.info = await settledInfo(machine, 30_000);
@@ -127,7 +127,7 @@ async function settledInfo(machine: Machine, timeoutMs: number): Promise<Info> {
     if (state === "active" || state === "inactive") return undefined;
     return `${machine.name} belongs to a cluster, but is not active in it (${error || state}): fix that, or run creel swarm leave --force there`;
   };
-  await waitUntilWell(machine.client, timeoutMs, findProblem, (problem) => problem);
+  await waitUntilNoProblem(machine.client, timeoutMs, findProblem, (problem) => problem);
   return info!;
 }
 
@@ -211,13 +211,13 @@ async function requestJoin(cluster: Client, { machine, candidates, port }: Joini
     const { Swarm } = await machine.client.call("GET /info");
     if (Swarm.LocalNodeState === "inactive") await machine.client.call("POST /swarm/join", { body: request });
   };
-  await waitUntilWell(cluster, JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
+  await waitUntilNoProblem(cluster, JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
 }
 
 async function verifyConnectivity(cluster: Client, id: string, joining: JoiningMachine): Promise<void> {
   const { machine, port } = joining;
   const attempt = (): Promise<void> =>
-    waitUntilWell(
+    waitUntilNoProblem(
       cluster,
       CONNECTIVITY_TIMEOUT_MS,
       () => findConnectivityFailure(cluster, id),

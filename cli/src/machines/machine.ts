@@ -160,7 +160,8 @@ export class Machine {
         this.attempt(REQUEST, { input: request }).then(
           ({ status, output }) => {
             const message = `creeld is not responding on ${this.name}: see journalctl -u creeld there, and start it with systemctl start creeld`;
-            if (status !== 0 || output.length === 0) return void connection.destroy(new DaemonError(0, message));
+            if (status !== 0 || output.length === 0)
+              return void connection.destroy(new DaemonError(0, message));
             connection.push(output);
             connection.push(null);
           },

@@ -6,7 +6,7 @@ import type { GlobalOptions } from "../global-options.ts";
 import type { Client } from "../rest/client.ts";
 import { contextName } from "../rest/host.ts";
 import { parseTarget, type SshTarget } from "../ssh/target.ts";
-import { waitUntilWell } from "./progress.ts";
+import { waitUntilNoProblem } from "./progress.ts";
 
 /** The label of a node that says how `cluster create` or `node add` reached it: `ssh://USER@HOST`. */
 export const SSH_LABEL = "creel.ssh";
@@ -20,7 +20,7 @@ export function sshTargetOf(node: Node): SshTarget | undefined {
 }
 
 /** Explains why a node is not ready in its desired role; undefined if it is. */
-export function troubleOf({
+export function nodeReadinessProblem({
   Description: { Hostname },
   Status,
   Spec,
@@ -56,16 +56,16 @@ export async function changeNode(client: Client, id: string, change: Partial<Nod
       rejection = error;
     });
   };
-  await waitUntilWell(client, STEP_MS, update, (problem) => `cannot update node ${id}: ${problem}`);
+  await waitUntilNoProblem(client, STEP_MS, update, (problem) => `cannot update node ${id}: ${problem}`);
   if (rejection) throw rejection;
 }
 
 /** Waits until a node is ready, in the role that it should have. */
 export function waitForNode(client: Client, id: string, name: string): Promise<void> {
-  return waitUntilWell(
+  return waitUntilNoProblem(
     client,
     STEP_MS,
-    async () => troubleOf(await client.call("GET /nodes/:id", { params: { id } })),
+    async () => nodeReadinessProblem(await client.call("GET /nodes/:id", { params: { id } })),
     (problem) =>
       `${name} did not become ready (${problem}): see creel why node ${id}, and run the command again`,
   );

@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { collect } from "../options/values.ts";
-import { MAX_BYTES, readSource, shown } from "./download.ts";
+import { MAX_BYTES, readSource, redactSource } from "./download.ts";
 import { type Package, type PackageSource, packageFor, readPackage } from "./package.ts";
 import { openRelease, publisherOf } from "./release.ts";
 
@@ -31,7 +31,7 @@ export async function packageSource(given: string[] | undefined): Promise<Packag
 async function loadPackages(sources: string[]): Promise<Package[]> {
   const packages: Package[] = [];
   for (const source of sources)
-    packages.push(await readPackage(shown(source), await readSource("the package", source)));
+    packages.push(await readPackage(redactSource(source), await readSource("the package", source)));
   return packages;
 }
 

@@ -7,7 +7,7 @@ import { invalid } from "@creel/shared/errors";
 import { extract } from "tar-stream";
 import { binarySize } from "../output/format.ts";
 import { compareNatural } from "../output/natural-order.ts";
-import type { Facts } from "./facts.ts";
+import type { MachineFacts } from "./facts.ts";
 import type { Report } from "./progress.ts";
 
 /** A Creel node package: a .deb or an npm tarball. */
@@ -25,7 +25,7 @@ export interface Package {
 }
 
 /** Gets the package to install on a machine. Throws if there is none that fits. */
-export type PackageSource = (name: string, facts: Facts, report: Report) => Promise<Package>;
+export type PackageSource = (name: string, facts: MachineFacts, report: Report) => Promise<Package>;
 
 type PackageMetadata = Omit<Package, "source" | "data" | "digest">;
 
@@ -92,7 +92,7 @@ async function readTar(data: Buffer, name: string): Promise<{ text: string; byte
 }
 
 /** The package formats that a machine accepts, best first. An existing installation keeps its format. */
-export function kindsFor(name: string, facts: Facts): Package["kind"][] {
+export function kindsFor(name: string, facts: MachineFacts): Package["kind"][] {
   if (facts.installed === "checkout")
     throw invalid(
       `${name} runs a checkout of Creel in ${facts.root}: upgrade it there, with git pull and npm run build`,
@@ -101,7 +101,7 @@ export function kindsFor(name: string, facts: Facts): Package["kind"][] {
 }
 
 /** The package to install on a machine. Throws if none fits. */
-export function packageFor(name: string, facts: Facts, packages: Package[]): Package {
+export function packageFor(name: string, facts: MachineFacts, packages: Package[]): Package {
   const [any] = packages;
   if (any === undefined)
     throw invalid(

@@ -55,7 +55,7 @@ const POLL_MS = 500;
  * Polls until `problem` returns undefined, and throws the last problem on timeout. Errors count as problems, since managers may
  * restart or hold elections, but an SSH error aborts the wait.
  */
-export async function waitUntilWell(
+export async function waitUntilNoProblem(
   { clock }: Client,
   timeoutMs: number,
   problem: () => Promise<string | undefined>,

@@ -16,7 +16,7 @@ import {
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { VERSION } from "@creel/shared/version";
 import { compareNatural } from "../output/natural-order.ts";
-import { readSource, shown } from "./download.ts";
+import { readSource, redactSource } from "./download.ts";
 import { kindsFor, type Package, type PackageSource, packageFor, readPackage } from "./package.ts";
 
 const MAX_LIST_BYTES = 1 << 20;
@@ -59,7 +59,7 @@ function verify({ url, key }: Publisher, checksums: Buffer, signature: Buffer): 
       );
     if (status !== 0)
       throw invalid(
-        `the signature of ${shown(url)}/${CHECKSUMS} is invalid: the file was modified, or not signed with ${key}`,
+        `the signature of ${redactSource(url)}/${CHECKSUMS} is invalid: the file was modified, or not signed with ${key}`,
       );
   } finally {
     removeTreeSync(dir);
@@ -71,7 +71,7 @@ export async function openRelease(publisher: Publisher): Promise<PackageSource> 
   const { url, key } = publisher;
   if (!/^\S+ [A-Za-z0-9+/=]+( .*)?$/.test(key))
     throw invalid(
-      `this client has no key to verify the release at ${shown(url)}: set CREEL_RELEASE_KEY to its publisher's public key, such as "ssh-ed25519 AAAA…"`,
+      `this client has no key to verify the release at ${redactSource(url)}: set CREEL_RELEASE_KEY to its publisher's public key, such as "ssh-ed25519 AAAA…"`,
     );
   const checksums = await readSource("the release's checksums", `${url}/${CHECKSUMS}`, MAX_LIST_BYTES);
   verify(
@@ -92,15 +92,15 @@ export async function openRelease(publisher: Publisher): Promise<PackageSource> 
   const old = listed.find(({ version }) => compareNatural(version, VERSION) < 0);
   if (old)
     throw invalid(
-      `the release at ${shown(url)} is ${old.version}, older than this client (${VERSION}): use a newer one, or specify its package with --package`,
+      `the release at ${redactSource(url)} is ${old.version}, older than this client (${VERSION}): use a newer one, or specify its package with --package`,
     );
   const load = async (file: string, digest: string): Promise<Package> => {
     const data = await readSource("the package", `${url}/${file}`);
     if (createHash("sha256").update(data).digest("hex") !== digest)
       throw invalid(
-        `the checksum of ${shown(url)}/${file} does not match: the file is corrupt, or was modified after the release was signed`,
+        `the checksum of ${redactSource(url)}/${file} does not match: the file is corrupt, or was modified after the release was signed`,
       );
-    return await readPackage(`${shown(url)}/${file}`, data);
+    return await readPackage(`${redactSource(url)}/${file}`, data);
   };
   const loading = new Map<string, Promise<Package>>();
   return async (name, facts, report) => {
@@ -109,7 +109,7 @@ export async function openRelease(publisher: Publisher): Promise<PackageSource> 
     const [chosen] = kinds.flatMap((kind) => fitting.filter((each) => each.kind === kind));
     if (chosen === undefined)
       throw invalid(
-        `${name} is an ${facts.architecture} machine, and the release at ${shown(url)} has no .${kinds.join(" or .")} for it: specify one with --package`,
+        `${name} is an ${facts.architecture} machine, and the release at ${redactSource(url)} has no .${kinds.join(" or .")} for it: specify one with --package`,
       );
     report(`downloading ${chosen.file}`);
     const loaded = loading.get(chosen.file) ?? load(chosen.file, chosen.digest);

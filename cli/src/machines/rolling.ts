@@ -15,9 +15,9 @@ import {
 } from "./balancers.ts";
 import { type DnsWaitOptions, leaveDns } from "./dns.ts";
 import type { Machine } from "./machine.ts";
-import { sshTargetOf, troubleOf } from "./nodes.ts";
-import { type Report, waitUntilWell } from "./progress.ts";
-import { lostTasks, neededMember, servicesOf } from "./services.ts";
+import { nodeReadinessProblem, sshTargetOf } from "./nodes.ts";
+import { type Report, waitUntilNoProblem } from "./progress.ts";
+import { findRegression, neededMember, servicesOf } from "./services.ts";
 
 /** A node must still be healthy after this delay, which lets the managers notice exited tasks. */
 const SETTLE_MS = 3000;
@@ -30,7 +30,7 @@ export interface RollingOptions extends BalancerOptions, DnsWaitOptions {
   timeout?: number;
 }
 
-export interface Turn {
+export interface NodeRestartContext {
   verb: Verb;
   options: RollingOptions;
   /** Another manager, if there is one. */
@@ -78,7 +78,10 @@ export async function rollingTargets(
 }
 
 /** Calls `restart` once that is safe for the cluster, and waits until the node and all services recover. May return a warning. */
-export async function takeTurn(context: Turn, restart: () => Promise<void>): Promise<string | undefined> {
+export async function restartNodeSafely(
+  context: NodeRestartContext,
+  restart: () => Promise<void>,
+): Promise<string | undefined> {
   const { verb, cluster, nodeId, options, report } = context;
   if (!nodeId) return void (await restartNode(context, restart));
   await waitUntilSafeToRestart(context, nodeId);
@@ -105,10 +108,13 @@ export async function takeTurn(context: Turn, restart: () => Promise<void>): Pro
 }
 
 const firstNodeProblem = async (cluster: Client): Promise<string | undefined> =>
-  (await cluster.call("GET /nodes")).map(troubleOf).find(Boolean);
+  (await cluster.call("GET /nodes")).map(nodeReadinessProblem).find(Boolean);
 
 /** Waits until all nodes are ready, and this node runs no member of a service that is already missing one. */
-async function waitUntilSafeToRestart({ verb, cluster, machine, options, report }: Turn, nodeId: string): Promise<void> {
+async function waitUntilSafeToRestart(
+  { verb, cluster, machine, options, report }: NodeRestartContext,
+  nodeId: string,
+): Promise<void> {
   let shown: string | undefined;
   const memberProblem = async (): Promise<string | undefined> => {
     const text = neededMember(await servicesOf(cluster), nodeId);
@@ -116,9 +122,10 @@ async function waitUntilSafeToRestart({ verb, cluster, machine, options, report 
     shown = text;
     return text;
   };
-  const describeStop = (problem: string): string => `the ${verb} stopped before ${machine.name}, because ${problem}`;
-  await waitUntilWell(cluster, timeoutOf(options), memberProblem, describeStop);
-  await waitUntilWell(
+  const describeStop = (problem: string): string =>
+    `the ${verb} stopped before ${machine.name}, because ${problem}`;
+  await waitUntilNoProblem(cluster, timeoutOf(options), memberProblem, describeStop);
+  await waitUntilNoProblem(
     cluster,
     Math.min(timeoutOf(options), 30_000),
     () => firstNodeProblem(cluster),
@@ -127,7 +134,7 @@ async function waitUntilSafeToRestart({ verb, cluster, machine, options, report 
 }
 
 async function restartNode(
-  { verb, cluster, machine, version, options, report }: Turn,
+  { verb, cluster, machine, version, options, report }: NodeRestartContext,
   restart: () => Promise<void>,
 ): Promise<void> {
   const before = await servicesOf(cluster);
@@ -141,9 +148,9 @@ async function restartNode(
       await machine.client.call("POST /swarm/unlock", { body: { UnlockKey } });
     if (Swarm.LocalNodeState !== "active" || Swarm.Error)
       return `it is ${Swarm.LocalNodeState} in the cluster ${Swarm.Error ?? ""}`.trim();
-    return (await firstNodeProblem(cluster)) ?? lostTasks(before, await servicesOf(cluster));
+    return (await firstNodeProblem(cluster)) ?? findRegression(before, await servicesOf(cluster));
   };
-  await waitUntilWell(
+  await waitUntilNoProblem(
     cluster,
     timeoutOf(options),
     async () => (await findProblem()) ?? (await delay(SETTLE_MS).then(findProblem)),

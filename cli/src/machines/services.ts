@@ -17,7 +17,7 @@ export function neededMember(services: ServiceVerdict[], nodeId: string): string
 }
 
 /** Describes the first service that has regressed since `before`: it has fewer ready tasks, or is no longer converged. */
-export function lostTasks(before: ServiceVerdict[], now: ServiceVerdict[]): string | undefined {
+export function findRegression(before: ServiceVerdict[], now: ServiceVerdict[]): string | undefined {
   for (const { ID, Name, State, Ready, Desired, Cause } of now) {
     const previous = before.find((each) => each.ID === ID);
     if (!previous) continue;

@@ -15,7 +15,16 @@ const ID = /(^| )ID$|^DIGEST$/;
 const PROSE = /^(COMMAND|DESCRIPTION|CREATED BY|COMMENT)$/;
 const IMAGE = /^IMAGE$/;
 /** Dropped in this order. */
-const DROPPED_FIRST = ["COMMAND", "COMMENT", "UPDATED", "ENGINE VERSION", "MEM %", "BLOCK I/O", "CREATED", "MODE"];
+const DROPPED_FIRST = [
+  "COMMAND",
+  "COMMENT",
+  "UPDATED",
+  "ENGINE VERSION",
+  "MEM %",
+  "BLOCK I/O",
+  "CREATED",
+  "MODE",
+];
 const DROPPED_LATER = ["IMAGE", "DESIRED STATE"];
 
 /** Line break positions: after the commas of a list. */

@@ -175,7 +175,11 @@ export class Client {
 }
 
 /** A request on a connection that `connect` opens. */
-function requestOver(connect: () => Promise<Socket>, request: RequestOptions, headers: object): ClientRequest {
+function requestOver(
+  connect: () => Promise<Socket>,
+  request: RequestOptions,
+  headers: object,
+): ClientRequest {
   return builtin("node:http").request({
     ...request,
     headers: { host: "docker", connection: "close", ...headers },

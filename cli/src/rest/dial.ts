@@ -39,7 +39,7 @@ export async function dial(host: Host): Promise<Socket> {
 }
 
 /** Discards the selected manager, so that the next connection selects one again. */
-export async function chooseAgain(host: Host): Promise<void> {
+export async function resetManagerChoice(host: Host): Promise<void> {
   const dialer = host.others && dialers.get(host);
   if (!dialer) return;
   dialers.delete(host);

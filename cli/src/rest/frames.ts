@@ -31,11 +31,11 @@ export async function demultiplex(
     rest = rest.length === 0 ? (chunk as Buffer) : Buffer.concat([rest, chunk as Buffer]);
     if (await drain()) return;
   }
-  if (marksEnd) throw cutOff();
+  if (marksEnd) throw truncatedOutputError();
 }
 
 /** The error for an output stream that closed before the command exited. */
-export function cutOff(): Error {
+export function truncatedOutputError(): Error {
   return new Error(
     "the connection to the command was lost: its output is incomplete, and it may still be running",
   );

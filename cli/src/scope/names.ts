@@ -93,7 +93,9 @@ async function checkRoutes(client: Client, scope: Scope, name: string): Promise<
       .map((pattern) => all.filter(({ Host }) => Host === pattern))
       .find((routes) => routes.length > 0) ?? [];
   const exact = hostRoutes.filter(({ Path }) => path !== "" && Path === path);
-  const other = (exact.length > 0 ? exact : hostRoutes).find(({ ServiceID }) => !scope.has("service", ServiceID));
+  const other = (exact.length > 0 ? exact : hostRoutes).find(
+    ({ ServiceID }) => !scope.has("service", ServiceID),
+  );
   if (other) throw scope.refusal(`route ${other.ID}`, scope.find("service", other.ServiceID)?.Stack);
   return hostRoutes.length > 0;
 }

@@ -1,7 +1,7 @@
 import type { ScopedObject } from "@creel/shared/api/stack-records";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { scopedTo } from "@creel/shared/stack-scope";
-import { type UsingSpec, usesOf } from "../environments/overlap.ts";
+import { type ResourceReferences, usesOf } from "../environments/overlap.ts";
 import type { Client } from "../rest/client.ts";
 
 type Labelled = { Name: string; Labels?: Record<string, string> | null };
@@ -20,7 +20,7 @@ export async function scopeByClient(client: Client, stack: string): Promise<Scop
   ]);
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const uses = services.flatMap(({ Spec }) =>
-    usesOf([Spec as UsingSpec], networkNames)
+    usesOf([Spec as ResourceReferences], networkNames)
       .filter(({ isReadOnly }) => !isReadOnly)
       .map(({ kind, name }) => ({
         kind: kind === "path" ? "volume" : kind,

@@ -6,7 +6,7 @@ import { clusterName } from "../compose/convert/names.ts";
 import type { Model } from "../compose/model.ts";
 import { debug } from "../debug.ts";
 import { loadEnvironment } from "../environments/load.ts";
-import { useOwnObjects } from "../environments/preview-model.ts";
+import { isolateObjects } from "../environments/preview-model.ts";
 import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
@@ -124,7 +124,7 @@ const MIN_ID_PREFIX = 8;
 function declarationsOf(environment: StackEnvironment): Declarations {
   try {
     const { model } = loadEnvironment(environment, { namesOnly: true });
-    if (environment.preview) useOwnObjects(model);
+    if (environment.preview) isolateObjects(model);
     return model;
   } catch (error) {
     if (!isCreelError(error, "invalid_stack_file") && !isCreelError(error, "invalid_parameter")) throw error;

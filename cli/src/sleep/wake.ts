@@ -49,7 +49,7 @@ export async function keepAwakeByName(
 }
 
 /** Throws an error with wake-up instructions if the service is scaled to zero. */
-export async function refuseSleeper(client: Client, name: string): Promise<void> {
+export async function throwIfAsleep(client: Client, name: string): Promise<void> {
   const query = { filters: JSON.stringify({ name: [name] }), status: true };
   // Workers cannot list services.
   const services = await client.call("GET /services", { query }).catch(() => []);

@@ -30,7 +30,8 @@ export function explainSsh(
     return `${name} requires logging in as ${otherUser}: use ${targetName({ ...target, user: otherUser })}`;
   if (/password has expired|Password change required/i.test(output))
     return `${name} requires a password change: log in once with ${ssh}`;
-  if (/System is booting up/.test(output)) return `${name} is still booting: run the command again in a minute`;
+  if (/System is booting up/.test(output))
+    return `${name} is still booting: run the command again in a minute`;
   if (status === NOT_FOUND && /\bssh: (command )?not found/.test(stderr))
     return `cannot connect to ${name} because ssh is not installed: install the OpenSSH client`;
   if (status === SSH_FAILED) {

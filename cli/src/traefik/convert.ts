@@ -64,13 +64,18 @@ export function convertServices(services: Services, elsewhere: [string, string][
     const notes = new Set<string>();
     const middlewares = new Settings([...shared, ...middlewaresOf([service])]);
     const converter = new Converter(context, labels, middlewares, notes);
-    const draftsOf = (routers: string[]) =>
-      mergeHttpRouters(routers.flatMap((it) => converter.routesOf(it)));
+    const draftsOf = (routers: string[]) => mergeHttpRouters(routers.flatMap((it) => converter.routesOf(it)));
     if (isTraefik(service.image))
       return [
-        { key, drafts: draftsOf(routersForOtherServices(labels)).map(holdBackTraefikRouter), notes: new Set([traefikNote(labels)]) },
+        {
+          key,
+          drafts: draftsOf(routersForOtherServices(labels)).map(holdBackTraefikRouter),
+          notes: new Set([traefikNote(labels)]),
+        },
       ];
-    return [{ key, drafts: [...draftsOf(labels.at("http.routers").names()), ...unsupportedDrafts(labels)], notes }];
+    return [
+      { key, drafts: [...draftsOf(labels.at("http.routers").names()), ...unsupportedDrafts(labels)], notes },
+    ];
   });
   const secure = converted.flatMap(({ drafts }) => drafts.filter(({ isPlain }) => !isPlain));
   const checked = converted.map(({ key, drafts, notes }) => {
@@ -271,7 +276,11 @@ class Converter {
         isPlain,
         rank: { ...match, priority: Number(settings.get("priority")) || (rule ?? "").length },
       };
-      this.#applyMiddlewares([...this.#middlewaresAt(entryPoints), ...settings.list("middlewares")], draft, match.paths);
+      this.#applyMiddlewares(
+        [...this.#middlewaresAt(entryPoints), ...settings.list("middlewares")],
+        draft,
+        match.paths,
+      );
       draft.isPlain ||= leavesTlsToOthers && redirectsToHttps(draft);
       const isRedirect =
         (draft.isPlain && redirectsToHttps(draft)) || redirectsAll(draft.labels, draft.hosts, "https");

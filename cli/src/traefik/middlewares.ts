@@ -5,7 +5,7 @@ import type { Settings } from "./settings.ts";
 /** Route labels, without the `creel.http.` prefix. */
 export type RouteLabels = Record<string, string>;
 
-export interface Use {
+export interface MiddlewareContext {
   /** The middleware's name. */
   name: string;
   paths: string[];
@@ -20,7 +20,7 @@ interface Translation {
   options?: RegExp;
   /** Options that do not restrict access, and are dropped with a note. Any option in neither pattern is untranslatable. */
   dropped?: RegExp;
-  labels(options: Settings, context: Use): RouteLabels;
+  labels(options: Settings, context: MiddlewareContext): RouteLabels;
 }
 
 const YEAR_SECONDS = 31_536_000;
@@ -111,7 +111,7 @@ const TRANSLATIONS: Record<string, Translation> = {
 };
 
 /** Translates one middleware. Throws {@link Untranslatable} if any of its behaviour has no equivalent. */
-export function middlewareLabels(type: string, options: Settings, context: Use): RouteLabels {
+export function middlewareLabels(type: string, options: Settings, context: MiddlewareContext): RouteLabels {
   const translation = Object.hasOwn(TRANSLATIONS, type) ? TRANSLATIONS[type] : undefined;
   if (!translation) throw new Untranslatable(`Creel has no equivalent of ${type}`);
   const unread = options
@@ -136,7 +136,7 @@ export function labelsOf(labels: Record<string, string | undefined | false>): Ro
 }
 
 /** Fails closed: the managers reject the route until the user adds the secret. */
-function basicAuth(options: Settings, { name, ask }: Use): RouteLabels {
+function basicAuth(options: Settings, { name, ask }: MiddlewareContext): RouteLabels {
   const secret = `${name.replace(/[^\w.-]/g, "-")}-users`;
   const isBcrypt = options.list("users").every((user) => /:\$2[aby]\$/.test(user));
   const source = options.get("usersfile") ?? `the users of the middleware ${name}`;
@@ -168,7 +168,7 @@ function headers(options: Settings): RouteLabels {
 }
 
 /** Converts a rate limit, rounding down. */
-function rate(options: Settings, { ask }: Use): RouteLabels {
+function rate(options: Settings, { ask }: MiddlewareContext): RouteLabels {
   const [, count, unit] = /^(\d+)([smh]?)$/.exec(options.get("period") ?? "1s") ?? [];
   const seconds = Number(count) * ({ m: 60, h: 3_600 }[unit ?? ""] ?? 1);
   const average = Number(options.get("average") ?? 0);

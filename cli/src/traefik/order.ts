@@ -1,6 +1,6 @@
 // Traefik applies middlewares in list order, but Creel applies a route's rules in a fixed order
 // (docs/networking/middleware.md).
-import type { RouteLabels, Use } from "./middlewares.ts";
+import type { MiddlewareContext, RouteLabels } from "./middlewares.ts";
 import { Untranslatable } from "./rule.ts";
 import { listOf } from "./settings.ts";
 
@@ -10,7 +10,7 @@ const REQUEST_HEADER = "request-header.";
  * Merges the next middleware's labels into `labels`. Throws if they conflict, or if Creel's order would admit different
  * requests.
  */
-export function append(labels: RouteLabels, more: RouteLabels, { ask }: Use): void {
+export function append(labels: RouteLabels, more: RouteLabels, { ask }: MiddlewareContext): void {
   const earlier = { ...labels };
   for (const [key, value] of Object.entries(more)) {
     const before = labels[key];
@@ -43,7 +43,9 @@ function dependsOn(second: string, first: string, value: string): boolean {
   if (second === "redirects") return header === "host";
   // Creel already forwards the real scheme.
   return (
-    second === "forward-auth" && header !== undefined && !(header === "x-forwarded-proto" && value === "https")
+    second === "forward-auth" &&
+    header !== undefined &&
+    !(header === "x-forwarded-proto" && value === "https")
   );
 }
 

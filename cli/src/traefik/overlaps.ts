@@ -78,7 +78,8 @@ function winnersInCreel(levels: Ranked[][], path: string): Ranked[] {
     pathsOf(route)
       .map(withoutTrailingSlash)
       .reduce((most, it) => (`${path}/`.startsWith(`${it}/`) ? Math.max(most, it.length) : most), -1);
-  const routes = levels.map((level) => level.filter((it) => matchLength(it) >= 0)).find((it) => it.length > 0) ?? [];
+  const routes =
+    levels.map((level) => level.filter((it) => matchLength(it) >= 0)).find((it) => it.length > 0) ?? [];
   return routes.filter((route) => routes.every((other) => matchLength(other) <= matchLength(route)));
 }
 

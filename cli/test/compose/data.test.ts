@@ -8,7 +8,11 @@ import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
 import { FileTree } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { loadStack } from "../../src/compose/load.ts";
 import { type ClusterPaths, type DeployedMount, volumeName } from "../../src/compose/paths/known.ts";
-import { type Place, type PlaceOptions, placePaths } from "../../src/compose/paths/places.ts";
+import {
+  type ResolvedPath,
+  type ResolvePathsOptions,
+  resolveBindPaths,
+} from "../../src/compose/paths/places.ts";
 
 describe("bind-mounted paths across deployments", () => {
   let root: string;
@@ -48,15 +52,15 @@ describe("bind-mounted paths across deployments", () => {
   function deploy(
     dir: string,
     volumes: string,
-    o?: PlaceOptions,
+    o?: ResolvePathsOptions,
     other = "",
-  ): Record<string, Place & { tree?: FileTree }> {
+  ): Record<string, ResolvedPath & { tree?: FileTree }> {
     writeFileSync(
       join(dir, "c.yaml"),
       `services: {a: {image: a, volumes: [${volumes}]}, b: {image: b, volumes: [${other}]}}`,
     );
     const stack = loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir });
-    const places = [...placePaths("s", stack, cluster, o).values()].map((place) => {
+    const places = [...resolveBindPaths("s", stack, cluster, o).values()].map((place) => {
       const { record, files, root: Source, isRecorded } = place;
       if (isRecorded) Memory.Paths = [...Memory.Paths.filter(({ Path }) => Path !== record.Path), record];
       if (record.Volume) cluster.Volumes.push(record.Volume);

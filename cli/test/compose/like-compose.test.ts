@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
-import { load, one } from "./support.ts";
+import { load, loadOne } from "./support.ts";
 
 describe("files that docker compose accepts", () => {
-  const containerOf = (text: string) => stackSpecs("s", one(text)).services[0]?.TaskTemplate.ContainerSpec;
+  const containerOf = (text: string) =>
+    stackSpecs("s", loadOne(text)).services[0]?.TaskTemplate.ContainerSpec;
 
   it("refer to an external secret or config by its key", () => {
     const container = containerOf(`services: {a: {image: x, secrets: [key], configs: [conf]}}
@@ -16,11 +17,14 @@ configs: {conf: {external: true}}`);
   });
 
   it("require no variable in a default that is not used", () => {
-    assert.equal(one(`services: {a: {image: "\${A:-\${B:?}}"}}`, { A: "x" }).model.services.a?.image, "x");
+    assert.equal(
+      loadOne(`services: {a: {image: "\${A:-\${B:?}}"}}`, { A: "x" }).model.services.a?.image,
+      "x",
+    );
   });
 
   it("may repeat a port", () => {
-    const { model } = one('services: {a: {image: x, ports: ["81:80", "81:80/TCP"]}}');
+    const { model } = loadOne('services: {a: {image: x, ports: ["81:80", "81:80/TCP"]}}');
     assert.equal(model.services.a?.ports?.length, 1);
   });
 
@@ -48,7 +52,7 @@ configs: {conf: {external: true}}`);
 
   it("get a warning for a mistyped pull_policy", () => {
     assert.match(
-      one("services: {a: {image: x, pull_policy: Missing}}").warnings.join(),
+      loadOne("services: {a: {image: x, pull_policy: Missing}}").warnings.join(),
       /"Missing" is not always/,
     );
   });

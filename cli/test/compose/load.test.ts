@@ -4,10 +4,10 @@ import { Values } from "../../src/compose/convert/places.ts";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { dependenciesOf } from "../../src/compose/dependencies.ts";
 import { projectName } from "../../src/compose/load.ts";
-import { load, one, wrong } from "./support.ts";
+import { load, loadError, loadOne } from "./support.ts";
 
 const service = (lines: string) => `services:\n  web:\n    image: a\n${lines.replace(/^/gm, "    ")}`;
-const web = (lines: string, env = {}, more = {}) => one(service(lines), env, more).model.services.web!;
+const web = (lines: string, env = {}, more = {}) => loadOne(service(lines), env, more).model.services.web!;
 
 describe("a compose file", () => {
   it("is read in its short forms", () => {
@@ -41,13 +41,13 @@ describe("a compose file", () => {
       ["extends: {service: []}", "extends.service"],
     ] as const)
       assert.ok(
-        wrong(service(lines)).includes(`services.web.${key}: must be a string`),
-        wrong(service(lines)),
+        loadError(service(lines)).includes(`services.web.${key}: must be a string`),
+        loadError(service(lines)),
       );
   });
 
   it("may have cyclic service_started dependencies", () => {
-    const { warnings } = one("services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}");
+    const { warnings } = loadOne("services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}");
     assert.match(
       warnings.join("\n"),
       /:2: services\.a\.depends_on\.b is not waited for: b in turn depends on a/,
@@ -55,7 +55,7 @@ describe("a compose file", () => {
   });
 
   it("keeps scalars as written, and takes file modes as octal", () => {
-    const { environment, secrets } = one(
+    const { environment, secrets } = loadOne(
       `${service("environment: {VERSION: 1.10, ON: on, YES: true, NONE: , N: 0x10}\nsecrets: [{source: s, mode: 0440}, {source: s, target: t, mode: 0o400}]")}
 secrets: {s: {external: true}}`,
     ).model.services.web!;
@@ -104,16 +104,19 @@ secrets: {s: {external: true}}`,
       ["services:\n  web:\n    image:\u00A0a\n    ports: [80]", "3:11"],
     ] as const)
       assert.match(
-        wrong(text),
+        loadError(text),
         new RegExp(`^a\\.yaml:${position}: no-break space \\(U\\+00A0\\)`, "m"),
         text,
       );
     assert.deepEqual(web('labels: {a: "x\u00A0", b: x\u00A0y}').labels, { a: "x\u00A0", b: "x\u00A0y" });
-    assert.match(wrong("services:\n  web:\n\timage: a\n  b: {}"), /^a\.yaml:3:1: tab in the indentation/m);
+    assert.match(
+      loadError("services:\n  web:\n\timage: a\n  b: {}"),
+      /^a\.yaml:3:1: tab in the indentation/m,
+    );
   });
 
   it("supports anchors, merge keys and extension fields", () => {
-    const { model } = one(`
+    const { model } = loadOne(`
 x-base: &base {image: a, labels: {x: "1"}}
 x-more: &more {user: me}
 services:
@@ -162,13 +165,13 @@ services:
 
   it("leaves out services of inactive profiles", () => {
     const text = "services: {a: {image: a}, b: {image: b, profiles: [debug]}}";
-    assert.deepEqual(Object.keys(one(text).model.services), ["a"]);
+    assert.deepEqual(Object.keys(loadOne(text).model.services), ["a"]);
     const both = load({ "a.yaml": text }, {}, { profiles: ["debug"] });
     assert.deepEqual(Object.keys(both.model.services), ["a", "b"]);
   });
 
   it("warns about ignored keys, by line", () => {
-    const { warnings } = one(
+    const { warnings } = loadOne(
       `services:
   web: {image: a, build: ., storage_opt: {size: 1g}, depends_on: [db, gone]}
   db: {image: $NOT_SET, build: {context: .}}`.replace("$NOT_SET", "a$NOT_SET"),
@@ -181,7 +184,7 @@ services:
   });
 
   it("warns about a mount's labels, and about mapped ports on the host network", () => {
-    const { warnings } = one(`services:
+    const { warnings } = loadOne(`services:
   a: {image: a, volumes: [{type: volume, target: /data, volume: {labels: {a: b}}}]}
   b: {image: a, network_mode: host, ports: ["8080:80"]}
   c: {image: a, network_mode: host, ports: ["80:80"]}`);
@@ -192,7 +195,7 @@ services:
   });
 
   it("accepts cycles and modes that name unknown services, as earlier releases did, with warnings", () => {
-    const { warnings, model } = one(`services:
+    const { warnings, model } = loadOne(`services:
   a: {image: a, depends_on: {b: {condition: service_healthy}}}
   b: {image: a, network_mode: "service:a"}
   c: {image: a, network_mode: "service:vpn", pid: "service:d"}
@@ -222,13 +225,15 @@ services:
       "ipv4_address ipv6_address link_local_ips mac_address gw_priority interface_name priority".split(" ");
     for (const value of ["what?", "-7.5", "[[1]]", "[a, {b: c}]", "{a: {b: [c]}}", "true"]) {
       const all = (names: string[]) => names.map((name) => `${name}: ${value}`).join(", ");
-      const stack = one(`services: {a: {image: a, ${all(keys)}, networks: {default: {${all(ofNetwork)}}}}}`);
+      const stack = loadOne(
+        `services: {a: {image: a, ${all(keys)}, networks: {default: {${all(ofNetwork)}}}}}`,
+      );
       assert.equal(
         deployedServices(stackSpecs("s", stack), stack, ["a"], new Map(), new Values("s")).length,
         1,
       );
     }
-    const { warnings, model } = one(
+    const { warnings, model } = loadOne(
       "services:\n  a: {image: a, links: [b, 'b c'], build: {targt: x}, pre_stop: [{command: ''}]}",
     );
     assert.deepEqual(model.services.a, { image: "a" });
@@ -241,7 +246,7 @@ services:
 
   it("rejects a malformed build that is needed", () => {
     const error = /a\.yaml:1:\d+: services\.a\.build\.targt: unknown key/;
-    assert.match(wrong("services: {a: {build: {targt: x}}}"), error);
+    assert.match(loadError("services: {a: {build: {targt: x}}}"), error);
     assert.throws(
       () => load({ "a.yaml": "services: {a: {image: a, build: {targt: x}}}" }, {}, { build: true }),
       error,
@@ -249,12 +254,12 @@ services:
   });
 
   it("determines the stack's name", () => {
-    assert.equal(projectName(one("name: shop\nservices: {a: {image: a}}")), "shop");
-    assert.equal(projectName(one("services: {a: {image: a}}")), "stack");
+    assert.equal(projectName(loadOne("name: shop\nservices: {a: {image: a}}")), "shop");
+    assert.equal(projectName(loadOne("services: {a: {image: a}}")), "stack");
   });
 
   it("reads the data of secrets and configs", () => {
-    const { contents } = one(
+    const { contents } = loadOne(
       `services: {web: {image: a}}
 secrets: {f: {file: ./data}, e: {environment: TOKEN}, x: {external: true}}
 configs: {c: {content: "level=$LEVEL"}}`,
@@ -383,11 +388,11 @@ describe("an invalid compose file", () => {
     ["extends in a ring", "services: {a: {extends: b}, b: {extends: a}}", /a extends itself/],
   ];
   for (const [what, text, expected] of cases) {
-    it(`reports the error's position: ${what}`, () => assert.match(wrong(text), expected));
+    it(`reports the error's position: ${what}`, () => assert.match(loadError(text), expected));
   }
 
   it("reports all errors at once, sorted", () => {
-    const lines = wrong(`services:\n  web:\n    image: 5\n    prots: []\n    tty: perhaps`).split("\n");
+    const lines = loadError(`services:\n  web:\n    image: 5\n    prots: []\n    tty: perhaps`).split("\n");
     assert.deepEqual(
       lines.map((line) => line.split(": ")[0]),
       ["a.yaml:3:12", "a.yaml:4:5", "a.yaml:5:10"],
@@ -400,17 +405,17 @@ describe("an invalid compose file", () => {
       const [name, before] = [String.fromCharCode(97 + i), String.fromCharCode(96 + i)];
       bomb.push(`${name}: &${name} [${`*${before},`.repeat(9)}*${before}]`);
     }
-    assert.match(wrong(bomb.join("\n")), /more than 200000 values after its aliases are expanded/);
-    assert.match(wrong("a: &a {b: *a}\nservices: {}"), /contains itself|not YAML/);
-    assert.match(wrong(`services: ${"[".repeat(100)}${"]".repeat(100)}`), /nested deeper than 64 levels/);
-    assert.match(wrong(`services: ${"[".repeat(20_000)}${"]".repeat(20_000)}`), /nested/);
-    assert.match(wrong(`x-a: ${"a".repeat(5 << 20)}`), /larger than 4 MiB/);
+    assert.match(loadError(bomb.join("\n")), /more than 200000 values after its aliases are expanded/);
+    assert.match(loadError("a: &a {b: *a}\nservices: {}"), /contains itself|not YAML/);
+    assert.match(loadError(`services: ${"[".repeat(100)}${"]".repeat(100)}`), /nested deeper than 64 levels/);
+    assert.match(loadError(`services: ${"[".repeat(20_000)}${"]".repeat(20_000)}`), /nested/);
+    assert.match(loadError(`x-a: ${"a".repeat(5 << 20)}`), /larger than 4 MiB/);
   });
 
   it("reports data that is too large", () => {
     const text = `${service("")}\nsecrets: {s: {file: ./big}}`;
     assert.match(
-      wrong(text, {}, { big: "x".repeat(512_001) }),
+      loadError(text, {}, { big: "x".repeat(512_001) }),
       /secrets\.s: the data has 512001 bytes: at most 512000/,
     );
   });

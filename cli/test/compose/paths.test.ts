@@ -8,7 +8,7 @@ import type { MountSpec } from "../../src/compose/convert/specs.ts";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { loadStack } from "../../src/compose/load.ts";
 import type { ClusterPaths } from "../../src/compose/paths/known.ts";
-import { placePaths } from "../../src/compose/paths/places.ts";
+import { resolveBindPaths } from "../../src/compose/paths/places.ts";
 
 interface Cluster {
   nodes?: (string[] | undefined)[];
@@ -37,7 +37,7 @@ describe("a compose file for one machine", () => {
       Hostname: `node${i}`,
       Paths: paths?.map((path) => join(dir, path)),
     }));
-    const places = placePaths("s", stack, {
+    const places = resolveBindPaths("s", stack, {
       Nodes,
       Volumes,
       mountsOf: () => mounts,

@@ -16,17 +16,17 @@ export function load(
 }
 
 /** Loads a stack from a single compose file. */
-export const one = (text: string, env: Record<string, string> = {}, more: Record<string, string> = {}) =>
+export const loadOne = (text: string, env: Record<string, string> = {}, more: Record<string, string> = {}) =>
   load({ "a.yaml": text, ...more }, env);
 
 /** The error message from loading a compose file, or "nothing". */
-export function wrong(
+export function loadError(
   text: string,
   env: Record<string, string> = {},
   more: Record<string, string> = {},
 ): string {
   try {
-    one(text, env, more);
+    loadOne(text, env, more);
   } catch (error) {
     return (error as Error).message;
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { render } from "../../src/compose/render.ts";
-import { load, one } from "./support.ts";
+import { load, loadOne } from "./support.ts";
 
 const variable = (inner: string) => `\${${inner}}`;
 
@@ -56,7 +56,7 @@ describe("compose files loaded without interpolation", () => {
 
 describe("input that docker compose rejects but earlier releases accepted", () => {
   it("gets a warning", () => {
-    const { warnings } = one(`services:
+    const { warnings } = loadOne(`services:
   a: {image: a, container_name: x, healthcheck: {test: check, start_interval: 1s}}
   b: {image: a, container_name: x, healthcheck: {test: check, start_interval: 1s, start_period: 9s}}`);
     assert.equal(warnings.length, 2);

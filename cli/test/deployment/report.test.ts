@@ -6,7 +6,7 @@ import type { Task } from "@creel/shared/api/tasks";
 import { nextCommand, onSameCluster } from "../../src/commands/stack/report/next-command.ts";
 import type { Outcome, ReportOptions } from "../../src/commands/stack/report/outcome.ts";
 import { withReport } from "../../src/commands/stack/report/report.ts";
-import { type Aftermath, runningLines } from "../../src/commands/stack/report/running.ts";
+import { runningLines, type StateAfterFailure } from "../../src/commands/stack/report/running.ts";
 import type { StackState } from "../../src/commands/stack/report/sites.ts";
 import type { Context } from "../../src/context.ts";
 import { Exit } from "../../src/error.ts";
@@ -115,7 +115,7 @@ describe("the summary of running versions after a failure", () => {
   type Tasks = [createdAt: number, isUpToDate: boolean][];
   const rolledBackAt = (seconds: number) =>
     site({}, { UpdateStatus: { State: "rollback_completed", StartedAt: time(seconds) } });
-  const cases: [string, DeploymentStep["State"], Tasks, string, Partial<Aftermath>?][] = [
+  const cases: [string, DeploymentStep["State"], Tasks, string, Partial<StateAfterFailure>?][] = [
     ["old tasks that stayed", "undone", [[1, true]], "previous version"],
     ["old tasks that were recreated", "undone", [[200, true]], "previous version"],
     ["a rollback that is stuck", "undone", [[200, false]], "new version"],

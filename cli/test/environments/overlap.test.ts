@@ -5,17 +5,18 @@ import { join } from "node:path";
 import { parseEnvironments } from "../../src/environments/file.ts";
 import {
   commonSecretFiles,
+  declaredUses,
   overlap,
-  type Use,
-  type UsingSpec,
+  type ResourceReferences,
+  type ResourceUse,
   usesOf,
-  writtenUses,
 } from "../../src/environments/overlap.ts";
 
-type Mounts = NonNullable<UsingSpec["TaskTemplate"]["ContainerSpec"]["Mounts"]>;
-const mounting = (...Mounts: Mounts): Use[] =>
+type Mounts = NonNullable<ResourceReferences["TaskTemplate"]["ContainerSpec"]["Mounts"]>;
+const mounting = (...Mounts: Mounts): ResourceUse[] =>
   usesOf([{ TaskTemplate: { ContainerSpec: { Mounts } } }], new Map());
-const bind = (Source: string, ReadOnly = false): Use[] => mounting({ Type: "bind", Source, ReadOnly });
+const bind = (Source: string, ReadOnly = false): ResourceUse[] =>
+  mounting({ Type: "bind", Source, ReadOnly });
 
 describe("an overlap between two environments", () => {
   it("is a path that one writes to, or a part of it", () => {
@@ -28,7 +29,7 @@ describe("an overlap between two environments", () => {
   });
 
   it("is the device behind volumes of different names", () => {
-    const nfs = (Source: string, server: string): Use[] =>
+    const nfs = (Source: string, server: string): ResourceUse[] =>
       mounting({
         Type: "volume",
         Source,
@@ -53,7 +54,7 @@ secrets: {common: {file: key}, own: {file: "$HOST.key"}}`,
   c: {stack: c, files: absent.yaml}
   d: {stack: d, files: compose.yaml, env_files: absent.env}`;
       const [a = [], b = [], c] = [...parseEnvironments(text, folder).values()].map((each) =>
-        writtenUses(each, folder),
+        declaredUses(each, folder),
       );
       assert.deepEqual(overlap(a, b, []), [
         "the volume pgdata",

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Model } from "../../src/compose/model.ts";
 import { buildDifferences } from "../../src/environments/build-differences.ts";
-import { type Choice, chooseImages } from "../../src/environments/promotion.ts";
+import { chooseImages, type PromotedImages } from "../../src/environments/promotion.ts";
 
 const RUNNING = {
   test_web: "test_web:latest@sha256:1",
@@ -10,7 +10,7 @@ const RUNNING = {
   test_loose: "redis:7",
 };
 
-function choose(services: Model["services"]): Choice {
+function choose(services: Model["services"]): PromotedImages {
   const source = { name: "staging", stack: "test", images: new Map(Object.entries(RUNNING)) };
   return chooseImages(source, "prod", { services } as Model, Object.keys(services));
 }

@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import type { Model } from "../../src/compose/model.ts";
 import { environmentNamed, previewNamed } from "../../src/environments/file.ts";
 import { loadEnvironment } from "../../src/environments/load.ts";
-import type { Ask, InitOptions } from "../../src/init/answers.ts";
+import type { InitOptions, Prompter } from "../../src/init/answers.ts";
 import { type InitPlan, planInit } from "../../src/init/plan.ts";
 
 const DOCKERFILE = { Dockerfile: "FROM busybox\nEXPOSE 8000\n" };
@@ -33,7 +33,7 @@ describe("creel init", () => {
       writeFileSync(join(folder, name), text);
     }
   }
-  async function init(o: InitOptions, ask?: Ask): Promise<InitPlan> {
+  async function init(o: InitOptions, ask?: Prompter): Promise<InitPlan> {
     const plan = await planInit(folder, o, undefined, ask);
     write(Object.fromEntries(plan.files));
     return plan;

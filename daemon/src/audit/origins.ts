@@ -51,7 +51,9 @@ async function localOrigin({ engine }: EngineBackend, socket: Socket): Promise<O
 
 async function sshClient(first: number): Promise<string | undefined> {
   for (let pid = first, i = 0; pid > 1 && i < MAX_ANCESTORS; i++) {
-    const address = /(?:^|\0)SSH_CONNECTION=([\da-fA-F.:]{2,45}) /.exec(await readProcFile(pid, "environ"))?.[1];
+    const address = /(?:^|\0)SSH_CONNECTION=([\da-fA-F.:]{2,45}) /.exec(
+      await readProcFile(pid, "environ"),
+    )?.[1];
     if (address !== undefined) return address;
     pid = Number(/^PPid:\s(\d+)/m.exec(await readProcFile(pid, "status"))?.[1]);
   }

@@ -45,7 +45,7 @@ export function followedAddresses(addresses: NodeAddresses): NodeAddresses | und
 }
 
 /** Returns the membership with new addresses, also updating this node's entry in the manager list. */
-export function movedTo(state: MembershipState, addresses: NodeAddresses): MembershipState {
+export function withNodeAddresses(state: MembershipState, addresses: NodeAddresses): MembershipState {
   const before = state.addresses.advertise;
   const hasMoved = state.addresses.hasMoved || before !== addresses.advertise;
   const managers = state.managers.map((addr) => (addr === before ? addresses.advertise : addr));
@@ -53,7 +53,7 @@ export function movedTo(state: MembershipState, addresses: NodeAddresses): Membe
 }
 
 /** Builds the request for an address change. Ports and a separate data path address are kept unless overridden. */
-export function requestInstead(
+export function addressChangeRequest(
   before: NodeAddresses,
   advertiseAddr: string,
   dataPathAddr: string,
@@ -78,7 +78,7 @@ export function lostAddress({ dataPath, own, held }: NodeAddresses): string | un
 }
 
 /** Whether a manager may start. At another address it could be a clone, and a copy of a Raft log must not vote. */
-export function isAtItsAddress({ managers, addresses }: MembershipState): boolean {
+export function canStartManagerHere({ managers, addresses }: MembershipState): boolean {
   const { advertise, dataPath, own = dataPath } = addresses;
   return managers.every((addr) => addr === advertise) || isLocal(own) || isLocal(hostOf(advertise));
 }
@@ -89,9 +89,14 @@ export function isSameMachine({ machine }: NodeAddresses): boolean {
 }
 
 /** Whether a manager with this identity runs at the address. */
-export async function answersAs(identity: Identity, addr: string): Promise<boolean> {
+export async function isManagerRunningAt(identity: Identity, addr: string): Promise<boolean> {
   const peers = tlsNodeConnector(new LiveIdentity(identity));
-  using peer = peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: identity.nodeId }, PROBE_TIMEOUT_MS);
+  using peer = peers.open<NodePathsServer>(
+    NodePathsService,
+    addr,
+    { nodeId: identity.nodeId },
+    PROBE_TIMEOUT_MS,
+  );
   try {
     await peer.calls.clock({});
     return true;

@@ -77,7 +77,11 @@ export function decodeBackup(file: Buffer, unlockKey: string, password = ""): Ba
       "the backup is encrypted: enter the unlock key that the cluster had when the backup was made",
     );
   if (salt)
-    return { clusterId, nodeId, state: gunzipSync(decryptWithPassword(body, password, String(salt), clusterId)) };
+    return {
+      clusterId,
+      nodeId,
+      state: gunzipSync(decryptWithPassword(body, password, String(salt), clusterId)),
+    };
   // any node can write to the repository, and only managers have the password
   if (password !== "" && !locked)
     throw invalid("this file is not encrypted, so no manager has put it into the repository");

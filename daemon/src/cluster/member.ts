@@ -25,7 +25,7 @@ import {
   workerEngine,
 } from "@creel/worker";
 import { HighMemory } from "../usage/high-memory.ts";
-import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
+import { canStartManagerHere, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import { assignmentFile } from "./assignment-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -147,7 +147,7 @@ export class Member {
 
   /** Whether this manager node runs only its worker, because the machine's address has changed. */
   get isHeldBack(): boolean {
-    return this.#isManager() && !this.#manager && !isAtItsAddress(this.state);
+    return this.#isManager() && !this.#manager && !canStartManagerHere(this.state);
   }
 
   /** Whether an address that was absent at the start has appeared, so that the member has to start again. */
@@ -356,13 +356,18 @@ export class Member {
     else {
       const uplink = uplinkAddress();
       const since = this.#lastLostAddress?.since ?? this.#dependencies.clock.now();
-      this.#lastLostAddress = { address, since, uplink: uplink?.name ?? "", uplinkAddress: uplink?.address ?? "" };
+      this.#lastLostAddress = {
+        address,
+        since,
+        uplink: uplink?.name ?? "",
+        uplinkAddress: uplink?.address ?? "",
+      };
     }
     return this.#lastLostAddress;
   }
 
   async #startManager(mode: StartMode): Promise<void> {
-    if (!isAtItsAddress(this.state)) throw managerMoved(this.state.addresses);
+    if (!canStartManagerHere(this.state)) throw managerMoved(this.state.addresses);
     const { create, restore } = mode;
     // a manager without a log joins the Raft group again through the other managers
     const others = this.state.managers.filter((addr) => addr !== this.state.addresses.advertise);

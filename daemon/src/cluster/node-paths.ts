@@ -16,7 +16,7 @@ const CONNECT_TIMEOUT_MS = 3000;
 const ENGINE_TIMEOUT_MS = 6_500;
 
 /** Serves the RPCs with which managers check this node's connectivity to its peers, its clock and its session. */
-export function serveNodePaths(
+export function serveConnectivityChecks(
   server: NodeServer,
   engine: EngineClient,
   dataPath: string,

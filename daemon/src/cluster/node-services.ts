@@ -11,7 +11,7 @@ import { UsageMeter } from "../usage/meter.ts";
 import { serveTaskLoads } from "../usage/task-loads.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { serveNodeFirewall } from "./node-firewall.ts";
-import { serveNodePaths } from "./node-paths.ts";
+import { serveConnectivityChecks } from "./node-paths.ts";
 import { serveSecretDrivers } from "./secret-drivers.ts";
 
 interface RunningNode {
@@ -48,7 +48,7 @@ export function serveNodeServices(
   );
   serveTaskLoads(server, { engine, containerOf, clock, logger });
   serveProxy(server, proxy, engine);
-  serveNodePaths(server, engine, dataPathAddr, clock, () => worker.connected());
+  serveConnectivityChecks(server, engine, dataPathAddr, clock, () => worker.connected());
   serveNodeFirewall(server, dataPathAddr);
   serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
 }

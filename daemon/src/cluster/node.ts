@@ -12,12 +12,12 @@ import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import {
-  answersAs,
   followedAddresses,
+  isManagerRunningAt,
   isSameMachine,
   managerMoved,
-  movedTo,
   withHeldAddresses,
+  withNodeAddresses,
 } from "./address-changes.ts";
 import { hostOf } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -81,7 +81,10 @@ export class ClusterNode implements ClusterBackend {
     const stored = { ...found, state: { ...found.state, addresses } };
     if (addresses !== found.state.addresses) this.#saveAddresses(stored.state);
     try {
-      await this.#startMember({ ...stored, state: (await this.#adoptNewAddress(stored)) ?? stored.state }, mode);
+      await this.#startMember(
+        { ...stored, state: (await this.#adoptNewAddress(stored)) ?? stored.state },
+        mode,
+      );
       this.#state = "active";
     } catch (error) {
       this.#state = "error";
@@ -110,13 +113,16 @@ export class ClusterNode implements ClusterBackend {
     const mayBeClone =
       identity.role === NodeRole.NODE_ROLE_MANAGER &&
       !(this.#member?.manager && this.#member.startedAtItsAddress);
-    if (mayBeClone && (!isSameMachine(addresses) || (await answersAs(identity, state.addresses.advertise))))
+    if (
+      mayBeClone &&
+      (!isSameMachine(addresses) || (await isManagerRunningAt(identity, state.addresses.advertise)))
+    )
       return undefined;
     logger.warn(
       { from: state.addresses.advertise, to: addresses.advertise },
       "this node follows its machine's address",
     );
-    const moved = movedTo(state, addresses);
+    const moved = withNodeAddresses(state, addresses);
     this.#saveAddresses(moved);
     return moved;
   }

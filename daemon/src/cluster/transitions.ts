@@ -3,7 +3,12 @@ import { type JoinOptions, joinCluster, newCluster, recertify, restoreCluster } 
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isPublic } from "@creel/shared/public-address";
-import { answersAs, lostAddress, movedTo, requestInstead } from "./address-changes.ts";
+import {
+  addressChangeRequest,
+  isManagerRunningAt,
+  lostAddress,
+  withNodeAddresses,
+} from "./address-changes.ts";
 import { hostOf, managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
 import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
@@ -100,11 +105,11 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       const addresses =
         advertiseAddr === "" && dataPathAddr === ""
           ? before
-          : await resolve({ ...requestInstead(before, advertiseAddr, dataPathAddr), followAddress });
+          : await resolve({ ...addressChangeRequest(before, advertiseAddr, dataPathAddr), followAddress });
       const isManager = stored.identity.role === NodeRole.NODE_ROLE_MANAGER;
-      if (isManager && lostAddress(before) && (await answersAs(stored.identity, before.advertise)))
+      if (isManager && lostAddress(before) && (await isManagerRunningAt(stored.identity, before.advertise)))
         throw new CreelError("node_copied", { id: stored.identity.nodeId, addr: hostOf(before.advertise) });
-      const state = movedTo({ ...stored.state, managers }, addresses);
+      const state = withNodeAddresses({ ...stored.state, managers }, addresses);
       files.writeState(state);
       const message = await node.startAgain({ ...stored, state });
       if (message) throw new CreelError("membership_failed", { message });

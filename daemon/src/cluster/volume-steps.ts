@@ -9,7 +9,7 @@ import type { NodeDependencies } from "./dependencies.ts";
 import type { ImageExchange } from "./image-exchange.ts";
 
 /** The parts of a member that backups, restores and moves use. */
-export interface MemberParts {
+export interface MemberContext {
   server: ClusterServer;
   identity: IdentitySource;
   images: ImageExchange;
@@ -33,7 +33,7 @@ export async function clusterBackup(manager: Manager, now: number, password = ""
 }
 
 /** Serves the volume steps that managers request. Returns a function that aborts the running steps. */
-export function serveVolumeSteps(dependencies: NodeDependencies, member: MemberParts): () => Promise<void> {
+export function serveVolumeSteps(dependencies: NodeDependencies, member: MemberContext): () => Promise<void> {
   const { engine, clock, random, logger, volumes } = dependencies;
   const { server, identity, images, describeNode } = member;
   const manager = () => {

@@ -8,7 +8,7 @@ import { type Answer, type Check, Outcome } from "@creel/shared/gen/cluster/v1/p
 import { contentOf, type Reply } from "./content.ts";
 
 /** Sends one probe and waits for the response headers or, if `check.loads` is set, the content. Never rejects. */
-export async function ask(address: string, check: Check, timeoutMs: number): Promise<Answer> {
+export async function sendHttpProbe(address: string, check: Check, timeoutMs: number): Promise<Answer> {
   const result = await probeWith(check.h2c ? requestHttp2 : requestHttp1, address, check, timeoutMs);
   // any route may lead to a gRPC server, which speaks only HTTP/2
   const mayBeGrpc = check.isRoute && !check.h2c && result.outcome === Outcome.OUTCOME_CLOSED;

@@ -43,7 +43,7 @@ export async function findTask(
 }
 
 /** Filters task ids to those with a running container. Empty if the engine does not respond. */
-export async function whichRun(ids: string[], engine: EngineClient): Promise<string[]> {
+export async function filterRunningTasks(ids: string[], engine: EngineClient): Promise<string[]> {
   // the leader retries, and the engine's supervisor logs the cause
   const listed = await engine.containers
     .list({ all: false, labels: { [TASK_LABEL]: "" } }, { timeoutMs: TIMEOUT_MS })
@@ -90,7 +90,7 @@ export function refusalText(taskId: string, port: string): string {
 }
 
 /** Explains why a route with this port cannot reach the task; empty if it can. */
-export function obstacleOf({ id, address, exposed, port }: LocalTask, routePort: number): string {
+export function unroutableReason({ id, address, exposed, port }: LocalTask, routePort: number): string {
   if (address === "") return `task ${id} has no network that its node can reach`;
   if (routePort !== 0 || port !== 0) return "";
   return `the image exposes ${exposed.length === 0 ? "no port" : `the ports ${exposed.join(", ")}`}: name one in the label creel.http.port`;

@@ -123,7 +123,10 @@ export class ProxyProcess {
     child.unref();
     let exitStatus = "";
     child.once("error", (error) => (exitStatus = error.message));
-    child.once("exit", (code, signal) => (exitStatus ||= `${signal ?? `exit status ${code}`}; see ${logFile}`));
+    child.once(
+      "exit",
+      (code, signal) => (exitStatus ||= `${signal ?? `exit status ${code}`}; see ${logFile}`),
+    );
     try {
       writeFileSync(`${base}.pid`, `${child.pid}\n`);
       for (

@@ -153,7 +153,8 @@ export class ProxyProcesses {
     const clock = this.#clock;
     this.#isStarting = true;
     // Back off if the proxy is crash-looping.
-    const isCrashLooping = elapsed(clock) - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
+    const isCrashLooping =
+      elapsed(clock) - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
     if (isCrashLooping) await sleep(clock, this.#backoff.next());
     else this.#backoff.reset();
     this.#startedAt = elapsed(clock);

@@ -5,7 +5,7 @@ import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluste
 import { type NodeActivityServer, NodeActivityService } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
-import { listeningPorts, whichRun } from "./local-tasks.ts";
+import { filterRunningTasks, listeningPorts } from "./local-tasks.ts";
 import type { ProxySupervisor } from "./supervisor.ts";
 
 /** Serves the RPCs with which managers query this node's proxy and probe its tasks. */
@@ -35,7 +35,8 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
         (obstacle) => done(null, { obstacle }),
         (error: unknown) => done(toGrpc(error)),
       ),
-    whichRun: ({ request }, done) => whichRun(request.ids, engine).then((ids) => done(null, { ids })),
+    whichRun: ({ request }, done) =>
+      filterRunningTasks(request.ids, engine).then((ids) => done(null, { ids })),
     listeningPorts: ({ request }, done) =>
       listeningPorts(request.taskId, engine).then(
         (ports) => done(null, { ports }),

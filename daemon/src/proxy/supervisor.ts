@@ -16,7 +16,7 @@ import { proxyPort } from "@creel/shared/kinds/routes";
 import type { EngineClient, HttpProxy, ProbeFailure } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
 import type { NodeActivity } from "./activity.ts";
-import { findTask, type LocalTask, obstacleOf, refusalText } from "./local-tasks.ts";
+import { findTask, type LocalTask, refusalText, unroutableReason } from "./local-tasks.ts";
 import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
 import { TaskChecks } from "./task-checks.ts";
@@ -217,13 +217,15 @@ export class ProxySupervisor implements HttpProxy {
         ? backends.value.tasks.find(({ id }) => id === task.id)?.ports
         : undefined;
     const ports = this.#routesOf(serviceId).map(({ host, path, port }) => own?.[host + path] ?? port);
-    return ports.map((port) => obstacleOf(task, port)).find(Boolean) ?? "";
+    return ports.map((port) => unroutableReason(task, port)).find(Boolean) ?? "";
   }
 
   /** The routes that forward to the service's tasks, excluding redirects. */
   #routesOf(serviceId: string): ProxyRoute[] {
     if (!this.#entries.has(`backends/${serviceId}`)) return [];
-    return this.#entriesOfKind("route").filter((route) => route.serviceId === serviceId && route.redirect === "");
+    return this.#entriesOfKind("route").filter(
+      (route) => route.serviceId === serviceId && route.redirect === "",
+    );
   }
 
   lastRequests(host: string, count: number): Promise<string[]> {
@@ -238,7 +240,8 @@ export class ProxySupervisor implements HttpProxy {
 
   #set(key: string, entry: Entry): void {
     this.#entries.set(key, entry);
-    if (entry.$case !== "task" || entry.value.address !== "") this.#serialized.set(key, JSON.stringify(entry));
+    if (entry.$case !== "task" || entry.value.address !== "")
+      this.#serialized.set(key, JSON.stringify(entry));
   }
 
   #delete(key: string): void {
@@ -256,7 +259,8 @@ export class ProxySupervisor implements HttpProxy {
     const [[identity], [settings]] = [this.#entriesOfKind("identity"), this.#entriesOfKind("settings")];
     this.#localBackends = new Map();
     for (const { serviceId, tasks } of this.#entriesOfKind("backends"))
-      for (const { id, nodeId } of tasks) if (nodeId === identity?.nodeId) this.#localBackends.set(id, serviceId);
+      for (const { id, nodeId } of tasks)
+        if (nodeId === identity?.nodeId) this.#localBackends.set(id, serviceId);
     for (const ids of [this.#lookedUp, this.#draining])
       for (const id of ids) if (!this.#localBackends.has(id)) ids.delete(id);
     for (const { id } of this.#entriesOfKind("task")) if (!this.#isServing(id)) this.#delete(`task/${id}`);

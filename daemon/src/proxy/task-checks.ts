@@ -1,5 +1,5 @@
 import { type Clock, elapsed, type Logger, sleep } from "@creel/shared";
-import { answerText } from "@creel/shared/checks";
+import { describeCheckResponse } from "@creel/shared/checks";
 import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -12,8 +12,8 @@ import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/rout
 import { checksOf, policyOfTask } from "@creel/shared/policy";
 import { conditionText, portCondition } from "@creel/shared/port-condition";
 import type { EngineClient, ProbeFailure } from "@creel/worker";
-import { ask } from "./ask.ts";
-import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
+import { sendHttpProbe } from "./ask.ts";
+import { findTask, type LocalTask, unroutableReason } from "./local-tasks.ts";
 
 /** Probe timeouts. While a task is not ready, each timeout doubles the next, as a first page may be slow. */
 const PROBE_TIMEOUT_MS = { first: 5_000, only: 10_000, longest: 80_000 };
@@ -98,11 +98,15 @@ export class TaskChecks {
   async ask({ taskId, check, count, stopsAtError }: AskRequest): Promise<Answer[]> {
     const { clock } = this.#dependencies;
     const local = await this.#find(taskId);
-    if (!local || !check || obstacleOf(local, check.port) !== "") return [];
+    if (!local || !check || unroutableReason(local, check.port) !== "") return [];
     const answers: Answer[] = [];
     const end = elapsed(clock) + SERIES_MS;
     do {
-      const answer = await ask(local.address, { ...check, port: check.port || local.port }, PROBE_TIMEOUT_MS.first);
+      const answer = await sendHttpProbe(
+        local.address,
+        { ...check, port: check.port || local.port },
+        PROBE_TIMEOUT_MS.first,
+      );
       answers.push({ ...answer, isHealthy: local.isHealthy });
       if (stopsAtError && (answer.status === 0 || answer.status === 429 || answer.status >= 500)) break;
     } while (answers.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
@@ -125,19 +129,23 @@ function probePorts(local: LocalTask, checks: Check[], timeoutMs: number): Promi
   const firstPerPort = checks.filter((check) => check === checks.find(({ port }) => port === check.port));
   return Promise.all(
     firstPerPort.map(async (each) => {
-      if (obstacleOf(local, each.port) !== "") return { check: each };
+      if (unroutableReason(local, each.port) !== "") return { check: each };
       const check = { ...each, port: each.port || local.port };
-      return { check, answer: await ask(local.address, check, timeoutMs) };
+      return { check, answer: await sendHttpProbe(local.address, check, timeoutMs) };
     }),
   );
 }
 
-async function describeFailure(local: LocalTask, { check, answer }: ProbeAttempt, { engine }: TaskCheckDependencies): Promise<ProbeFailure> {
+async function describeFailure(
+  local: LocalTask,
+  { check, answer }: ProbeAttempt,
+  { engine }: TaskCheckDependencies,
+): Promise<ProbeFailure> {
   const { TASK_ERROR_LISTENS_ELSEWHERE: ELSEWHERE, TASK_ERROR_UNREACHABLE: UNREACHABLE } = TaskError;
-  if (!answer) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: obstacleOf(local, check.port) };
+  if (!answer) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: unroutableReason(local, check.port) };
   // on the host network, the listeners would include those of all other programs
   if (answer.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
-    return { code: UNREACHABLE, text: `it ${answerText(check, answer)}` };
+    return { code: UNREACHABLE, text: `it ${describeCheckResponse(check, answer)}` };
   const { port } = check;
   const reading = engine.containers.listeners(
     { id: local.containerId ?? "" },

@@ -6,13 +6,16 @@ const TIMEOUT_MS = 1_500;
 const MAX_BYTES = 2 * 2 ** 20;
 
 /** The metric, or a failure message to be prefixed with the task's name. The message never quotes the response. */
-export type Reported = { metric: number } | { obstacle: string };
+export type CustomMetricResult = { metric: number } | { obstacle: string };
 
 /** Fetches the metric from the task at `address`. Follows no redirects, and never rejects. */
-export function askForNumber(address: string, { port, path, name }: MetricSource): Promise<Reported> {
+export function fetchCustomMetric(
+  address: string,
+  { port, path, name }: MetricSource,
+): Promise<CustomMetricResult> {
   const where = `:${port}${path}`;
   return new Promise((resolve) => {
-    const end = (result: Reported): void => {
+    const end = (result: CustomMetricResult): void => {
       clearTimeout(timer);
       request.destroy();
       resolve(result);
@@ -34,7 +37,7 @@ export function askForNumber(address: string, { port, path, name }: MetricSource
         if (bytes > MAX_BYTES) fail(`responds to ${where} with more than ${MAX_BYTES / 2 ** 20} MiB`);
       });
       response.on("end", () => {
-        const metric = numberIn(Buffer.concat(parts).toString("latin1"), name);
+        const metric = parseCustomMetric(Buffer.concat(parts).toString("latin1"), name);
         if (metric !== undefined) end({ metric });
         else if (name === undefined)
           fail(`responds to ${where} with something other than a number of 0 or more`);
@@ -52,7 +55,7 @@ export function askForNumber(address: string, { port, path, name }: MetricSource
 }
 
 /** The text as a number; with `name`, the sum of that metric's samples in Prometheus's text format. */
-export function numberIn(text: string, name: string | undefined): number | undefined {
+export function parseCustomMetric(text: string, name: string | undefined): number | undefined {
   const values = name === undefined ? [text.trim()] : samplesOf(text, name);
   const numbers = values.map((value) =>
     /^\+?[\d.][\d.eE+-]{0,40}$/.test(value) ? Number(value) : Number.NaN,

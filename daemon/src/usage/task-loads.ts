@@ -15,7 +15,7 @@ import { LOAD_COLUMNS } from "@creel/shared/usage-series";
 import type { EngineClient } from "@creel/worker";
 import { findTask } from "../proxy/local-tasks.ts";
 import { UsageHistory } from "./history.ts";
-import { askForNumber, type Reported } from "./reported-number.ts";
+import { type CustomMetricResult, fetchCustomMetric } from "./reported-number.ts";
 
 const ENGINE_TIMEOUT_MS = 2_000;
 /** Kept low, so that engine threads remain free for starting containers. */
@@ -82,10 +82,10 @@ async function readCustomMetric(
   source: MetricSource,
   semaphore: Semaphore,
   dependencies: TaskLoadDependencies,
-): Promise<Reported> {
+): Promise<CustomMetricResult> {
   let attempts = 0;
   const task = await semaphore.run(() => findTask(taskId, () => attempts++ < 1, dependencies));
   if (!task) return { obstacle: "was not found on its node" };
   if (task.address === "") return { obstacle: "has no network that its node can reach" };
-  return await askForNumber(task.address, source);
+  return await fetchCustomMetric(task.address, source);
 }

@@ -1,7 +1,7 @@
 import { CreelError, invalid, type Millis } from "@creel/shared";
 import type { UpdateCluster } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Cluster, ClusterSpec, RootCa } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { encryptionProbeFailure } from "@creel/shared/network-encryption";
+import { encryptionSupportProblem } from "@creel/shared/network-encryption";
 import { MIN_CERT_LIFE_MS, type RootKeys } from "../cluster/ca/certificates.ts";
 import { newRotation } from "../cluster/ca/root-rotation.ts";
 import { newToken } from "../cluster/ca/tokens.ts";
@@ -22,7 +22,7 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
   const spec = request.spec ?? existing.spec;
   checkClusterSpec(spec);
   const failure =
-    spec.encryptTraffic && !existing.spec?.encryptTraffic && encryptionProbeFailure(context.view.nodes());
+    spec.encryptTraffic && !existing.spec?.encryptTraffic && encryptionSupportProblem(context.view.nodes());
   if (failure) throw new CreelError("unsupported", { message: `traffic cannot be encrypted: ${failure}` });
   const rootCa = await updatedRoot(request, existing, existing.rootCa, spec, context);
   // If the root key was compromised, so was the managers' state, which includes the network key.

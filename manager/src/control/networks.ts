@@ -1,6 +1,6 @@
 import { CreelError, invalid, newId } from "@creel/shared";
 import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { encryptionProbeFailure, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
   type Cidr,
   contains,
@@ -63,7 +63,9 @@ export function removeNetwork(id: string, { view }: RequestContext): Proposal {
 
 function checkEncryption(view: StoreView): void {
   // a newly joined node has no description yet; it gets no task on this network unless it supports encryption
-  const failure = encryptionProbeFailure(view.nodes().filter(({ description }) => description !== undefined));
+  const failure = encryptionSupportProblem(
+    view.nodes().filter(({ description }) => description !== undefined),
+  );
   if (failure)
     throw new CreelError("unsupported", { message: `the network cannot be encrypted: ${failure}` });
 }

@@ -21,7 +21,7 @@ export interface RequestContext {
 /** Admission hooks by which a feature validates or mutates requests. A hook throws to reject the request. */
 export interface RequestChecks {
   /** Mutates a spec before `checkService`. Must be idempotent. */
-  fitService?(spec: ServiceSpec, view: StoreView): Fitted;
+  fitService?(spec: ServiceSpec, view: StoreView): AdjustedSpec;
   /** Validates the spec in its stored form. Returns warnings. */
   checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
   /** As `fitService`, for a deployment's services before they are compared with the stored ones. */
@@ -40,7 +40,7 @@ export interface RequestChecks {
 export type StepHold = string | { warning: string };
 
 /** A spec as adjusted by a feature, with warnings for the user. */
-export interface Fitted {
+export interface AdjustedSpec {
   spec: ServiceSpec;
   warnings: string[];
 }

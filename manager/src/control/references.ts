@@ -37,7 +37,7 @@ export function pinReferences(task: TaskSpec, view: StoreView): TaskSpec {
 }
 
 /** Whether the spec is pinned to revisions, as a previous spec is. Specs from clients are not. */
-export function namesRevisions({ task }: ServiceSpec): boolean {
+export function hasPinnedRevisions({ task }: ServiceSpec): boolean {
   return SECRETS_AND_CONFIGS.some((kind) => kind.refs(task).some(({ revision }) => revision !== 0));
 }
 

@@ -11,7 +11,7 @@ import { hostAccessOf } from "@creel/shared/host-access";
 import { restoredSpec } from "../orchestration/loops/actions.ts";
 import { withPortTrial } from "../orchestration/loops/updater/port-trial.ts";
 import { unfitOf } from "../orchestration/scheduler/mod.ts";
-import { scalingAfter, withRuledReplicas } from "../state/feature-state/scaling-rule.ts";
+import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
   findPortClash,
   isIngress,
@@ -22,8 +22,8 @@ import {
 } from "../state/store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
 import { withOneModePerPort } from "./port-modes.ts";
-import type { Fitted, Proposal, RequestContext } from "./proposal.ts";
-import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
+import type { AdjustedSpec, Proposal, RequestContext } from "./proposal.ts";
+import { hasPinnedRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
 
@@ -33,7 +33,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   checkServiceSpec(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
-  const adjusted = adjustSpec(withRuledReplicas(spec, spec, "declared"), context);
+  const adjusted = adjustSpec(applyScalingRule(spec, spec, "declared"), context);
   const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(adjusted.spec, view));
   const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
   checkPublishedPorts("", resolved, view);
@@ -79,9 +79,9 @@ export function updateService(request: UpdateService, context: RequestContext): 
   }
   checkHostAccess(requested, existing.spec, view);
   const intent = request.rollback ? undefined : request.replicas;
-  const adjusted = adjustSpec(withRuledReplicas(requested, existing.spec, intent), context);
+  const adjusted = adjustSpec(applyScalingRule(requested, existing.spec, intent), context);
   const complete = resolveSpec(withRequestedPorts(adjusted.spec), view);
-  const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
+  const pinned = hasPinnedRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
   const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
@@ -102,7 +102,13 @@ export function updateService(request: UpdateService, context: RequestContext): 
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...adjusted.warnings, ...oneMode.warnings, ...warnings, ...featureWarnings, ...unfitWarnings(view, service)],
+    warnings: [
+      ...adjusted.warnings,
+      ...oneMode.warnings,
+      ...warnings,
+      ...featureWarnings,
+      ...unfitWarnings(view, service),
+    ],
   };
 }
 
@@ -118,7 +124,7 @@ function unfitWarnings(view: StoreView, service: Service): string[] {
 }
 
 /** Runs every feature's `fitService` hook on the spec, accumulating warnings. */
-function adjustSpec(given: Fitted, { view, checks }: RequestContext): Fitted {
+function adjustSpec(given: AdjustedSpec, { view, checks }: RequestContext): AdjustedSpec {
   return checks.reduce((before, each) => {
     const after = each.fitService?.(before.spec, view);
     return after ? { spec: after.spec, warnings: [...before.warnings, ...after.warnings] } : before;

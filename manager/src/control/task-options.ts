@@ -33,7 +33,8 @@ export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {
 export function checkInterfaces({ task, mode, update, rollback }: ServiceSpec): void {
   for (const { driverOptions: options } of task?.networks ?? []) {
     const malformed = options[LINK_LOCAL_ADDRESSES]?.split(",").find((address) => !isIP(address));
-    if (malformed !== undefined) throw invalid(`${LINK_LOCAL_ADDRESSES}: "${malformed}" is not an IP address`);
+    if (malformed !== undefined)
+      throw invalid(`${LINK_LOCAL_ADDRESSES}: "${malformed}" is not an IP address`);
     const mac = options[MAC_ADDRESS];
     if (mac === undefined) continue;
     if (!isMacAddress(mac)) throw invalid(`${MAC_ADDRESS}: "${mac}" is not a unicast MAC address`);

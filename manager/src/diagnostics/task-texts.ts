@@ -52,7 +52,7 @@ export function changeText(view: StoreView, { kind, subject, detail }: Cause): s
 }
 
 /** How a finished task ended, and on which node. */
-export function endText(view: StoreView, task: TaskRecord): string {
+export function terminationText(view: StoreView, task: TaskRecord): string {
   const onNode = task.nodeId === "" ? "" : ` on ${nodeName(view, task.nodeId)}`;
   switch (task.state) {
     case TaskState.TASK_STATE_COMPLETE:

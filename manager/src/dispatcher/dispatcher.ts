@@ -37,9 +37,9 @@ import {
 import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
-import { withHiddenValues } from "./hidden-values.ts";
+import { withRedactedErrors } from "./hidden-values.ts";
 import { heartbeatPeriodOf } from "./liveness.ts";
-import { changesNeeds, Needs } from "./needs.ts";
+import { affectsRetainedResources, RetainedResources } from "./needs.ts";
 import { MAX_PAUSE_MS, pauseAfter } from "./pause.ts";
 import { Presence } from "./presence.ts";
 import type { Routing } from "./routing.ts";
@@ -77,7 +77,7 @@ export class Dispatcher implements SessionHandler {
   #endpoints = new Endpoints();
   readonly #routing: Routing;
   /** Computed lazily, and invalidated by relevant changes. */
-  #needs: Needs | undefined;
+  #needs: RetainedResources | undefined;
   #serving = false;
   #flushTimer: Timer | undefined;
   #holdTimer: Timer | undefined;
@@ -172,7 +172,7 @@ export class Dispatcher implements SessionHandler {
     }
     let affectsAllNodes =
       this.#routing.apply(changes, view) || changes.full || changes.cluster || changes.networks.size > 0;
-    if (changesNeeds(changes)) {
+    if (affectsRetainedResources(changes)) {
       this.#needs = undefined;
       affectsAllNodes = true;
     }
@@ -187,7 +187,8 @@ export class Dispatcher implements SessionHandler {
     this.#onTasksChanged(changes.tasks, view);
     if (affectsAllNodes || tables.size > 0) {
       for (const session of this.#sessions.values()) {
-        if (affectsAllNodes || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
+        if (affectsAllNodes || [...tables].some((id) => session.tracker.hasNetwork(id)))
+          this.#pending.add(session);
       }
     }
     // draining tasks may have waited for a node that is now down or unreachable
@@ -243,7 +244,7 @@ export class Dispatcher implements SessionHandler {
 
   async report(session: Session, report: StatusReport): Promise<void> {
     if (report.updates.length === 0) return;
-    const updates = withHiddenValues(this.#replica.view(), report.updates);
+    const updates = withRedactedErrors(this.#replica.view(), report.updates);
     await this.#batcher.add({
       kind: { $case: "statusBatch", value: { nodeId: session.nodeId, updates } },
     });
@@ -360,7 +361,7 @@ export class Dispatcher implements SessionHandler {
         session.sendManagers(managers);
         if (roots) session.sendTrustedRoots(roots);
         session.sendPlugins(plugins, node?.description?.clusterPlugins !== undefined);
-        this.#needs ??= new Needs(view);
+        this.#needs ??= new RetainedResources(view);
         if (node && session.open) session.sendNeeds(this.#needs.of(node));
         // wait until the `returns` loop has decided which of the node's tasks keep running
         if (!node?.status?.survivors)

@@ -59,7 +59,10 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
 }
 
 /** The deadline until which the group waits for this session's node. */
-function deadlineOf({ until, limit = until, isReplaced }: DrainGroup, session: NodeSession | undefined): Millis {
+function deadlineOf(
+  { until, limit = until, isReplaced }: DrainGroup,
+  session: NodeSession | undefined,
+): Millis {
   if (!isReplaced || !session?.open) return until;
   const stuckAt = (session.applyingSince ?? Number.POSITIVE_INFINITY) + STUCK_MS;
   return Math.min(Math.max(until, stuckAt), limit);

@@ -24,7 +24,7 @@ interface VolumeNeed {
  * The volumes and images that nodes must retain although no container uses them, as when a service sleeps or waits for a
  * drained node.
  */
-export class Needs {
+export class RetainedResources {
   readonly #volumes: VolumeNeed[];
   readonly #images: string[];
   readonly #byNode = new Map<string, ServiceNeeds>();
@@ -52,8 +52,8 @@ export class Needs {
   }
 }
 
-/** Whether {@link Needs} may be different after these changes. */
-export function changesNeeds(changes: ChangeSet): boolean {
+/** Whether {@link RetainedResources} may be different after these changes. */
+export function affectsRetainedResources(changes: ChangeSet): boolean {
   return (
     changes.full ||
     changes.volumes.size > 0 ||

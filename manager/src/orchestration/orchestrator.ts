@@ -14,7 +14,7 @@ import { type ChangeSet, fullChange, mergeChanges, noChange } from "../state/sto
 import { allLoops } from "./all-loops.ts";
 import type { ControllerContext, NamedController } from "./controllers/controller.ts";
 import { ControllerRunner } from "./controllers/runner.ts";
-import { Failures, isolateLoops } from "./loops/isolation.ts";
+import { FailureTracker, isolateLoops } from "./loops/isolation.ts";
 import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 
 /** Delay after a round whose proposals failed. */
@@ -67,7 +67,7 @@ export class Orchestrator {
     this.#running = false;
     this.#leadership?.abort();
     this.#leadership = new AbortController();
-    const failures = new Failures(this.#log, () => this.#requestRound());
+    const failures = new FailureTracker(this.#log, () => this.#requestRound());
     const context = this.#controllerContext(this.#leadership.signal);
     this.#loops = isolateLoops(allLoops, failures);
     this.#controllers = this.#options

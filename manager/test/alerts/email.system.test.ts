@@ -7,7 +7,7 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { parseSmtpUrl } from "@creel/shared/smtp-url";
 import { SMTPServer, type SMTPServerOptions } from "smtp-server";
-import { isGivenUp } from "../../src/features/alerts/delivery.ts";
+import { shouldGiveUp } from "../../src/features/alerts/delivery.ts";
 import { sendEmail } from "../../src/features/alerts/email.ts";
 import { webhookRequest } from "../../src/features/alerts/formats.ts";
 
@@ -108,11 +108,11 @@ describe("email alerts", () => {
   it("retries after a temporary error, but not if some recipients have the message", async () => {
     const busy = Object.assign(new Error("later"), { responseCode: 451 });
     const deferred = await send({ onRcptTo: (_to, _session, done) => done(busy) });
-    assert.ok(deferred && !isGivenUp(100, deferred));
+    assert.ok(deferred && !shouldGiveUp(100, deferred));
     const partial = await send({
       onRcptTo: ({ address }, _, done) => done(address.startsWith("b") ? new Error("unknown") : undefined),
     });
-    assert.ok(partial && isGivenUp(1, partial));
+    assert.ok(partial && shouldGiveUp(1, partial));
     assert.match(partial.message, /recipient b@example.test$/);
   });
 

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { write } from "@creel/shared/kind";
-import type { Finding } from "../../src/diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
 import { Decider } from "../../src/features/alerts/decide.ts";
 import { Cluster } from "../stacks/cluster.ts";
 
 describe("the alert of a partly reachable node", () => {
   it("is followed by one more when the node dies, however often it flaps", () => {
     const [cluster, decider] = [new Cluster(), new Decider()];
-    const alerts = (Kind: Finding["Kind"]) => {
+    const alerts = (Kind: DetectedProblem["Kind"]) => {
       const Subject = { Kind: "node", ID: "a", Name: "a" } as const;
-      const finding: Finding = {
+      const finding: DetectedProblem = {
         ID: "node/a",
         Kind,
         Severity: "critical",

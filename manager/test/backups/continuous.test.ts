@@ -3,13 +3,17 @@ import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/
 import { BackupRecord, Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { parseTime, pointFor } from "../../src/features/backups/continuous/points.ts";
-import { isCurrent, receiverFor } from "../../src/features/backups/continuous/streams.ts";
-import { breakIn, lateBaseText, unstoredText } from "../../src/features/backups/continuous/troubles.ts";
-import type { Holding } from "../../src/features/backups/holding.ts";
-import { holdingsNamed } from "../../src/features/backups/inventory.ts";
+import { findRecoveryPoint, parseTime } from "../../src/features/backups/continuous/points.ts";
+import {
+  describeLateBaseBackup,
+  describeUploadProblem,
+  detectChainBreak,
+} from "../../src/features/backups/continuous/stream-problems.ts";
+import { isChainCurrent, receiverFor } from "../../src/features/backups/continuous/streams.ts";
+import { instancesNamed } from "../../src/features/backups/inventory.ts";
 import { resultOf } from "../../src/features/backups/results.ts";
 import { defaultConfig } from "../../src/features/backups/settings.ts";
+import type { VolumeInstance } from "../../src/features/backups/volume-instance.ts";
 import { admit } from "../../src/features/policy/admission.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
@@ -79,7 +83,7 @@ describe("continuous backups", () => {
       piece("b", 0, 90, 6_000),
     ];
     const point = (time: number, all = bases) =>
-      pointFor(view, { Volume: "v" }, all, { pieces, time })?.snapshot.id;
+      findRecoveryPoint(view, { Volume: "v" }, all, { pieces, time })?.snapshot.id;
     assert.deepEqual(
       [1_000, 1_999, 3_000, 5_500, 0].map((time) => point(time)),
       ["a1", "a1", "a2", "b1", "b1"],
@@ -105,7 +109,7 @@ describe("continuous backups", () => {
       LogPiece.fromPartial({ chainId: `${second}`, to: 20, until: (second + 2) * 1_000 }),
     );
     assert.throws(
-      () => pointFor(cluster("n1").view, { Volume: "v" }, bases, { pieces, time: 15_000 }),
+      () => findRecoveryPoint(cluster("n1").view, { Volume: "v" }, bases, { pieces, time: 15_000 }),
       /: its recovery window is from \S+:10Z to \S+:12Z, and from \S+:20Z .* and in 4 other windows/,
     );
   });
@@ -117,7 +121,7 @@ describe("continuous backups", () => {
     sim.apply(write([BACKUP_CONFIGS.put(defaultConfig(sim.now))]));
     sim.service("db", aServiceSpec("db", 1, { task, labels: { "creel.backup.continuous": "postgres" } }));
     sim.run(10_000);
-    const createdAt = holdingsNamed(sim.view, "v")[0]?.createdAt ?? 0;
+    const createdAt = instancesNamed(sim.view, "v")[0]?.createdAt ?? 0;
     const own = { ...stream, id: "v", volume: "v", createdAt, receiverId: "n1", streaming: true };
     const shown = (streaming: boolean, chainId: string) => {
       const record = BackupRecord.fromPartial({ id: "v", last: { base: { chainId } } });
@@ -127,7 +131,7 @@ describe("continuous backups", () => {
     };
     const backup = Operation.fromPartial({ id: "1", kind: "backup", volumes: [{ name: "v" }] });
     sim.apply(write([OPERATIONS.put(backup)]));
-    const lateAfter = (minutes: number) => lateBaseText(sim.view, own, sim.now + minutes * 60_000);
+    const lateAfter = (minutes: number) => describeLateBaseBackup(sim.view, own, sim.now + minutes * 60_000);
     assert.deepEqual([shown(true, "a"), shown(false, "a"), lateAfter(11)], ["streams", "log", ""]);
     assert.deepEqual([shown(true, "earlier"), lateAfter(9)], ["base", ""]);
     assert.match(lateAfter(11), /new commits have no backup/);
@@ -145,7 +149,7 @@ describe("continuous backups", () => {
   it("reports a locked repository, unless the cluster's own prune holds the lock", () => {
     const sim = cluster("n1");
     const text = (storeError: string, after = 0) =>
-      unstoredText(sim.view, LogReceived.fromPartial({ storeError }), sim.now + after);
+      describeUploadProblem(sim.view, LogReceived.fromPartial({ storeError }), sim.now + after);
     const locked = "the repository /r is locked: exclusively";
     assert.match(text(locked), /is locked/);
     const prune = Operation.fromPartial({
@@ -164,17 +168,17 @@ describe("continuous backups", () => {
     const offered = (more = {}) =>
       LogOffered.fromPartial({ layout, keepsChain: true, oldest: 300, position: 900, ...more });
     const waiting = (to: number) => LogReceived.fromPartial({ piece: { to } });
-    assert.equal(breakIn(stream, offered(), waiting(0)), undefined);
-    assert.equal(breakIn(stream, offered({ oldest: 500 }), waiting(500)), undefined);
+    assert.equal(detectChainBreak(stream, offered(), waiting(0)), undefined);
+    assert.equal(detectChainBreak(stream, offered({ oldest: 500 }), waiting(500)), undefined);
     assert.equal(
-      breakIn(stream, offered({ oldest: 500 }), undefined),
+      detectChainBreak(stream, offered({ oldest: 500 }), undefined),
       undefined,
       "its receiver may have that",
     );
-    assert.match(breakIn(stream, offered({ oldest: 500 }), waiting(499))?.gap ?? "", /dropped WAL/);
+    assert.match(detectChainBreak(stream, offered({ oldest: 500 }), waiting(499))?.gap ?? "", /dropped WAL/);
     for (const more of [{ keepsChain: false }, { position: 299 }, { layout: { ...layout, timeline: 2 } }])
-      assert.match(breakIn(stream, offered(more), undefined)?.gap ?? "", /were replaced/);
-    assert.deepEqual(breakIn(stream, offered({ layout: { ...layout, system: "2" } }), undefined), {
+      assert.match(detectChainBreak(stream, offered(more), undefined)?.gap ?? "", /were replaced/);
+    assert.deepEqual(detectChainBreak(stream, offered({ layout: { ...layout, system: "2" } }), undefined), {
       gap: "",
     });
   });
@@ -182,7 +186,7 @@ describe("continuous backups", () => {
   it("keeps a chain through a move, but not through a restore or with another copy", () => {
     const sim = cluster("n1", "n2");
     const isOf = (nodeId: string, createdAt: number) =>
-      isCurrent(sim.view, stream, { name: "v", nodeId, createdAt } as Holding);
+      isChainCurrent(sim.view, stream, { name: "v", nodeId, createdAt } as VolumeInstance);
     const done = (id: string, kind: Operation["kind"]) => {
       const volumes = [{ name: "v", fromCreatedAt: 5, toCreatedAt: 7 }];
       const more = { fromNodeId: "n1", toNodeId: "n2", phase: Phase.PHASE_SUCCEEDED };

@@ -13,13 +13,13 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { backupStatus } from "../../src/features/backups/describe.ts";
-import { holdingsNamed } from "../../src/features/backups/inventory.ts";
+import { instancesNamed } from "../../src/features/backups/inventory.ts";
 import { dumpOf, isWholeDump } from "../../src/features/backups/labels.ts";
-import { excludes } from "../../src/features/backups/operations/volumes.ts";
-import { twinAmong } from "../../src/features/backups/recovery.ts";
+import { mustWaitFor } from "../../src/features/backups/operations/volumes.ts";
+import { detectDuplicateCluster } from "../../src/features/backups/recovery.ts";
 import { backupsOf } from "../../src/features/backups/requests.ts";
 import { restoreOf } from "../../src/features/backups/restore.ts";
-import { extraTime, stateDigest } from "../../src/features/backups/schedule.ts";
+import { nextExtraBackupTime, stateDigest } from "../../src/features/backups/schedule.ts";
 import { configIn, defaultConfig, requireConfig } from "../../src/features/backups/settings.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
@@ -87,7 +87,7 @@ describe("backup coverage", () => {
     const last = { volume: "/srv/site", hostname: "old" };
     service(sim, "web", [bind("/srv/site", { readOnly: true })], { "creel.backup": "true" });
     record(sim, { id: "/srv/site@old", home, last });
-    const states = () => holdingsNamed(sim.view, "/srv/site").map(({ state }) => state);
+    const states = () => instancesNamed(sim.view, "/srv/site").map(({ state }) => state);
     assert.deepEqual(states(), ["present"]);
     sim.apply(write([RECOVERIES.put(Recovery.fromPartial({ id: BACKUP_CONFIG_ID, writer: "new" }))]));
     assert.deepEqual(states(), ["node removed", "present"]);
@@ -109,7 +109,7 @@ describe("backup coverage", () => {
   it("does not rely on a dump if another service uses part of the volume", () => {
     const sim = cluster();
     const isWhole = () => {
-      const { services } = holdingsNamed(sim.view, "data")[0]!;
+      const { services } = instancesNamed(sim.view, "data")[0]!;
       return isWholeDump(dumpOf(services, "data")!, services, "data");
     };
     service(sim, "db", [volume("data")], { "creel.backup.dump": "a", "creel.backup.restore": "b" });
@@ -136,7 +136,7 @@ describe("backup scheduling", () => {
     const sim = cluster();
     service(sim, "db", [volume("data")]);
     const wait = () =>
-      extraTime(sim.view, configIn(sim.view)!, holdingsNamed(sim.view, "data")[0])! - sim.now;
+      nextExtraBackupTime(sim.view, configIn(sim.view)!, instancesNamed(sim.view, "data")[0])! - sim.now;
     const waits = [1, 2, 30].map((count) => {
       record(sim, { id: "data", failure: { at: sim.now, count } });
       return wait();
@@ -149,7 +149,7 @@ describe("backup scheduling", () => {
 
   it("the state is due again after a deployment or a new volume", () => {
     const sim = cluster();
-    const isDue = () => extraTime(sim.view, requireConfig(sim.view), undefined) !== undefined;
+    const isDue = () => nextExtraBackupTime(sim.view, requireConfig(sim.view), undefined) !== undefined;
     const deployment = Deployment.fromPartial({ id: "shop/1", stack: "shop", state: "completed" });
     for (const change of [
       () => service(sim, "db", [volume("data")]),
@@ -165,7 +165,7 @@ describe("backup scheduling", () => {
   it("neither a backup nor a restore waits for a verification", () => {
     const of = (kind: Operation["kind"]) => Operation.fromPartial({ kind, volumes: [{ name: "data" }] });
     const waits = (["backup", "restore", "prune", "verify"] as const).map((kind) =>
-      excludes(of(kind), of("verify")),
+      mustWaitFor(of(kind), of("verify")),
     );
     assert.deepEqual(waits, [false, false, true, true]);
   });
@@ -191,7 +191,7 @@ describe("a cluster that was restored", () => {
         clusterId: sim.view.cluster().id,
       });
     const all = [snapshot("before", "", sim.now - HOUR), snapshot("drill", "other", sim.now - MINUTE)];
-    assert.equal(twinAmong(sim.view, all, sim.now), undefined);
+    assert.equal(detectDuplicateCluster(sim.view, all, sim.now), undefined);
     all.push(snapshot("after", "", sim.now + MINUTE));
     service(sim, "db", [volume("data")]);
     assert.equal(
@@ -199,10 +199,10 @@ describe("a cluster that was restored", () => {
       "before",
     );
     assert.match(
-      twinAmong(sim.view, all, sim.now + HOUR)!.message,
+      detectDuplicateCluster(sim.view, all, sim.now + HOUR)!.message,
       /^backup after .* another cluster with this id/,
     );
-    assert.equal(twinAmong(sim.view, all, sim.now + 100 * HOUR), undefined);
+    assert.equal(detectDuplicateCluster(sim.view, all, sim.now + 100 * HOUR), undefined);
   });
 
   it("starts no task without the data of its folder", () => {

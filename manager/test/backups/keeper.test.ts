@@ -5,8 +5,8 @@ import { LogOffered, LogReceived } from "@creel/shared/gen/cluster/v1/continuous
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import { StreamKeeper } from "../../src/features/backups/continuous/keeper.ts";
-import type { StreamNodes } from "../../src/features/backups/continuous/nodes.ts";
-import { streamProblems, waitingCommits } from "../../src/features/backups/continuous/status.ts";
+import type { WalStreamClient } from "../../src/features/backups/continuous/nodes.ts";
+import { blockedCommitProblems, streamProblems } from "../../src/features/backups/continuous/status.ts";
 import { defaultConfig } from "../../src/features/backups/settings.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { HandClock } from "../support/hand-clock.ts";
@@ -36,7 +36,7 @@ function newStream(
   const clock = new HandClock();
   clock.jump(sim.now);
   let received = LogReceived.fromPartial({});
-  const nodes: Pick<StreamNodes, "offer" | "receive"> = {
+  const nodes: Pick<WalStreamClient, "offer" | "receive"> = {
     offer: async () => LogOffered.fromPartial({ layout: { system: "1" }, keepsChain: true }),
     receive: () => sleep(clock, 1000).then(() => received),
   };
@@ -49,7 +49,7 @@ function newStream(
     random: sim.random,
     logger: createLogger("silent"),
   };
-  void new StreamKeeper(context, nodes as StreamNodes, "v").run();
+  void new StreamKeeper(context, nodes as WalStreamClient, "v").run();
   return async (seconds, streaming, full) => {
     received = LogReceived.fromPartial({ streaming, full });
     for (let i = 0; i < seconds; i++) {
@@ -58,7 +58,7 @@ function newStream(
     }
     return [
       ...streamProblems(sim.view).map(({ text }) => text),
-      ...waitingCommits(sim.view).map(({ Summary }) => Summary),
+      ...blockedCommitProblems(sim.view).map(({ Summary }) => Summary),
     ].join();
   };
 }

@@ -5,7 +5,7 @@ import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { describeVolumes } from "../../src/features/backups/describe.ts";
-import { backupsOf, moveOf, numbered } from "../../src/features/backups/requests.ts";
+import { assignOperationIds, backupsOf, moveOf } from "../../src/features/backups/requests.ts";
 import { restoreOf } from "../../src/features/backups/restore.ts";
 import { proposalFor } from "../../src/requests.ts";
 import { createdOn } from "../../src/state/locations/mod.ts";
@@ -46,7 +46,7 @@ const names = ({ volumes }: Operation) => volumes.map(({ name }) => name);
 /** Submits the operation as a request, so that the leader validates it. */
 function start(sim: Sim, draft: Operation): void {
   const context = { view: sim.view, clock: { now: () => sim.now } } as RequestContext;
-  sim.apply(...proposalFor(write(numbered(sim.view, [draft], sim.now).writes), context).actions);
+  sim.apply(...proposalFor(write(assignOperationIds(sim.view, [draft], sim.now).writes), context).actions);
 }
 const current = (sim: Sim) => sim.view.of(OPERATIONS).get("1")!;
 const change = (sim: Sim, more: Partial<Operation>) =>
@@ -147,7 +147,7 @@ describe("a move of volumes", () => {
     start(sim, move);
     assert.throws(() => moveOf(sim.view, "data", {}, sim.now), /is being moved/);
     assert.equal(
-      sim.apply(write(numbered(before, [move], sim.now).writes)).refusals[0]?.code,
+      sim.apply(write(assignOperationIds(before, [move], sim.now).writes)).refusals[0]?.code,
       "out_of_sequence",
     );
   });

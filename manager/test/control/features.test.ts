@@ -13,8 +13,8 @@ import {
 import { write } from "@creel/shared/kind";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RaftStatus } from "node-raft-server";
-import type { Facts } from "../../src/diagnostics/causes/finding.ts";
-import { nodeFindings } from "../../src/diagnostics/status/nodes.ts";
+import type { DiagnosticContext } from "../../src/diagnostics/causes/problem.ts";
+import { detectNodeProblems } from "../../src/diagnostics/status/nodes.ts";
 import { proposalFor } from "../../src/requests.ts";
 import { featureLevelOf } from "../../src/state/replica/features.ts";
 import { Sim } from "../support/sim.ts";
@@ -56,7 +56,8 @@ describe("a mixed-release cluster", () => {
     });
   }
   const promote = (id: string) => updateNode(id, { role: NodeRole.NODE_ROLE_MANAGER });
-  const problems = () => nodeFindings({ view: sim.view, now: sim.now } as Facts).map(({ Kind }) => Kind);
+  const problems = () =>
+    detectNodeProblems({ view: sim.view, now: sim.now } as DiagnosticContext).map(({ Kind }) => Kind);
 
   it("refuses only what a manager of 0.4.0 lacks, and names it", () => {
     add("a", "this", "manager");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
-import { Performer } from "../../src/orchestration/runner/performer.ts";
+import { StepExecutor } from "../../src/orchestration/runner/performer.ts";
 
 function start() {
   const state = { step: "copy" };
@@ -11,7 +11,7 @@ function start() {
     attempts.push({ ...result, ...state, signal });
     return result.promise;
   };
-  const performer = new Performer(() => [{ id: "1", step: state.step, attempt }]);
+  const performer = new StepExecutor(() => [{ id: "1", step: state.step, attempt }]);
   const context = {
     signal: new AbortController().signal,
     clock: { after: (_: number, run: () => void) => timers.push(run) && { cancel() {} } },

@@ -3,14 +3,14 @@ import { setImmediate } from "node:timers/promises";
 import { createLogger } from "@creel/shared";
 import type { Controller, ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { ControllerRunner } from "../../src/orchestration/controllers/runner.ts";
-import { Failures } from "../../src/orchestration/loops/isolation.ts";
+import { FailureTracker } from "../../src/orchestration/loops/isolation.ts";
 import { noChange } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 function start(run: Controller["run"]) {
   const clock = new HandClock();
   const logger = createLogger("fatal");
-  const failures = new Failures(logger);
+  const failures = new FailureTracker(logger);
   const leadership = new AbortController();
   const context = { clock, logger, signal: leadership.signal } as unknown as ControllerContext;
   const runs: number[] = [];

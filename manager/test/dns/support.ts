@@ -3,9 +3,9 @@ import { setImmediate as turn } from "node:timers/promises";
 import { CreelError, createLogger } from "@creel/shared";
 import { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
-import type { Finding } from "../../src/diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
 import { DnsController } from "../../src/features/dns/controller.ts";
-import { dnsFindings } from "../../src/features/dns/describe.ts";
+import { dnsProblems } from "../../src/features/dns/describe.ts";
 import type { RecordSnapshot } from "../../src/features/dns/providers/provider.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { Cluster } from "../stacks/cluster.ts";
@@ -39,8 +39,8 @@ export class DnsCluster extends Cluster {
     this.publish();
   }
 
-  get problem(): Finding | undefined {
-    return dnsFindings({ view: this.view, now: this.now, sources: [] })[0];
+  get problem(): DetectedProblem | undefined {
+    return dnsProblems({ view: this.view, now: this.now, sources: [] })[0];
   }
 
   publish(more: Partial<PublishHost> = {}): void {

@@ -9,7 +9,7 @@ import {
   performEach,
 } from "../../src/features/docker/migration/group.ts";
 import { planDiscovery, withDiscovery } from "../../src/features/docker/plan/discovery.ts";
-import { Draft } from "../../src/features/docker/plan/draft.ts";
+import { MigrationDraft } from "../../src/features/docker/plan/draft.ts";
 import { planMigration } from "../../src/features/docker/plan/forward.ts";
 import { planGroup, planSpace } from "../../src/features/docker/plan/group.ts";
 import type { StepIo } from "../../src/features/procedures/procedure.ts";
@@ -30,7 +30,7 @@ describe("projects that migrate together", () => {
     stack: string,
     container: object = {},
     { network = "shared", volume = "files", labels = {} } = {},
-  ): Draft {
+  ): MigrationDraft {
     const [name, path] = [`${stack}_app`, `/docker/${volume}`];
     const task = { container: { image: stack, ...container }, networks: [{ target: network }] };
     const mode = { $case: "replicated", value: { replicas: 1 } } as const;
@@ -45,18 +45,22 @@ describe("projects that migrate together", () => {
     const content = StackContent.fromPartial({ services: [{ spec: { name, labels, mode, task } }] });
     const source = FromDocker.fromPartial({ project: stack, services: { [name]: "app" }, imported: [name] });
     return planMigration(
-      new Draft(sim.view, stack, content, source, { byNode: new Map([["a", survey]]), errors: new Map() }),
+      new MigrationDraft(sim.view, stack, content, source, {
+        byNode: new Map([["a", survey]]),
+        errors: new Map(),
+      }),
     );
   }
   const mounting = (source: string) => ({ mounts: [{ type: "volume", source, target: "/data" }] });
   const calling = (host: string) => ({ env: [`API_URL=http://${host}/`] });
-  function planned(...drafts: Draft[]): Draft[] {
+  function planned(...drafts: MigrationDraft[]): MigrationDraft[] {
     planGroup(drafts);
     planSpace(drafts);
     planDiscovery(drafts, true);
     return drafts;
   }
-  const blockersOf = (drafts: Draft[]): string => drafts.flatMap(({ blockers }) => [...blockers]).join();
+  const blockersOf = (drafts: MigrationDraft[]): string =>
+    drafts.flatMap(({ blockers }) => [...blockers]).join();
 
   it("keep sharing a volume, which needs one name", () => {
     const drafts = planned(...["x", "y", "z"].map((stack) => project(stack, mounting("files"))));

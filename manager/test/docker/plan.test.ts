@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { DockerSurvey, FromDocker } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { planCertificates } from "../../src/features/docker/certificates.ts";
-import { guardQuery, judgeDeployment } from "../../src/features/docker/guard.ts";
-import { Draft } from "../../src/features/docker/plan/draft.ts";
+import { checkDockerConflicts, guardQuery } from "../../src/features/docker/guard.ts";
+import { MigrationDraft } from "../../src/features/docker/plan/draft.ts";
 import { planMigration } from "../../src/features/docker/plan/forward.ts";
 import { planSpace } from "../../src/features/docker/plan/group.ts";
 import { Sim } from "../support/sim.ts";
@@ -46,7 +46,7 @@ describe("coexistence with Docker", () => {
   describe("the plan of a migration", () => {
     const plan = (byNode: Record<string, Fields>, content = contentOf()) => {
       const source = FromDocker.fromPartial({ project: "s", services: { s_db: "db" }, imported: ["s_db"] });
-      const draft = planMigration(new Draft(sim.view, "s", content, source, surveysOf(byNode)));
+      const draft = planMigration(new MigrationDraft(sim.view, "s", content, source, surveysOf(byNode)));
       planSpace([draft]);
       planCertificates(draft, new Map());
       const copies = draft.plan.volumes.map(({ nodeId, path, name }) => `${nodeId}:${path} ${name}`);
@@ -128,7 +128,7 @@ describe("coexistence with Docker", () => {
   describe("a plain deployment", () => {
     const specsOf = (content: StackContent) => content.services.map(({ spec }) => spec);
     const judge = (a: Fields, content: StackContent) =>
-      judgeDeployment(sim.view, "s", specsOf(content), surveysOf({ a }));
+      checkDockerConflicts(sim.view, "s", specsOf(content), surveysOf({ a }));
 
     it("is rejected as a second writer, unless its label allows that", () => {
       const writers = [{ path: "/srv/pg", database: "/srv/pg", container: "old", running: true }];

@@ -3,7 +3,7 @@ import { createLogger } from "@creel/shared";
 import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/diagnostics/why/why.ts";
 import { allLoops } from "../../src/orchestration/all-loops.ts";
-import { Failures, isolateLoops } from "../../src/orchestration/loops/isolation.ts";
+import { FailureTracker, isolateLoops } from "../../src/orchestration/loops/isolation.ts";
 import type { NamedLoop } from "../../src/orchestration/loops/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
@@ -21,7 +21,7 @@ describe("a loop that throws", () => {
       },
     });
     const create = () => allLoops().map((loop) => (loop.name === name ? broken(loop) : loop));
-    const sim = new Sim(1, () => isolateLoops(create, new Failures(createLogger("fatal"))));
+    const sim = new Sim(1, () => isolateLoops(create, new FailureTracker(createLogger("fatal"))));
     sim.cluster();
     sim.nodes("a");
     sim.service("web", aServiceSpec("web", 2));

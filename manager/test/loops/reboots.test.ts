@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { replicasOf } from "../../src/diagnostics/causes/replicas.ts";
+import { replicaStatusOf } from "../../src/diagnostics/causes/replicas.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -25,7 +25,7 @@ describe("a task stopped by its machine's shutdown", () => {
       sim.nodes("n1");
       const task = aTaskSpec({ restart: { condition: "on-failure", maxAttempts: 2 } });
       const service = sim.service("db", aServiceSpec("db", 1, { mode, task }));
-      sim.onApply = (view) => assert.equal(replicasOf(view, service, sim.now).completed, 0);
+      sim.onApply = (view) => assert.equal(replicaStatusOf(view, service, sim.now).completed, 0);
       sim.run(20_000);
       for (const running of [1, 1, 0]) {
         for (let i = 0; i < 8; i++) reboot(sim);

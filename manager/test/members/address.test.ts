@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { memberFindings } from "../../src/features/members/describe.ts";
+import { memberProblems } from "../../src/features/members/describe.ts";
 import { listRoutes } from "../../src/features/sites/list.ts";
 import { fullChange, isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
@@ -25,7 +25,7 @@ const addressOf = (sim: MemberSim, slot: number) =>
     .flatMap((task) => task.attachments().map(({ address }) => address));
 
 const summaries = (sim: MemberSim) =>
-  memberFindings({ view: sim.view, now: sim.now, sources: [] }).map(({ Summary }) => Summary);
+  memberProblems({ view: sim.view, now: sim.now, sources: [] }).map(({ Summary }) => Summary);
 
 describe("the names and the address of members", () => {
   it("a member's name resolves before it is healthy, and follows its replacement task", () => {

@@ -6,8 +6,8 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
 import { describeOperation } from "../../src/features/backups/describe.ts";
 import { moveOf } from "../../src/features/backups/requests.ts";
-import { memberFindings } from "../../src/features/members/describe.ts";
-import { withdraw } from "../../src/orchestration/loops/updater/failures.ts";
+import { memberProblems } from "../../src/features/members/describe.ts";
+import { stopNewTasks } from "../../src/orchestration/loops/updater/failures.ts";
 import { isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
 
@@ -53,7 +53,7 @@ describe("members are stopped one at a time", () => {
     sim.run(600_000, 5_000);
     assert.deepEqual(sim.stopped, []);
     assert.match(sim.why(), /the update of db-3 waits while db-2 is missing/);
-    const [finding] = memberFindings({ view: sim.view, now: sim.now, sources: [] });
+    const [finding] = memberProblems({ view: sim.view, now: sim.now, sources: [] });
     assert.equal(finding?.Summary, "db: the update of db-3 waits while db-2 is missing");
     const [verdict] = serviceVerdicts(sim.view, { serviceIds: [], stack: "" }, sim.now);
     assert.equal(verdict?.MissingMembers?.Text, "db-2 is missing");
@@ -105,7 +105,7 @@ describe("members are stopped one at a time", () => {
     for (let i = 0; i < 100 && images(sim).join() !== "db:1,db:2,db:2"; i++) sim.run(500);
     assert.deepEqual(images(sim), ["db:1", "db:2", "db:2"]);
     assert.deepEqual(
-      sim.view.services().flatMap((service) => withdraw(sim.view, service, "all")),
+      sim.view.services().flatMap((service) => stopNewTasks(sim.view, service, "all")),
       [],
     );
   });

@@ -4,9 +4,9 @@ import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { policyOf, type StackContext } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { holdingsNamed } from "../../src/features/backups/inventory.ts";
+import { instancesNamed } from "../../src/features/backups/inventory.ts";
 import { dumpOf, ownScheduleOf } from "../../src/features/backups/labels.ts";
-import { protectedIn } from "../../src/features/failover/policy.ts";
+import { failoverGroups } from "../../src/features/failover/policy.ts";
 import { admit } from "../../src/features/policy/admission.ts";
 import {
   ineffectiveInDeployment,
@@ -14,7 +14,7 @@ import {
   ineffectiveRisks,
 } from "../../src/features/policy/ineffective.ts";
 import { overlapOf } from "../../src/features/stacks/rollout/overlap.ts";
-import { groupsIn } from "../../src/features/standby/groups.ts";
+import { standbyGroups } from "../../src/features/standby/groups.ts";
 import { Sim } from "../support/sim.ts";
 
 type Fields = Parameters<typeof ServiceSpec.fromPartial>[0];
@@ -125,7 +125,7 @@ describe("a service's policy", () => {
       spec({ name: "bi_reader", labels: { [STACK_LABEL]: "bi", "creel.standby": "1m" } }, { mounts }),
     );
     assert.deepEqual(
-      groupsIn(view).map(({ holdings }) => holdings.map(({ name }) => name)),
+      standbyGroups(view).map(({ holdings }) => holdings.map(({ name }) => name)),
       [["own"]],
     );
   });
@@ -145,13 +145,13 @@ describe("a service's policy", () => {
         spec({ name: "shop_db", labels: { [STACK_LABEL]: "shop" } }, { mounts: [DATA] }),
         spec({ name: `${stack}_reader`, labels }, { mounts: [{ ...DATA, readOnly: true, volumeLabels }] }),
       );
-      const { included, services } = holdingsNamed(view, "data")[0] ?? assert.fail();
+      const { included, services } = instancesNamed(view, "data")[0] ?? assert.fail();
       const effects = [
         !included,
         dumpOf(services, "data"),
         ownScheduleOf(services, "data"),
-        groupsIn(view)[0],
-        protectedIn(view)[0],
+        standbyGroups(view)[0],
+        failoverGroups(view)[0],
       ];
       return [effects.filter(Boolean).length, ineffectiveRisks(view).length];
     };

@@ -10,10 +10,10 @@ import { deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { PREVIEW_SETTINGS, PREVIEWS, previewOf, reservingPrefix } from "@creel/shared/kinds/previews";
 import { STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { Finding } from "../../src/diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
 import { aliasNames } from "../../src/dispatcher/aliases.ts";
 import { Decider } from "../../src/features/alerts/decide.ts";
-import { includedHoldings } from "../../src/features/backups/inventory.ts";
+import { backedUpInstances } from "../../src/features/backups/inventory.ts";
 import { PREVIEW_REMOVAL } from "../../src/features/previews/removal.ts";
 import { removeFromNodes } from "../procedures/support.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
@@ -237,7 +237,7 @@ describe("previews", () => {
     deploy("p-1", {}, { labels: { "creel.backup": "true", "creel.backup.schedule": "0 * * * *" } });
     const { view, now } = cluster;
     assert.deepEqual(
-      includedHoldings(view).map(({ name }) => name),
+      backedUpInstances(view).map(({ name }) => name),
       ["prod_data"],
     );
     const findings = ["prod", "p-1"].flatMap((stack) =>
@@ -248,7 +248,7 @@ describe("previews", () => {
           Name: stack,
         };
         const rest = { Kind: "crash-loop", Severity: "critical", Summary: "", since: now, alertDelay: 0 };
-        return { ID: `${Kind} ${stack}`, Subject, ...rest, causes: (): string[] => [] } as Finding;
+        return { ID: `${Kind} ${stack}`, Subject, ...rest, causes: (): string[] => [] } as DetectedProblem;
       }),
     );
     const { begun } = new Decider().decide(view, findings, now);

@@ -3,25 +3,25 @@ import { seededRandom } from "@creel/shared";
 import { ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf, type ScalingRule } from "@creel/shared/policy";
 import {
+  addReading,
   decide,
+  EMPTY_LOAD_HISTORY,
   isUrgent,
-  NOTHING_SEEN,
   type Reading,
-  type Standing,
-  see,
+  type ScaleStatus,
 } from "../../src/features/scaling/load/decide.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 const MINUTE = 60_000;
 
 /** A service whose replicas are ready at once. A load is given as the number of replicas that it needs. */
-class Service implements Standing {
+class Service implements ScaleStatus {
   readonly rule = policyOf({ labels: { "creel.scale.min": "2", "creel.scale.max": "40" } })
     .wantedScaling as ScalingRule;
   readonly changes: ScaleChange[] = [];
   replicas: number;
   now = 0;
-  seen = NOTHING_SEEN;
+  seen = EMPTY_LOAD_HISTORY;
 
   constructor(replicas = 2) {
     this.replicas = replicas;
@@ -31,7 +31,7 @@ class Service implements Standing {
     for (const end = this.now + ms; this.now < end; ) {
       this.now += isUrgent(this.seen, this, this.now) ? 1_000 : 2_000;
       const loads = [{ kind: "requests" as const, total: 10 * need(this.now), target: 10 }];
-      this.seen = see(
+      this.seen = addReading(
         this.seen,
         { at: this.now, loads, isComplete: true, saturated: 0, ...more() },
         this.rule,
@@ -104,10 +104,10 @@ describe("the number of replicas for a load", () => {
   it("does not change on stale metrics", () => {
     for (const need of [0, 30]) {
       const service = new Service(10);
-      let seen = NOTHING_SEEN;
+      let seen = EMPTY_LOAD_HISTORY;
       const loads = [{ kind: "requests" as const, total: 10 * need, target: 10 }];
       for (let at = 0; at <= 6 * MINUTE; at += 2_000)
-        seen = see(seen, { at, loads, isComplete: true, saturated: 0 }, service.rule);
+        seen = addReading(seen, { at, loads, isComplete: true, saturated: 0 }, service.rule);
       assert.ok(decide(seen, service, 6 * MINUTE + 1_000));
       assert.equal(decide(seen, service, 6 * MINUTE + 7_000), undefined);
     }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { AcmeError } from "../../src/features/sites/acme/client.ts";
-import { failureOf, mayAskAnyway } from "../../src/features/sites/acme/failure.ts";
+import { failureOf, mayOrderAnyway } from "../../src/features/sites/acme/failure.ts";
 import { checkName } from "../../src/features/sites/name-check.ts";
 import type { Web } from "../../src/features/sites/web.ts";
 
@@ -29,10 +29,10 @@ describe("the next order of a certificate", () => {
   });
 
   it("is delayed for an hour by a failing name check, unless it is a renewal", () => {
-    assert.ok(mayAskAnyway(issued(HOUR), directory, NOW));
-    assert.ok(!mayAskAnyway(fresh, directory, NOW));
+    assert.ok(mayOrderAnyway(issued(HOUR), directory, NOW));
+    assert.ok(!mayOrderAnyway(fresh, directory, NOW));
     let [stored, now] = [fresh, NOW];
-    while (!mayAskAnyway(stored, directory, now)) {
+    while (!mayOrderAnyway(stored, directory, now)) {
       stored = { ...stored, failure: failureOf(undefined, "no answer", stored, settings, now) };
       now = stored.failure!.retryAt;
     }

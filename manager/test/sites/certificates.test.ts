@@ -4,7 +4,7 @@ import { createLogger } from "@creel/shared";
 import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
-import { ACME_ACCOUNTS, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
+import { ACME_ACCOUNTS, HTTP_SETTINGS, SINGLETON_ID } from "@creel/shared/kinds/routes";
 import { type RestoredCluster, stateOfOnlyManager } from "../../src/cluster/startup/restored-cluster.ts";
 import { newKey } from "../../src/features/sites/acme/account.ts";
 import { AcmeController } from "../../src/features/sites/acme/controller.ts";
@@ -44,7 +44,11 @@ function cluster() {
 
 /** A fake CA that is rate limited, which pebble cannot simulate. */
 function busyAuthority(sim: Sim): Web & { orders: number } {
-  const value = HttpSettings.fromPartial({ id: ONLY, acmeEmail: "a@shop.example", acmeDirectory: DIRECTORY });
+  const value = HttpSettings.fromPartial({
+    id: SINGLETON_ID,
+    acmeEmail: "a@shop.example",
+    acmeDirectory: DIRECTORY,
+  });
   sim.apply(write([HTTP_SETTINGS.put(value)]));
   const names = ["newNonce", "newAccount", "newOrder"];
   const directory = Object.fromEntries(names.map((name) => [name, `https://authority.test/${name}`]));

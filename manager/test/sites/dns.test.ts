@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { isRefusal } from "../../src/features/sites/acme/failure.ts";
+import { isCaRejection } from "../../src/features/sites/acme/failure.ts";
 import { legoError } from "../../src/features/sites/acme/lego.ts";
 import { checkDnsProvider } from "../../src/features/sites/acme/providers.ts";
 import { dnsDomainOf } from "../../src/features/sites/dns-domains.ts";
@@ -28,7 +28,7 @@ describe("orders by DNS", () => {
       error.message,
       "lego failed with the provider duckdns: failed: GET /?token=$DUCKDNS_TOKEN $DUCKDNS_TOKEN",
     );
-    assert.ok(!isRefusal(error));
+    assert.ok(!isCaRejection(error));
   });
 
   it("read the log of lego 5, which quotes its values", () => {
@@ -42,7 +42,7 @@ describe("orders by DNS", () => {
       "403 :: urn:ietf:params:acme:error:unauthorized :: No TXT record",
       "429 :: POST :: https://ca.test/new-order :: urn:ietf:params:acme:error:rateLimited :: too many",
     ])
-      assert.ok(isRefusal(failure(`2027/01/02 03:04:06 [a.example] acme: error: ${words}\n`)), words);
+      assert.ok(isCaRejection(failure(`2027/01/02 03:04:06 [a.example] acme: error: ${words}\n`)), words);
   });
 
   it("need a provider that lego lists and contains, by any of its codes", () => {

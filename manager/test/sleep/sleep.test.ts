@@ -8,7 +8,7 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { RaftStatus } from "node-raft-server";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { changesNeeds, Needs } from "../../src/dispatcher/needs.ts";
+import { affectsRetainedResources, RetainedResources } from "../../src/dispatcher/needs.ts";
 import { sleepCauses } from "../../src/features/sleep/why.ts";
 import { DryRun } from "../../src/orchestration/plan/dry-run.ts";
 import { ChangePlan } from "../../src/orchestration/plan/plan.ts";
@@ -158,7 +158,7 @@ describe("a sleeping service with a volume", () => {
   const container = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
 
   const needsOn = ({ view }: SleepingCluster, id: string) =>
-    new Needs(view).of(view.node(id) ?? assert.fail());
+    new RetainedResources(view).of(view.node(id) ?? assert.fail());
 
   /** With the node of the volume. */
   async function withData(): Promise<[SleepingCluster, string]> {
@@ -210,8 +210,8 @@ describe("a sleeping service with a volume", () => {
     const store = sim.store.fork();
     const put = OPERATIONS.put(Operation.fromPartial({ ...move, phase: Phase.PHASE_RUNNING }));
     const changes = store.apply({ time: sim.view.time, actions: [write([put])] }, sim.view.index + 1);
-    assert.ok(changesNeeds(changes));
-    const needs = new Needs(store.view());
+    assert.ok(affectsRetainedResources(changes));
+    const needs = new RetainedResources(store.view());
     const keeping = store
       .view()
       .nodes()

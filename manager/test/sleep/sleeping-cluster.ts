@@ -20,7 +20,7 @@ import { RoutingTable } from "../../src/features/sites/table.ts";
 import { DemandWatch } from "../../src/features/sleep/demand-watch.ts";
 import { IdleWatch } from "../../src/features/sleep/idle-watch.ts";
 import { ControllerRunner } from "../../src/orchestration/controllers/runner.ts";
-import { Failures } from "../../src/orchestration/loops/isolation.ts";
+import { FailureTracker } from "../../src/orchestration/loops/isolation.ts";
 import { isFinished } from "../../src/state/store/mod.ts";
 import { Cluster } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
@@ -90,7 +90,7 @@ export class SleepingCluster extends Cluster {
       random: this.random,
       logger,
     };
-    const failures = new Failures(logger, () => assert.fail("a controller has failed"));
+    const failures = new FailureTracker(logger, () => assert.fail("a controller has failed"));
     this.#runners = [new IdleWatch(new ProxyActivity(peers)), new DemandWatch(peers)].map(
       (controller) => new ControllerRunner({ name: "sleep", controller }, context, failures),
     );

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { deploymentFindings } from "../../src/features/stacks/status.ts";
+import { deploymentProblems } from "../../src/features/stacks/status.ts";
 import { hasFailed } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "./cluster.ts";
 import { ProbedCluster, site } from "./probed-cluster.ts";
@@ -39,7 +39,7 @@ describe("a new image that fails", () => {
         outcome === "stays" ? "db:8" : "db:7",
       );
       assert.equal(
-        deploymentFindings({ view: sim.view }, [])[0]?.Summary,
+        deploymentProblems({ view: sim.view }, [])[0]?.Summary,
         `deployment 2 of s has failed${outcome === "stays" ? "; not rolled back: s_db" : " and was rolled back"}`,
       );
       if (outcome !== "stays") return;
@@ -67,7 +67,7 @@ describe("an old version that cannot start after a rollback", () => {
     await sim.probeFor(30_000);
     assert.deepEqual([sim.last.state, sim.images("web")], ["failed", "app:2"]);
     assert.match(sim.last.error, /returned to the new version.*previous version cannot start .*exit 1/);
-    assert.match(deploymentFindings({ view: sim.view }, [])[0]?.Summary ?? "", /not rolled back: s_web/);
+    assert.match(deploymentProblems({ view: sim.view }, [])[0]?.Summary ?? "", /not rolled back: s_web/);
   });
 
   it("is also replaced after stack rollback", async () => {

@@ -7,8 +7,8 @@ import {
 import {
   type Capacity,
   type Conditions,
-  ordersFor,
   type Phase,
+  planForPhase,
   type State,
   transition,
 } from "../../src/features/stacks/rollout/machine.ts";
@@ -88,7 +88,7 @@ describe("the state machine of a service", () => {
   ];
   for (const [phase, capacity, ...expected] of ORDERS)
     it(`sends traffic to ${expected[0]} in ${phase} with ${JSON.stringify(capacity)}`, () => {
-      const { traffic, keepsOld } = ordersFor(phase, { ...ROOMY, ...capacity });
+      const { traffic, keepsOld } = planForPhase(phase, { ...ROOMY, ...capacity });
       assert.deepEqual([traffic, keepsOld], expected);
     });
 });

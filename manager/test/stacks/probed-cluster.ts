@@ -4,7 +4,7 @@ import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Answer, type Check, type Content, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { probes } from "../../src/features/stacks/probes/controller.ts";
-import type { Nodes } from "../../src/features/stacks/probes/nodes.ts";
+import type { ProbeClient } from "../../src/features/stacks/probes/nodes.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";
 import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
@@ -33,7 +33,7 @@ export class ProbedCluster extends Cluster {
   post: () => boolean | undefined = () => undefined;
   readonly #visits: Record<string, Visits> = {};
   readonly #clock = new HandClock();
-  readonly #nodes: Nodes = {
+  readonly #nodes: ProbeClient = {
     ask: async (node, taskId, check, count) => {
       const task = this.view.record(taskId);
       if (!task || this.dead.has(node?.id ?? "")) return [];

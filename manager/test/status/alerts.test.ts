@@ -15,7 +15,7 @@ import { DirectAlerts } from "../../src/features/alerts/direct.ts";
 import { alertMessage, webhookRequest } from "../../src/features/alerts/formats.ts";
 import { type CallWebhook, type WebhookFailure, webhookCaller } from "../../src/features/alerts/webhook.ts";
 import { ControllerRunner } from "../../src/orchestration/controllers/runner.ts";
-import type { Failures } from "../../src/orchestration/loops/isolation.ts";
+import type { FailureTracker } from "../../src/orchestration/loops/isolation.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -58,7 +58,7 @@ describe("alerts", () => {
     const runner = new ControllerRunner(
       { name: "alerts", controller },
       context,
-      failures as unknown as Failures,
+      failures as unknown as FailureTracker,
     );
     cluster.onApply = (_, changes) => runner.changed(changes);
   }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Availability, TaskError, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
-import { ACME_CERTIFICATES, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
+import { ACME_CERTIFICATES, HTTP_SETTINGS, SINGLETON_ID } from "@creel/shared/kinds/routes";
 import { summariesOf } from "../../src/diagnostics/status/summaries.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -251,7 +251,7 @@ describe("the cluster's health", () => {
         write([ACME_CERTIFICATES.put(AcmeCertificate.fromPartial({ id: "shop.example", signed, ...more }))]),
       );
     cluster.apply(
-      write([HTTP_SETTINGS.put(HttpSettings.fromPartial({ id: ONLY, acmeEmail: "a@shop.example" }))]),
+      write([HTTP_SETTINGS.put(HttpSettings.fromPartial({ id: SINGLETON_ID, acmeEmail: "a@shop.example" }))]),
     );
     store({});
     cluster.run(10_000);

@@ -4,27 +4,35 @@ import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import { cutOffNodes, type Fault, pathFaults } from "../../src/features/connectivity/faults.ts";
-import { reportOf, type Survey } from "../../src/features/connectivity/survey.ts";
-import { FaultHistory } from "../../src/features/connectivity/troubles.ts";
+import { FailureHistory } from "../../src/features/connectivity/failure-history.ts";
+import {
+  type ConnectivityFailure,
+  cutOffNodes,
+  networkFailures,
+} from "../../src/features/connectivity/failures.ts";
+import { type ProbeRound, reportOf } from "../../src/features/connectivity/survey.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 
 const MANAGERS = ["m1", "m2", "m3"];
-const paths = (kind: SymptomKind, froms: string[], tos: string[]): Fault[] =>
+const paths = (kind: SymptomKind, froms: string[], tos: string[]): ConnectivityFailure[] =>
   froms.flatMap((peerId) => tos.map((nodeId) => ({ kind, nodeId, peerId })));
 const OVERLAY_OF_W = paths(SymptomKind.SYMPTOM_OVERLAY, MANAGERS, ["w"]);
 
 describe("partially reachable nodes", () => {
   let cluster: Cluster;
-  let history: FaultHistory;
+  let history: FailureHistory;
   beforeEach(() => {
     cluster = new Cluster();
-    history = new FaultHistory();
+    history = new FailureHistory();
   });
 
   /** Five-second probe rounds that all find these failures. */
-  function rounds(count: number, faults: Fault[] = [], cutOff: Fault[] = []): void {
+  function rounds(
+    count: number,
+    faults: ConnectivityFailure[] = [],
+    cutOff: ConnectivityFailure[] = [],
+  ): void {
     for (let round = 0; round < count; round++) {
       const troubles = history.judge(cluster.view, faults, cutOff, cluster.now, "m1");
       const before = cluster.view.of(NODE_TROUBLES).list();
@@ -50,8 +58,8 @@ describe("partially reachable nodes", () => {
       reportOf(node("m2"), [node("w")], TryPathsReply.fromPartial(ofM2)),
       reportOf(node("w"), [node("m2")], TryPathsReply.fromPartial(ofW)),
     ];
-    const survey: Survey = { reports, silent: [] };
-    rounds(7, pathFaults(cluster.view, survey, "m1"), cutOffNodes(cluster.view, survey));
+    const survey: ProbeRound = { reports, silent: [] };
+    rounds(7, networkFailures(cluster.view, survey, "m1"), cutOffNodes(cluster.view, survey));
   }
 
   it("exclude a node that could not connect to two others while they restarted", () => {
@@ -64,7 +72,7 @@ describe("partially reachable nodes", () => {
     const reports = [
       reportOf(cluster.view.node("m1")!, [cluster.view.node("w")!], TryPathsReply.fromPartial({})),
     ];
-    rounds(7, pathFaults(cluster.view, { reports, silent: ["w"] }, "m1"));
+    rounds(7, networkFailures(cluster.view, { reports, silent: ["w"] }, "m1"));
     assert.deepEqual(
       cluster.status().Problems.map(({ Kind }) => Kind),
       ["node-slow"],
@@ -140,7 +148,7 @@ describe("partially reachable nodes", () => {
     rounds(1, OVERLAY_OF_W);
     const problem = ["critical node-unreachable: host-w is only partly reachable"];
     assert.deepEqual(cluster.problems(), problem);
-    history = new FaultHistory();
+    history = new FailureHistory();
     rounds(6);
     assert.deepEqual(cluster.problems(), problem);
     rounds(1);

@@ -3,7 +3,7 @@ import type { Logger } from "@creel/shared";
 import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { Surveyor } from "../../src/features/connectivity/survey.ts";
+import { ConnectivityProber } from "../../src/features/connectivity/survey.ts";
 import type { StoreView } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
@@ -29,7 +29,7 @@ async function reportsOf(nodeId: string, size: number, down = "") {
     },
     [Symbol.dispose]() {},
   });
-  const surveyor = new Surveyor({ open } as unknown as NodeConnector);
+  const surveyor = new ConnectivityProber({ open } as unknown as NodeConnector);
   const context = { clock: new HandClock(), logger: { debug: assert.fail } as unknown as Logger };
   const rounds = [];
   while (rounds.length < 8)

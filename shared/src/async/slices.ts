@@ -9,7 +9,7 @@ let busyMs = 0;
 let pause: Promise<void> | undefined;
 
 /** Runs a short synchronous job, first yielding to the event loop if the current slice is used up. */
-export async function inTurn<T>(work: () => T): Promise<T> {
+export async function runTimeSliced<T>(work: () => T): Promise<T> {
   while (busyMs >= SLICE_MS) await yieldToEventLoop();
   const startedAt = performance.now();
   try {

@@ -12,7 +12,7 @@ export function canEncrypt({ description }: Pick<Node, "description">): boolean 
 }
 
 /** A message that names the nodes that cannot encrypt; undefined if all can. */
-export function encryptionProbeFailure(nodes: Node[]): string | undefined {
+export function encryptionSupportProblem(nodes: Node[]): string | undefined {
   const names = nodes.filter((node) => !canEncrypt(node)).map(hostnameOf);
   if (names.length === 0) return undefined;
   const shown =

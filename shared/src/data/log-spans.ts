@@ -6,21 +6,21 @@ import type { Millis } from "../time/clock.ts";
 import { compareIds } from "../util/ids.ts";
 
 /** A base backup: a snapshot on which WAL can be replayed. */
-export type Base = RepositorySnapshot & { base: BaseBackup };
+export type BaseSnapshot = RepositorySnapshot & { base: BaseBackup };
 
 /** A gapless period, to any point of which a database can be restored. */
-export interface Span {
+export interface RecoveryWindow {
   from: Millis;
   /** Briefly earlier than `from` after the first base backup. Only the end of the WAL can be restored then. */
   until: Millis;
   /** Oldest first; the first was taken at `from`. */
-  bases: Base[];
+  bases: BaseSnapshot[];
   /** The window's contiguous WAL range. */
   log: LogPiece;
 }
 
 /** Merges adjacent or overlapping WAL ranges of the same chain. */
-export function joinPieces(ranges: LogPiece[]): LogPiece[] {
+export function mergeWalRanges(ranges: LogPiece[]): LogPiece[] {
   const joined: LogPiece[] = [];
   const sorted = ranges.toSorted((a, b) => compareIds(a.chainId, b.chainId) || a.from - b.from);
   for (const { chainId, from, to, sure, until } of sorted) {
@@ -36,12 +36,12 @@ export function joinPieces(ranges: LogPiece[]): LogPiece[] {
 }
 
 /** The recovery windows, sorted by end time. A base backup is excluded unless the WAL covers it from start to end. */
-export function spansOf(snapshots: RepositorySnapshot[], ranges: LogPiece[]): Span[] {
+export function recoveryWindowsOf(snapshots: RepositorySnapshot[], ranges: LogPiece[]): RecoveryWindow[] {
   const all = snapshots
-    .filter((each): each is Base => each.base !== undefined)
+    .filter((each): each is BaseSnapshot => each.base !== undefined)
     .sort((a, b) => a.time - b.time);
-  return joinPieces(ranges)
-    .flatMap((log): Span[] => {
+  return mergeWalRanges(ranges)
+    .flatMap((log): RecoveryWindow[] => {
       const bases = all.filter(({ base }) => covers(log, base));
       const [first] = bases;
       if (!first) return [];
@@ -56,6 +56,6 @@ export function covers(log: LogPiece, { chainId, start, end }: BaseBackup): bool
 }
 
 /** The base backup that needs the least WAL replay to reach `time`; the first one if `time` precedes the window. */
-export function baseFor({ bases }: Span, time: Millis): Base | undefined {
+export function baseFor({ bases }: RecoveryWindow, time: Millis): BaseSnapshot | undefined {
   return bases.findLast((each) => each.time <= time) ?? bases[0];
 }

@@ -63,7 +63,7 @@ export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount)
 export const isUsersLabel = (name: string): boolean => !/^(creel|com\.docker)\./.test(name);
 
 /** Paths whose content is specific to one run or image. Carrying it over to the next task would hide the new version's files. */
-export const NOT_HANDED_ON: RegExp =
+export const EPHEMERAL_PATH: RegExp =
   /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;
 
 /** Identifies a task's image by digest, because services that build the same image each have their own tag. */

@@ -9,13 +9,13 @@ const OPTIONS = { recursive: true, force: true, maxRetries: 5 };
 
 /** Removes a file or directory tree if it exists. Throws without removing anything if there is a mount at or below the path. */
 export async function removeTree(path: string): Promise<void> {
-  refuseMounts(path);
+  assertNoMounts(path);
   await rm(path, OPTIONS);
 }
 
 /** The blocking version of {@link removeTree}. */
 export function removeTreeSync(path: string): void {
-  refuseMounts(path);
+  assertNoMounts(path);
   rmSync(path, OPTIONS);
 }
 
@@ -23,7 +23,7 @@ export function removeTreeSync(path: string): void {
  * Throws if there is a mount at or below the path. Call it before running any program that deletes there, such as rsync. Such
  * programs detect mounts by device number, which a bind mount shares with its source.
  */
-export function refuseMounts(path: string): void {
+export function assertNoMounts(path: string): void {
   if (process.platform !== "linux") return;
   let real: string;
   try {

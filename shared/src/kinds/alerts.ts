@@ -15,7 +15,7 @@ export const ALERTS = defineKind("alert", AlertRecord);
 export const ALERT_MESSAGES = defineKind("alert-message", QueuedAlertMessage);
 
 /** The id of the silence that covers all subjects. */
-export const EVERYTHING = "*";
+export const ALL_SUBJECTS = "*";
 
 /** The number of the newest message, even if it has been delivered and removed from the queue. */
 export function lastMessageNumber(view: { of<T extends Stored>(kind: Kind<T>): Objects<T> }): number {

@@ -4,13 +4,13 @@ import { defineKind } from "./kind.ts";
 export const NODE_TROUBLES = defineKind("node-trouble", NodeTrouble);
 
 /** Whether the symptom affects overlay traffic between containers. */
-export function isOnOverlay({ kind }: Pick<Symptom, "kind">): boolean {
+export function isOverlaySymptom({ kind }: Pick<Symptom, "kind">): boolean {
   const { SYMPTOM_OVERLAY, SYMPTOM_LARGE_PACKETS, SYMPTOM_ENCRYPTED } = SymptomKind;
   return kind === SYMPTOM_OVERLAY || kind === SYMPTOM_LARGE_PACKETS || kind === SYMPTOM_ENCRYPTED;
 }
 
 /** Whether the symptom concerns the machine's disk, CPU or clock, rather than the network. */
-export function isOfMachine({ kind }: Pick<Symptom, "kind">): boolean {
+export function isMachineSymptom({ kind }: Pick<Symptom, "kind">): boolean {
   const { SYMPTOM_SLOW_DISK, SYMPTOM_STARVED, SYMPTOM_CLOCK } = SymptomKind;
   return kind === SYMPTOM_SLOW_DISK || kind === SYMPTOM_STARVED || kind === SYMPTOM_CLOCK;
 }

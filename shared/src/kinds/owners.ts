@@ -8,6 +8,6 @@ export const OWNERSHIPS: Kind<Ownership> = defineKind("ownership", Ownership);
 export const SERVICE_LIMITS: Kind<ServiceLimits> = defineKind("service-limits", ServiceLimits);
 
 /** Whether an ownership record outlives its stack. Nodes do not report when an image or container name is gone. */
-export function isLasting(id: string): boolean {
+export function outlivesStack(id: string): boolean {
   return /^(image|container-name)\//.test(id);
 }

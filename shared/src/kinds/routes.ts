@@ -10,7 +10,7 @@ import {
 import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
 /** The id of the singleton {@link HTTP_SETTINGS} and {@link SITE_AUTHORITY} objects. */
-export const ONLY = "cluster";
+export const SINGLETON_ID = "cluster";
 
 export const HTTP_SETTINGS: Kind<HttpSettings> = defineKind("http-settings", HttpSettings);
 export const SITE_AUTHORITY: Kind<SiteAuthority> = defineKind("site-authority", SiteAuthority);
@@ -23,11 +23,11 @@ export const ACME_CERTIFICATES: Kind<AcmeCertificate> = defineKind("acme-certifi
 export const MAINTENANCES: Kind<Maintenance> = defineKind("route-maintenance", Maintenance);
 export const NODE_PAUSES: Kind<NodePause> = defineKind("node-pause", NodePause);
 
-const DEFAULTS = Object.freeze(HttpSettings.fromPartial({ id: ONLY }));
+const DEFAULTS = Object.freeze(HttpSettings.fromPartial({ id: SINGLETON_ID }));
 
 /** The cluster's settings for routes. */
 export function httpSettings(view: { of<T extends Stored>(kind: Kind<T>): Objects<T> }): HttpSettings {
-  return view.of(HTTP_SETTINGS).get(ONLY) ?? DEFAULTS;
+  return view.of(HTTP_SETTINGS).get(SINGLETON_ID) ?? DEFAULTS;
 }
 
 /** The port for proxy-to-proxy traffic, derived from the node's cluster port. */

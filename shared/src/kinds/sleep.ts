@@ -10,19 +10,19 @@ export const SLEEPS: Kind<Sleep> = defineKind("sleep", Sleep);
 export const WAKE_LEASES: Kind<WakeLease> = defineKind("wake-lease", WakeLease);
 
 /** Whether the service is asleep, with no pending wake and no failed last wake. */
-export function sleepsSoundly(
+export function isStablyAsleep(
   view: { of<T extends Stored>(kind: Kind<T>): Objects<T> },
   service: Service,
 ): boolean {
   const sleep = view.of(SLEEPS).get(service.id);
   if (sleep?.phase !== "asleep" || sleep.failure) return false;
-  return !hasChangedIn(sleep, service) && !isRollingOut(view, service.id);
+  return !hasChangedDuringSleep(sleep, service) && !isRollingOut(view, service.id);
 }
 
 /**
  * Whether the service has changed during this sleep phase. Any change wakes it, because Docker's client then waits for its
  * tasks.
  */
-export function hasChangedIn(sleep: Sleep, { meta, specVersion }: Service): boolean {
+export function hasChangedDuringSleep(sleep: Sleep, { meta, specVersion }: Service): boolean {
   return sleep.specVersion !== specVersion || (meta?.version ?? 0) > (sleep.meta?.version ?? 0);
 }

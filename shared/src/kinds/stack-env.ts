@@ -32,7 +32,7 @@ export function valuesInUse(view: View, stack: string | undefined): string[] {
  * Returns a function that redacts the values from a text. Each line of a value is matched separately, both raw and
  * JSON-escaped.
  */
-export function hiding(values: string[]): (text: string) => string {
+export function createRedactor(values: string[]): (text: string) => string {
   const lines = values.flatMap((value) => value.split("\n")).map((line) => line.trim());
   const forms = lines
     .filter((line) => line.length >= MIN_REDACTED_LENGTH)
@@ -49,6 +49,6 @@ export function hiding(values: string[]): (text: string) => string {
 /** Redacts the values from a Creel error's message. */
 export function withoutValues(error: unknown, values: string[]): unknown {
   if (!isCreelError(error)) return error;
-  const text = hiding(values)(error.message);
+  const text = createRedactor(values)(error.message);
   return text === error.message ? error : CreelError.withText(error.code, text);
 }

@@ -1,7 +1,7 @@
 // The types of label values.
 import { posix } from "node:path";
 import { messageOf } from "../errors/error.ts";
-import { checkTimes } from "../time/cron.ts";
+import { checkCronSchedule } from "../time/cron.ts";
 import { durationInMillis } from "../time/duration.ts";
 
 /** A parser for label values, with its error text. */
@@ -195,7 +195,7 @@ export const timeZone: ValueType<string> = {
 
 function cronError(label: string, pattern: string, zone = "UTC"): string | undefined {
   try {
-    checkTimes(label, { pattern, timeZone: zone }, 0);
+    checkCronSchedule(label, { pattern, timeZone: zone }, 0);
     return undefined;
   } catch (error) {
     return messageOf(error);

@@ -2,7 +2,7 @@ import { isNamedVolume } from "../data/volume-mounts.ts";
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import type { Ownership } from "../gen/creel/cluster/v1/users.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "../kinds/owners.ts";
+import { OWNERSHIPS, outlivesStack, SERVICE_LIMITS } from "../kinds/owners.ts";
 import { factsIn } from "../policy/facts.ts";
 import { repositoryOf } from "../services/image-reference.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
@@ -65,7 +65,7 @@ export class Owners {
     const lasting = this.#view
       .of(OWNERSHIPS)
       .list()
-      .filter(({ id }) => isLasting(id) && !this.#all.has(id));
+      .filter(({ id }) => outlivesStack(id) && !this.#all.has(id));
     const named = lasting.map((each) => {
       const at = each.id.indexOf("/");
       return { ...each, kind: each.id.slice(0, at) as OwnedKind, name: each.id.slice(at + 1) };

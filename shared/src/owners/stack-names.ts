@@ -1,6 +1,6 @@
 import type { Config, Network, Node, Secret, Service } from "../gen/creel/cluster/v1/objects.ts";
 import type { Kind, Objects, Stored } from "../kinds/kind.ts";
-import { isLasting, OWNERSHIPS } from "../kinds/owners.ts";
+import { OWNERSHIPS, outlivesStack } from "../kinds/owners.ts";
 import { directoryOf } from "../kinds/users.ts";
 import { hasRegistry } from "../services/image-reference.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
@@ -41,7 +41,7 @@ export class StackNames {
       ...given.filter((stack) => !stack.endsWith("*")),
       ...objects.flatMap(({ spec }) => spec?.labels[STACK_LABEL] || []),
       ...view.nodes().flatMap(({ description }) => Object.values(description?.volumeFacts?.stacks ?? {})),
-      ...records.flatMap(({ id, stack }) => (isLasting(id) ? [] : stack || [])),
+      ...records.flatMap(({ id, stack }) => (outlivesStack(id) ? [] : stack || [])),
     ]);
   }
 

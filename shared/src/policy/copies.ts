@@ -13,7 +13,7 @@ export interface Order {
 }
 
 /** Constraints on running two tasks of one replica at once. Each string gives the reason for its constraint. */
-export interface Copies {
+export interface OverlapConstraints {
   /** The tasks must never overlap, even on different nodes. */
   singleton: string | undefined;
   /** The tasks must not overlap during an update, which may put both on one node. Data is not considered here. */
@@ -26,7 +26,7 @@ const stopFirst = (reason: string): Order => ({ order: "stop-first", reason });
 const startFirst = (reason: string): Order => ({ order: "start-first", reason });
 
 /** Finds the settings and resources that prevent tasks from overlapping. */
-export function resolveCopies(settings: Settings, spec: PolicySpec): Copies {
+export function resolveOverlapConstraints(settings: Settings, spec: PolicySpec): OverlapConstraints {
   const { mode, task } = spec;
   const singleton = singletonReason(settings, spec);
   return {
@@ -53,7 +53,7 @@ function exclusiveReason({ task, update, endpoint }: PolicySpec): string | undef
 }
 
 /** The order when a task moves to another node. */
-export function moveOrder({ singleton }: Copies, { volumes, written }: DataPolicy): Order {
+export function moveOrder({ singleton }: OverlapConstraints, { volumes, written }: DataPolicy): Order {
   if (singleton) return stopFirst(singleton);
   // a plugin's volume may be a disk that only one node can have at a time
   const volume =
@@ -69,7 +69,7 @@ export function updateOrder(
     data,
     servesVisitors,
     discoveryMs,
-  }: { copies: Copies; data: DataPolicy; servesVisitors: boolean; discoveryMs: number },
+  }: { copies: OverlapConstraints; data: DataPolicy; servesVisitors: boolean; discoveryMs: number },
   { task, update }: PolicySpec,
   stack: StackContext | undefined,
 ): Order {

@@ -74,7 +74,7 @@ function ownerOf({ name = "", labels }: PolicySpec): string | undefined {
 }
 
 /** Whether a standby copy refreshed at this interval always stays within the accepted data loss. */
-export const isOftenEnough = (intervalMs: number, maxLossMs: number): boolean =>
+export const meetsMaxLoss = (intervalMs: number, maxLossMs: number): boolean =>
   intervalMs + FAILOVER_SLACK_MS <= maxLossMs;
 
 /** Reads `creel.standby` and `creel.failover`. */
@@ -97,7 +97,7 @@ export function resolveRecovery(settings: Settings, spec: PolicySpec, data: Data
       "failover",
       "creel.failover is not for a service with creel.members, which fails over by itself",
     );
-  if (maxLossMs && !isOftenEnough(intervalMs ?? 0, maxLossMs))
+  if (maxLossMs && !meetsMaxLoss(intervalMs ?? 0, maxLossMs))
     settings.conflict(
       "failover",
       "creel.failover must be at least 40s more than creel.standby, or the copy would often be too old",

@@ -1,22 +1,22 @@
 export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
 export { backupExclusion, volumeBackupOf } from "./backup.ts";
 export { checksOf } from "./checks.ts";
-export { isOftenEnough, isTemplate, localVolumes, mountText } from "./data.ts";
+export { isTemplate, localVolumes, meetsMaxLoss, mountText } from "./data.ts";
 export { areRelated } from "./dependencies.ts";
 export { hostnameSource, type Identity, mountsApiSocket } from "./identity.ts";
 export { policyOf, policyOfTask, type ServicePolicy, sharedWith, validPolicyOf } from "./policy.ts";
 export { ONE_OFF_MS, type Role } from "./role.ts";
 export { addressesOf, type LabelledRoute, type RouteOptions, secretsOfRoute } from "./routes.ts";
 export {
+  clampToRule,
   DEFAULT_REQUESTS,
-  floorOf,
-  goesOnText,
+  hasLoadTarget,
   type Metric,
-  namesLoad,
+  manualScaleWarning,
+  minAwakeReplicas,
   RULE_LABELS,
   type ScalingRule,
   type SleepPolicy,
-  withinRule,
 } from "./scaling.ts";
 export type { Schedule } from "./schedule.ts";
 export { effectiveLabels, type Issue, sectionLabels, sectionOf } from "./settings.ts";

@@ -6,7 +6,13 @@ import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import { type Labels, readLabel } from "../labels/table.ts";
 import { type BackupPolicy, resolveBackup } from "./backup.ts";
 import { checksOf } from "./checks.ts";
-import { type Copies, moveOrder, type Order, resolveCopies, updateOrder } from "./copies.ts";
+import {
+  moveOrder,
+  type Order,
+  type OverlapConstraints,
+  resolveOverlapConstraints,
+  updateOrder,
+} from "./copies.ts";
 import { type DataPolicy, type RecoveryPolicy, resolveData, resolveRecovery } from "./data.ts";
 import { type RuntimeDependency, resolveDependencies } from "./dependencies.ts";
 import { type Identity, resolveIdentity } from "./identity.ts";
@@ -21,7 +27,7 @@ import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
 
 /** The facts that follow from the spec alone. */
 interface SpecPolicy extends RecoveryPolicy {
-  copies: Copies;
+  copies: OverlapConstraints;
   moves: Order;
   /** How long one old task stays after a deployment. */
   keepOldMs: number;
@@ -123,7 +129,7 @@ function withStack(
 
 function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
   const data = resolveData(settings, spec);
-  const copies = resolveCopies(settings, spec);
+  const copies = resolveOverlapConstraints(settings, spec);
   const ports = spec.endpoint?.ports ?? [];
   const routes = settings.resolve("routes", () => resolveRoutes(settings.labelsOf("routes"))) ?? [];
   const check = settings.get("creel.check");

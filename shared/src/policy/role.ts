@@ -50,7 +50,8 @@ export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackCo
   if (canBeJob && declared === "job") return certain("job", "label creel.role");
   if (hasJobMode(spec) && !looksOneOff) return certain("job", "has a job mode");
   if (declared === "worker") return certain("worker", "label creel.role");
-  if (declared === "server") return certain("server", "label creel.role", ingressReason ? "visitors" : "services");
+  if (declared === "server")
+    return certain("server", "label creel.role", ingressReason ? "visitors" : "services");
   if (ingressReason) return certain("server", ingressReason, "visitors");
   if (awaitedAs.includes("healthy"))
     return certain("server", "another service waits for it to be healthy", "services");

@@ -154,21 +154,21 @@ export function resolveSleep(
 }
 
 /** The minimum number of replicas while the service is awake. */
-export function floorOf({ min }: ScalingRule): number {
+export function minAwakeReplicas({ min }: ScalingRule): number {
   return Math.max(min, 1);
 }
 
 /** Clamps `replicas` to the rule's range for a service that is awake. */
-export function withinRule(rule: ScalingRule, replicas: number): number {
-  return Math.min(Math.max(replicas, floorOf(rule)), rule.max);
+export function clampToRule(rule: ScalingRule, replicas: number): number {
+  return Math.min(Math.max(replicas, minAwakeReplicas(rule)), rule.max);
 }
 
 /** Whether there is a rule with a request, CPU or custom metric target. */
-export function namesLoad(rule: ScalingRule | undefined): boolean {
+export function hasLoadTarget(rule: ScalingRule | undefined): boolean {
   return (rule?.requests ?? rule?.cpu ?? rule?.metric) !== undefined;
 }
 
 /** The warning for a user who manually scales an autoscaled service. */
-export function goesOnText(name: string, replicas: number, { min, max }: ScalingRule): string {
+export function manualScaleWarning(name: string, replicas: number, { min, max }: ScalingRule): string {
   return `${name} has a scaling rule, which continues from ${replicas} and keeps it between ${min} and ${max}: for a fixed number, use creel service scale ${name}=${replicas} --no-rule`;
 }

@@ -9,7 +9,7 @@ export function hasSchedule(spec: ServiceSpec | undefined): boolean {
 }
 
 /** Whether the job's schedule was removed, with no other change or run since. Removing a schedule must not trigger a run. */
-export function isResting({ spec, previousSpec, jobStatus }: Service): boolean {
+export function isDormantJob({ spec, previousSpec, jobStatus }: Service): boolean {
   if (!jobStatus || hasSchedule(spec)) return false;
   if (jobStatus.restingIteration !== undefined) return jobStatus.restingIteration === jobStatus.iteration;
   if (jobStatus.schedule) return jobStatus.schedule.runs.every(({ endedAt }) => endedAt > 0);

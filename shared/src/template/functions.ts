@@ -7,7 +7,7 @@ export type Fn = (...args: unknown[]) => unknown;
 const ENTITIES: Record<string, string> = { "<": "&lt;", ">": "&gt;", "&": "&amp;" };
 
 /** Whether a value counts as true: neither zero nor empty. */
-export function truth(value: unknown): boolean {
+export function isTruthy(value: unknown): boolean {
   if (value === null || value === undefined || value === false || value === 0 || value === "") return false;
   if (Array.isArray(value)) return value.length > 0;
   if (value instanceof Map) return value.size > 0;
@@ -16,7 +16,7 @@ export function truth(value: unknown): boolean {
 
 /** Go's functions and Docker's additions, except `and` and `or`, which the evaluator short-circuits. */
 export const functions: Record<string, Fn> = {
-  not: (value) => !truth(value),
+  not: (value) => !isTruthy(value),
   len: (value) => {
     if (typeof value === "string") return Buffer.byteLength(value);
     if (Array.isArray(value)) return value.length;

@@ -8,11 +8,11 @@ export interface Token {
 }
 
 /** A template is a sequence of texts and actions. */
-export type Piece = { text: string } | { action: Token[] };
+export type Segment = { text: string } | { action: Token[] };
 
 /** Splits a template into texts and actions. Removes comments, and the white space next to `{{-` and `-}}`. */
-export function pieces(source: string): Piece[] {
-  const found: Piece[] = [];
+export function lex(source: string): Segment[] {
+  const found: Segment[] = [];
   let at = 0;
   let trimNext = false;
   const push = (text: string) => {

@@ -1,5 +1,5 @@
 import { TemplateError, unexpected } from "./error.ts";
-import { type Piece, pieces, type Token, unquote } from "./lex.ts";
+import { lex, type Segment, type Token, unquote } from "./lex.ts";
 
 /** A value in an action. */
 export type Term =
@@ -28,18 +28,18 @@ export type Node =
 
 /** Parses a template; throws {@link TemplateError}. */
 export function parse(source: string): Node[] {
-  const reader = new BlockReader(pieces(source));
+  const reader = new BlockReader(lex(source));
   const { nodes, end } = reader.block(false);
   if (end !== undefined) throw new TemplateError(`unexpected {{${end}}}`);
   return nodes;
 }
 
 class BlockReader {
-  readonly #segments: Piece[];
+  readonly #segments: Segment[];
   #at = 0;
   /** The tokens after `else` in the action that ended the block, as in `{{else if .X}}`. */
   #rest: Token[] = [];
-  constructor(all: Piece[]) {
+  constructor(all: Segment[]) {
     this.#segments = all;
   }
 

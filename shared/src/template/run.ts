@@ -1,5 +1,5 @@
 import { TemplateError } from "./error.ts";
-import { type Fn, functions, truth } from "./functions.ts";
+import { type Fn, functions, isTruthy } from "./functions.ts";
 import type { Node, Pipe, Term } from "./parse.ts";
 import { show } from "./print.ts";
 
@@ -108,7 +108,7 @@ function step(node: Node, dot: unknown, scope: Scope): Stop {
     default: {
       const inner = scope.inner();
       const value = evaluate(node.pipe, dot, inner);
-      if (!truth(value)) return walk(node.otherwise, dot, inner);
+      if (!isTruthy(value)) return walk(node.otherwise, dot, inner);
       return walk(node.body, node.kind === "with" ? value : dot, inner);
     }
   }
@@ -192,7 +192,7 @@ function shortCircuit(
   let value: unknown;
   for (const next of all) {
     value = next();
-    if (truth(value) === (name === "or")) return value;
+    if (isTruthy(value) === (name === "or")) return value;
   }
   return value;
 }

@@ -35,7 +35,13 @@ const pools = new WeakMap<IdentitySource, ConnectionPool>();
 function lease(identity: IdentitySource, addr: string, expected: ExpectedPeer, timeoutMs: number): Lease {
   const longKeepalive = { "grpc.keepalive_timeout_ms": LONG_KEEPALIVE_MS };
   if (timeoutMs > MAX_SHARED_TIMEOUT_MS) {
-    const client = connect(Client, addr, identity, expected, timeoutMs > 2 * LONG_KEEPALIVE_MS ? longKeepalive : {});
+    const client = connect(
+      Client,
+      addr,
+      identity,
+      expected,
+      timeoutMs > 2 * LONG_KEEPALIVE_MS ? longKeepalive : {},
+    );
     return { client, reset() {}, release: () => client.close() };
   }
   // a connection keeps the certificate, and so the role, of its handshake

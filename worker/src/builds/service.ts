@@ -57,8 +57,12 @@ function engineBuilds(
     writeFiles: cancellableStream(builds.writeFiles),
     rebase: cancellableUnary(builds.rebase),
     importStep: cancellableUnary(builds.importStep),
-    fetchUrl: cancellableStream((request, call) => builds.fetchUrl({ ...request, registry: registry() }, call)),
-    fetchGit: cancellableStream((request, call) => builds.fetchGit({ ...request, registry: registry() }, call)),
+    fetchUrl: cancellableStream((request, call) =>
+      builds.fetchUrl({ ...request, registry: registry() }, call),
+    ),
+    fetchGit: cancellableStream((request, call) =>
+      builds.fetchGit({ ...request, registry: registry() }, call),
+    ),
     run: cancellableStream((request, call) => {
       if (request.spec?.security?.privileged && !allowInsecureBuilds)
         throw invalid(

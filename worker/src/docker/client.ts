@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from "node:http";
 import { hostname } from "node:os";
 import { text } from "node:stream/consumers";
 import { CreelError, messageOf } from "@creel/shared";
-import { failure, type StepContext } from "../volumes/environment.ts";
+import { permanentError, type StepContext } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";
 
 const TIMEOUT_MS = 60_000;
@@ -107,7 +107,7 @@ export class Docker {
     if (status < 400 || status === accepted) return response;
     const detail = (await text(response)).replace(/^\{"message":"(.*)"\}\s*$/s, "$1");
     const message = `Docker on ${hostname()}: ${detail}`;
-    throw status >= 500 ? new CreelError("conflict", { message }) : failure(message);
+    throw status >= 500 ? new CreelError("conflict", { message }) : permanentError(message);
   }
 }
 

@@ -19,7 +19,7 @@ import { removeTree } from "@creel/shared/remove-tree";
 import type { Engine } from "../dependencies.ts";
 import { changesOf } from "../volumes/changes.ts";
 import { applyChanges } from "../volumes/copy.ts";
-import { failure, type StepContext } from "../volumes/environment.ts";
+import { permanentError, type StepContext } from "../volumes/environment.ts";
 import { flush } from "../volumes/programs.ts";
 import { rsyncLocally } from "../volumes/rsync.ts";
 import { LONG_TIMEOUT_MS } from "./client.ts";
@@ -208,7 +208,8 @@ export class MigratedLayers {
 
   async #layerOf(id: string): Promise<string> {
     const path = (await this.#env.engine.containers.inspect({ id })).graphDriverData.UpperDir;
-    if (!path) throw failure("a container's files can only be migrated with the overlay storage driver");
+    if (!path)
+      throw permanentError("a container's files can only be migrated with the overlay storage driver");
     return path;
   }
 

@@ -38,7 +38,9 @@ export async function findSites(docker: Docker, { project, pages }: SiteSearch):
     (each) => own.includes(each) || resourcesOf(each).some((name) => resources.has(name)),
   );
   const named = await Promise.all(
-    related.map(async ({ Id, Labels }) => pagesOf(Labels ?? {}, (await docker.container(Id))?.Config.Env ?? [])),
+    related.map(async ({ Id, Labels }) =>
+      announcedHosts(Labels ?? {}, (await docker.container(Id))?.Config.Env ?? []),
+    ),
   );
   const proxies = [...DEFAULT_LISTENERS, ...related.filter(isProxy).flatMap(listenersOf)];
   // the port of a Swarm task may move to another node
@@ -51,7 +53,7 @@ export async function findSites(docker: Docker, { project, pages }: SiteSearch):
 }
 
 /** The hosts, some with a path, that a container announces to Traefik, caddy-docker-proxy or nginx-proxy. */
-export function pagesOf(labels: Record<string, string>, env: string[]): string[] {
+export function announcedHosts(labels: Record<string, string>, env: string[]): string[] {
   const words = (list: string): string[] => list.split(/[\s,`"]+/).filter(Boolean);
   const labelled = Object.entries(labels).flatMap(([name, value]) => {
     if (/^caddy(_\d+)?$/.test(name)) return words(value).map((each) => each.replace(/^https?:\/\//, ""));
@@ -92,7 +94,10 @@ function siteAt({ scheme, address, port }: Listener, page: string): MigratedSite
 }
 
 /** Probes the sites and returns them with their status. Does not resolve names or follow redirects. */
-export async function visitSites(sites: MigratedSite[], signal: AbortSignal): Promise<MigratedSite[]> {
+export async function probeMigratedSites(
+  sites: MigratedSite[],
+  signal: AbortSignal,
+): Promise<MigratedSite[]> {
   const probed = [...sites];
   const queue = sites.entries();
   const work = async (): Promise<void> => {
@@ -102,7 +107,10 @@ export async function visitSites(sites: MigratedSite[], signal: AbortSignal): Pr
   return probed;
 }
 
-function probeSite(site: MigratedSite, signal: AbortSignal): Promise<Pick<MigratedSite, "status" | "served">> {
+function probeSite(
+  site: MigratedSite,
+  signal: AbortSignal,
+): Promise<Pick<MigratedSite, "status" | "served">> {
   const { protocol, host, pathname } = new URL(site.url);
   const options = {
     host: site.address,

@@ -12,14 +12,14 @@ import type {
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { copyLocally } from "../volumes/copy.ts";
-import { failure, type StepContext } from "../volumes/environment.ts";
-import { withinRoom } from "../volumes/room.ts";
+import { withDiskReserve } from "../volumes/disk-space.ts";
+import { permanentError, type StepContext } from "../volumes/environment.ts";
 import { findCertificates, findTaskCertificates } from "./certificates.ts";
 import { Docker, isRunning, LONG_TIMEOUT_MS, unreachable } from "./client.ts";
 import { MigratedLayers } from "./layers.ts";
-import { findSites, visitSites } from "./sites.ts";
+import { findSites, probeMigratedSites } from "./sites.ts";
 import { survey } from "./survey.ts";
-import { holdVolumes, readSwarmFile, requireRunning, switchService } from "./swarm.ts";
+import { holdVolumes, readSwarmFile, requireRunning, setSwarmServiceRunning } from "./swarm.ts";
 import { requireUnchanged, returnFile } from "./uploaded-files.ts";
 import { requireNoWriter } from "./writers.ts";
 
@@ -39,14 +39,14 @@ export async function doDockerStep(
   if (!docker) throw unreachable("dockerd is not running");
   switch (kind?.$case) {
     case "importImage":
-      return { digest: await withinRoom(context, (inner) => importImage(inner, docker, kind.value)) };
+      return { digest: await withDiskReserve(context, (inner) => importImage(inner, docker, kind.value)) };
     case "readFile":
       return await readSwarmFile(docker, kind.value);
     case "findCertificates":
       return { certificates: await findCertificates(docker, kind.value) };
     case "visit": {
       const sites = kind.value.project ? await findSites(docker, kind.value) : kind.value.known;
-      return { sites: await visitSites(sites, context.signal) };
+      return { sites: await probeMigratedSites(sites, context.signal) };
     }
     case "copy": {
       const { from, to, last } = kind.value;
@@ -70,11 +70,11 @@ export async function doDockerStep(
       return void (await requireStable(context, docker, kind.value));
     case "stopService":
     case "startService":
-      return void (await switchService(docker, kind.value, kind.$case === "startService"));
+      return void (await setSwarmServiceRunning(docker, kind.value, kind.$case === "startService"));
     case "awaitService":
       return void (await requireRunning(docker, kind.value));
     case undefined:
-      throw failure("this step was added in a newer release");
+      throw permanentError("this step was added in a newer release");
   }
 }
 
@@ -97,7 +97,7 @@ async function runLayerStep(
   }
   const needsStop = action === "stage-last" || action === "give-back";
   if (needsStop && isRunning((await docker?.container(id))?.State.Status ?? ""))
-    throw failure(`Docker's container ${name} has been started again`);
+    throw permanentError(`Docker's container ${name} has been started again`);
   if (action === "give-back") {
     await layers.giveBack(layer, suffix, context.signal);
     return (
@@ -106,7 +106,7 @@ async function runLayerStep(
   }
   if (action !== "hold") {
     layer.uploads.forEach(requireUnchanged);
-    await withinRoom(context, (inner) => layers.stage(inner, layer, image, needsStop));
+    await withDiskReserve(context, (inner) => layers.stage(inner, layer, image, needsStop));
   } else if (layer.path) await layers.hold(layer, image);
   return [];
 }
@@ -169,7 +169,7 @@ async function importImage(
       archive.destroy();
     }
   }
-  if (!loaded) throw failure(`Docker's archive of ${name} has no image`);
+  if (!loaded) throw permanentError(`Docker's archive of ${name} has no image`);
   if (isLocal && !(await find(name))) await images.tag({ source: loaded, target: name });
   return (await images.getManifest({ ref: loaded })).digest;
 }

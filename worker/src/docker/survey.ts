@@ -12,9 +12,9 @@ import {
 import { treeDigest } from "@creel/shared/tree-digest";
 import { fingerprintOf } from "../stacks/path-content.ts";
 import { diskUsage } from "../volumes/changes.ts";
+import { usableDiskBytes } from "../volumes/disk-space.ts";
 import type { StepContext } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";
-import { spareRoom } from "../volumes/room.ts";
 import { type Docker, type DockerInfo, isRunning, type ListedContainer } from "./client.ts";
 import { composeFiles } from "./compose-files.ts";
 import { connectedProjects, isReplicaOf } from "./connections.ts";
@@ -77,7 +77,7 @@ export async function survey(
     swarmNodeId: info?.Swarm.NodeID,
     swarm: info?.Swarm.ControlAvailable ? await surveySwarm(docker, query.project) : undefined,
     remapsUsers: info?.SecurityOptions?.some((option) => /^name=(userns|rootless)/.test(option)),
-    spareBytes: Math.floor(spareRoom(context.dir)),
+    spareBytes: Math.floor(usableDiskBytes(context.dir)),
   });
 }
 

@@ -10,7 +10,7 @@ import {
   SwarmService,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { failure } from "../volumes/environment.ts";
+import { permanentError } from "../volumes/environment.ts";
 import type { Docker, DockerInfo } from "./client.ts";
 import { readSmallFile, sha256 } from "./files.ts";
 
@@ -101,7 +101,7 @@ export async function readSwarmFile(
 ): Promise<Partial<DockerResult>> {
   if (kind === "config") return await readConfig(docker, id);
   const data = await readSmallFile(join(secretsFolder(await docker.get("/info"), containerId), id));
-  if (!data) throw failure(`the task with secret ${name} has stopped`);
+  if (!data) throw permanentError(`the task with secret ${name} has stopped`);
   return { data };
 }
 
@@ -128,7 +128,11 @@ export async function holdVolumes(docker: Docker, { id, name }: MigratedContaine
 }
 
 /** Stops all tasks of a service, or starts them again where their data is. */
-export async function switchService(docker: Docker, service: SwarmService, shouldRun: boolean): Promise<void> {
+export async function setSwarmServiceRunning(
+  docker: Docker,
+  service: SwarmService,
+  shouldRun: boolean,
+): Promise<void> {
   const { Spec, Version } = await docker.get<Service>(`/services/${service.id}`);
   const { Mode, TaskTemplate: task } = Spec;
   const before = JSON.stringify(Spec);

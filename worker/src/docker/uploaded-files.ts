@@ -5,13 +5,13 @@ import { join } from "node:path";
 import type { UploadedFile } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { treeDigest } from "@creel/shared/tree-digest";
-import { failure, type StepContext } from "../volumes/environment.ts";
+import { permanentError, type StepContext } from "../volumes/environment.ts";
 import { findVolume } from "../volumes/volume.ts";
 
 /** Throws if Docker's container has written to the file since it was compared with the client's. */
 export function requireUnchanged({ path, digest }: UploadedFile): void {
   if (treeDigest(path) !== digest)
-    throw failure(`${path} has changed during the migration: set x-creel-kind: data on its mount`);
+    throw permanentError(`${path} has changed during the migration: set x-creel-kind: data on its mount`);
 }
 
 /**

@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
 import type { DatabaseWriter, DockerQuery } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { failure } from "../volumes/environment.ts";
+import { permanentError } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";
 import { type Docker, isRunning, type ListedContainer } from "./client.ts";
 import { findDatabase } from "./files.ts";
@@ -87,5 +87,5 @@ export async function requireNoWriter(docker: Docker, folder: string): Promise<v
       isRunning(each.State) && writtenPaths(each, volumes).some((path) => isWithin(resolved(folder), path)),
   );
   if (writer)
-    throw failure(`Docker's container ${nameOf(writer)} on ${hostname()} still writes to ${folder}`);
+    throw permanentError(`Docker's container ${nameOf(writer)} on ${hostname()} still writes to ${folder}`);
 }

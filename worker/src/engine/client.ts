@@ -22,7 +22,7 @@ import {
 import { type PluginsServer, PluginsService } from "@creel/shared/gen/engine/v1/plugin.ts";
 import { credentials } from "@grpc/grpc-js";
 import { ContainerListDecoder } from "./container-list.ts";
-import { waitingForOwnPause } from "./own-pauses.ts";
+import { retryingAfterInternalPause } from "./own-pauses.ts";
 import { Suspension } from "./suspension.ts";
 
 /** A client of creel-engine's gRPC services. */
@@ -82,12 +82,12 @@ export function connectEngine(socket: string): EngineClient {
     images: calls<ImagesServer>(ImagesService),
     containers: {
       ...containers,
-      attach: waitingForOwnPause(containers.attach),
-      execCreate: waitingForOwnPause(containers.execCreate),
-      execStart: waitingForOwnPause(containers.execStart),
-      execResize: waitingForOwnPause(containers.execResize),
-      pause: waitingForOwnPause(containers.pause),
-      start: waitingForOwnPause(containers.start),
+      attach: retryingAfterInternalPause(containers.attach),
+      execCreate: retryingAfterInternalPause(containers.execCreate),
+      execStart: retryingAfterInternalPause(containers.execStart),
+      execResize: retryingAfterInternalPause(containers.execResize),
+      pause: retryingAfterInternalPause(containers.pause),
+      start: retryingAfterInternalPause(containers.start),
       list: (request, options) => {
         const whole = Object.keys(request.labels).length === 0;
         return (whole ? (request.all ? all : running) : containers.list)(request, options);

@@ -7,7 +7,7 @@ let current: Promise<void> | undefined;
 let endedCount = 0;
 
 /** Marks `work` as an internal pause. It must resume the containers that it pauses within a time limit. */
-export async function asOwnPause<T>(work: () => Promise<T>): Promise<T> {
+export async function withInternalPause<T>(work: () => Promise<T>): Promise<T> {
   const { promise, resolve } = Promise.withResolvers<void>();
   current = promise;
   try {
@@ -20,12 +20,12 @@ export async function asOwnPause<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** Resolves when the pause that is under way ends. Undefined if there is none. */
-export function ownPause(): Promise<void> | undefined {
+export function currentInternalPause(): Promise<void> | undefined {
   return current;
 }
 
 /** Wraps a call so that it is retried after {@link withInternalPause} ends. A pause by a user still makes it fail. */
-export function waitingForOwnPause<Args extends unknown[], T>(
+export function retryingAfterInternalPause<Args extends unknown[], T>(
   call: (...args: Args) => Promise<T>,
 ): (...args: Args) => Promise<T> {
   return async (...args: Args): Promise<T> => {

@@ -13,7 +13,7 @@ import type { ContentStat } from "@creel/shared/gen/cluster/v1/images.ts";
 import type { ImageManifest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ImagePeer, PeerDirectory } from "./peers.ts";
 import { type SourceCandidate, selectSource } from "./select-source.ts";
-import { REST_MS, type TransferTracker } from "./transfer-tracker.ts";
+import { FAIRNESS_WINDOW_MS, type TransferTracker } from "./transfer-tracker.ts";
 
 const STAT_TIMEOUT_MS = 5_000;
 const STALL_TIMEOUT_MS = 15_000;
@@ -128,7 +128,7 @@ export class PeerDownloads {
     // avoid deadlock: no peer may wait for a node that is itself waiting
     this.#endReceiving(digest);
     const since = elapsed(clock);
-    const fairUntil = this.#wantedSince.getOrInsert(digest, since) + REST_MS;
+    const fairUntil = this.#wantedSince.getOrInsert(digest, since) + FAIRNESS_WINDOW_MS;
     for (let tries = 1; ; tries++) {
       const queriedAt = elapsed(clock);
       const candidates = await this.#candidates(digest);
@@ -212,7 +212,8 @@ export class PeerDownloads {
         if (position >= size) break;
         failedAttempts = position > start ? 0 : failedAttempts + 1;
         await sleep(clock, failedAttempts * MIN_WAIT_MS, signal);
-        const next = failedAttempts < MAX_FAILED_ATTEMPTS ? await this.#waitForSource(digest, signal) : "absent";
+        const next =
+          failedAttempts < MAX_FAILED_ATTEMPTS ? await this.#waitForSource(digest, signal) : "absent";
         if (typeof next === "string") throw new CreelError("no_such_blob", { digest });
         source = next;
       }

@@ -11,7 +11,7 @@ const MAX_SMALL_TRANSFERS = 64;
 const MAX_COUNTED = 4096;
 
 /** How long at most peers avoid an overused node, in case the other sources are stuck. Idle counts expire after this time. */
-export const REST_MS = 120_000;
+export const FAIRNESS_WINDOW_MS = 120_000;
 
 interface Count {
   sending: number;
@@ -94,7 +94,7 @@ export class TransferTracker {
 
   #count(digest: string): Count {
     const count = this.#counts.get(digest);
-    const isExpired = count?.sending === 0 && elapsed(this.#clock) - count.ended > REST_MS;
+    const isExpired = count?.sending === 0 && elapsed(this.#clock) - count.ended > FAIRNESS_WINDOW_MS;
     return !count || isExpired ? { sending: 0, sent: 0, ended: 0 } : count;
   }
 

@@ -3,13 +3,13 @@ import { type Clock, Semaphore, unless } from "@creel/shared";
 import type { FullDisk } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Condition,
+  checkDiskUsage,
+  checkWritable,
   compareDisks,
   type Disk,
   diskOf,
-  fullness,
   isDiskError,
   isMounted,
-  writeCondition,
 } from "./disk.ts";
 
 export interface CheckResult {
@@ -76,9 +76,9 @@ export class DiskCheck {
   }
 
   async #health(path: string): Promise<CheckResult> {
-    const condition = await writeCondition(path);
+    const condition = await checkWritable(path);
     if (condition !== "ok" || this.#disk.isShared) return { condition };
-    this.#full = await fullness(path, this.#full, this.#clock.now());
+    this.#full = await checkDiskUsage(path, this.#full, this.#clock.now());
     return { condition, full: this.#full };
   }
 }

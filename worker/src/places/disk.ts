@@ -47,7 +47,7 @@ export function compareDisks(recorded: Disk, found: Disk): "ok" | "missing" | "r
 }
 
 /** Checks that the disk is writable without creating a file, so that an idle disk can spin down and a full one passes. */
-export async function writeCondition(path: string): Promise<"ok" | "read-only" | "failed"> {
+export async function checkWritable(path: string): Promise<"ok" | "read-only" | "failed"> {
   try {
     await using directory = await openNearest(path, constants.O_RDONLY);
     await access(`/proc/self/fd/${directory.fd}`, constants.W_OK);
@@ -65,7 +65,7 @@ export function isDiskError(error: unknown): boolean {
 }
 
 /** Undefined unless the disk is nearly full of bytes or inodes, as `df` counts them. */
-export async function fullness(
+export async function checkDiskUsage(
   path: string,
   before: FullDisk | undefined,
   now: Millis,

@@ -7,7 +7,7 @@ import { type Access, allows, DATA_ROOT, placeText } from "@creel/shared/places"
 import { isFolder } from "@creel/shared/volume-mounts";
 import { type CheckResult, DiskCheck } from "./check.ts";
 import { hasContent } from "./content.ts";
-import { type Disk, diskOf, isMounted, writeCondition } from "./disk.ts";
+import { checkWritable, type Disk, diskOf, isMounted } from "./disk.ts";
 import { type PlaceRecord, PlaceRecords } from "./records.ts";
 
 const MAX_WRITERS = 20;
@@ -176,7 +176,7 @@ export class Places {
     const disk = await diskOf(path);
     if (isWithin(dataRoot, path) && disk.mountPoint === rootDisk.mountPoint)
       return { path, wasWritable: true, writers: {} };
-    return { path, disk, wasWritable: (await writeCondition(path)) !== "read-only", writers: {} };
+    return { path, disk, wasWritable: (await checkWritable(path)) !== "read-only", writers: {} };
   }
 
   #withWriter(record: PlaceRecord, { serviceId, hasStandby }: PlaceUser): PlaceRecord {

@@ -7,7 +7,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import type { EngineClient } from "../engine/client.ts";
-import { KEPT, keptTag } from "./service.ts";
+import { HISTORY_REPOSITORY, historyTag } from "./service.ts";
 
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
@@ -47,10 +47,10 @@ async function removeImages(engine: EngineClient, remains: PreviewRemains): Prom
     const neededAs = needed.get(image.id);
     // An unchanged build is the same image in each stack, and the node may have it under this preview's name alone.
     if (neededAs && names.every(isOwn))
-      await engine.images.tag({ source: image.id, target: keptTag(neededAs) });
-    const hasUsersTag = image.repoTags.some((tag) => !isOwn(tag) && repositoryOf(tag) !== KEPT);
+      await engine.images.tag({ source: image.id, target: historyTag(neededAs) });
+    const hasUsersTag = image.repoTags.some((tag) => !isOwn(tag) && repositoryOf(tag) !== HISTORY_REPOSITORY);
     const isUnwanted = (name: string) =>
-      isOwn(name) || (!neededAs && (!hasUsersTag || repositoryOf(name) === KEPT));
+      isOwn(name) || (!neededAs && (!hasUsersTag || repositoryOf(name) === HISTORY_REPOSITORY));
     for (const ref of names.length === 0 && !neededAs ? [image.id] : names.filter(isUnwanted))
       if (await removeName(engine, ref)) hasRemoved = true;
   }

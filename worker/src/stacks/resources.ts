@@ -10,7 +10,7 @@ import type {
 import { digestOf, withoutTag } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 import { removePreviewRemains } from "./preview-remains.ts";
-import { KEPT } from "./service.ts";
+import { HISTORY_REPOSITORY } from "./service.ts";
 import type { StackTags } from "./stack-tags.ts";
 
 /**
@@ -98,7 +98,7 @@ async function remove({ images }: EngineClient, pinned: string, logger: Logger):
   const ref = `${withoutTag(pinned)}@${digestOf(pinned)}`;
   try {
     const { repoTags, repoDigests, id } = await images.inspect({ ref });
-    if (repoTags.length > 0) return !repoTags.some((tag) => tag.startsWith(`${KEPT}:`));
+    if (repoTags.length > 0) return !repoTags.some((tag) => tag.startsWith(`${HISTORY_REPOSITORY}:`));
     await images.remove({ ref: repoDigests.length > 0 ? ref : id, force: false, noPrune: true });
     return true;
   } catch (error) {

@@ -12,14 +12,14 @@ import { fingerprintOf } from "./path-content.ts";
 /**
  * The repository whose tags protect the images of past deployments from pruning. A separate name leaves users' tags untouched.
  */
-export const KEPT = "creel-history";
+export const HISTORY_REPOSITORY = "creel-history";
 const FETCH_TIMEOUT_MS = 30 * 60_000;
 /** A path on an unresponsive file server counts as existing after this time. */
 const STAT_TIMEOUT_MS = 3_000;
 
 /** The tag that retains the image `name:tag@digest`. */
-export function keptTag(ref: string): string {
-  return `${KEPT}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
+export function historyTag(ref: string): string {
+  return `${HISTORY_REPOSITORY}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
 }
 
 /** The gRPC service with which managers check host paths on this node, and make it retain images. */
@@ -34,7 +34,7 @@ export function nodeStacksService(
   async function keep(ref: string): Promise<boolean> {
     try {
       await fetcher.ensure({ ref, auth: undefined, onlyNodes: true }, AbortSignal.timeout(FETCH_TIMEOUT_MS));
-      await images.tag({ source: ref, target: keptTag(ref) });
+      await images.tag({ source: ref, target: historyTag(ref) });
       return true;
     } catch (error) {
       logger.debug({ image: ref, error: messageOf(error) }, "could not keep an image of a deployment");
@@ -44,10 +44,12 @@ export function nodeStacksService(
 
   async function keepOnly(refs: string[]): Promise<string[]> {
     const all = await images.list(ListImagesRequest.fromPartial({}));
-    const tags = all.images.flatMap(({ repoTags }) => repoTags).filter((tag) => tag.startsWith(`${KEPT}:`));
+    const tags = all.images
+      .flatMap(({ repoTags }) => repoTags)
+      .filter((tag) => tag.startsWith(`${HISTORY_REPOSITORY}:`));
     const missing: string[] = [];
-    for (const ref of refs) if (!tags.includes(keptTag(ref)) && !(await keep(ref))) missing.push(ref);
-    for (const tag of tags.filter((each) => !refs.some((ref) => keptTag(ref) === each))) {
+    for (const ref of refs) if (!tags.includes(historyTag(ref)) && !(await keep(ref))) missing.push(ref);
+    for (const tag of tags.filter((each) => !refs.some((ref) => historyTag(ref) === each))) {
       // an image that a container uses stays until a later request
       await images.remove({ ref: tag, force: false, noPrune: true }).catch((error: unknown) => {
         if (!isCreelError(error)) throw error;

@@ -75,7 +75,8 @@ export async function writeTree(
     if (found === next.digest || (found === undefined && !isUnchanged)) toWrite.push(entry);
     else if (isUnchanged || isData(entry.path)) continue;
     else if (isNew && tree.overwrite) toWrite.push(entry);
-    else if (found === previous?.digest && !(isNew && (await isInUse(root, entry, record)))) toWrite.push(entry);
+    else if (found === previous?.digest && !(isNew && (await isInUse(root, entry, record))))
+      toWrite.push(entry);
     else conflicts.push(entry.path);
   }
   if (dryRun || conflicts.length > 0) return conflicts;

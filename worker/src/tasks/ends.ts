@@ -5,33 +5,33 @@ import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 
 export interface Exit {
   exitCode: number;
-  trouble: Trouble;
+  trouble: TaskFailure;
 }
 
 /** An error code for the managers, and a message for users. */
-export interface Trouble {
+export interface TaskFailure {
   code: TaskError;
   text: string;
 }
 
 /** The container was removed outside the worker. */
-export const CONTAINER_GONE: Trouble = {
+export const CONTAINER_GONE: TaskFailure = {
   code: TaskError.TASK_ERROR_CONTAINER_GONE,
   text: "the task's container no longer exists",
 };
 
 /** A task's final status. `exitCode` is set only if its process ran. */
-export interface End {
+export interface TaskOutcome {
   state: TaskState;
   message: string;
-  trouble?: Trouble;
+  trouble?: TaskFailure;
   exitCode?: number;
 }
 
 /**
  * The outcome after a machine shutdown, power loss or lost lease. A task that must run at most once fails, and is not replaced.
  */
-export function interrupted({ spec }: Task, cause = ""): End {
+export function interrupted({ spec }: Task, cause = ""): TaskOutcome {
   const text = cause || "its node shut down or lost power";
   return spec.restart?.condition === "none"
     ? failed("failed", { code: TaskError.TASK_ERROR_EXITED, text })
@@ -43,18 +43,18 @@ export function interrupted({ spec }: Task, cause = ""): End {
 }
 
 /** The outcome of a task that was stopped before this step. */
-export const shutdownBefore = (step: string): End => ({
+export const shutdownBefore = (step: string): TaskOutcome => ({
   state: TaskState.TASK_STATE_SHUTDOWN,
   message: `shutdown before it was ${step}`,
 });
-export const failed = (message: string, trouble: Trouble): End => ({
+export const failed = (message: string, trouble: TaskFailure): TaskOutcome => ({
   state: TaskState.TASK_STATE_FAILED,
   message,
   trouble,
 });
 
 /** The outcome of a task whose process failed. The error text matches Docker's. */
-export function failedExit(exitCode: number, { code, text }: Trouble): End {
+export function failedExit(exitCode: number, { code, text }: TaskFailure): TaskOutcome {
   const exit = `task: non-zero exit (${exitCode})`;
   return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };
 }

@@ -3,7 +3,7 @@
 import { Backoff, messageOf, sleep } from "@creel/shared";
 import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
-import { ownPause } from "../engine/own-pauses.ts";
+import { currentInternalPause } from "../engine/own-pauses.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
 const INTERVAL_MS = 500;
@@ -56,7 +56,7 @@ export async function watchMember(
 
   while (!stopped.aborted) {
     // wait out an internal pause first, or it would count as a timeout
-    if (ownPause() && (await isPaused())) await ownPause();
+    if (currentInternalPause() && (await isPaused())) await currentInternalPause();
     // the last result stands while the engine restarts, and while a backup pauses the container
     const exit = await calls.retry(run).catch(async (error: unknown) => {
       if (await isPaused()) return undefined;

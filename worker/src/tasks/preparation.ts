@@ -18,7 +18,7 @@ const SECRETS_TIMEOUT_MS = 60_000;
 const POLL_TIMEOUT_MS = 60_000;
 
 /** The part of the task runner that {@link Preparation} uses. */
-export interface Run {
+export interface PreparationContext {
   task(): Task;
   isUnwanted(): boolean;
   /** Resolves at the next change of the task or its container. */
@@ -28,9 +28,9 @@ export interface Run {
 /** Collects what a task's container needs, and creates it. Each wait ends early if the task is stopped. */
 export class Preparation {
   readonly #env: RunnerEnvironment;
-  readonly #run: Run;
+  readonly #run: PreparationContext;
 
-  constructor(env: RunnerEnvironment, run: Run) {
+  constructor(env: RunnerEnvironment, run: PreparationContext) {
     this.#env = env;
     this.#run = run;
   }
@@ -119,11 +119,7 @@ export class Preparation {
   /** Repeats `find` until it has a result; undefined if the task was stopped in the meantime. */
   async poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
     const { clock } = this.#env;
-    for (
-      const end = elapsed(clock) + POLL_TIMEOUT_MS;
-      !this.#run.isUnwanted();
-      await sleep(clock, POLL_MS)
-    ) {
+    for (const end = elapsed(clock) + POLL_TIMEOUT_MS; !this.#run.isUnwanted(); await sleep(clock, POLL_MS)) {
       const found = await find();
       if (found !== undefined) return found;
       if (elapsed(clock) >= end) throw new CreelError("timeout", { what, ms: POLL_TIMEOUT_MS });

@@ -5,12 +5,12 @@ import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
 import {
   CONTAINER_GONE,
-  type End,
   type Exit,
   failedExit,
   interrupted,
   isOomExit,
-  type Trouble,
+  type TaskFailure,
+  type TaskOutcome,
 } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
@@ -27,7 +27,7 @@ const DRAIN_MS = 500;
 const HOOK_EXIT_MS = 500;
 /** Delays before a starting task's failing health check is reported. Only two, since each report counts as progress. */
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
-const NEIGHBOUR_ENDED: Trouble = {
+const NEIGHBOUR_ENDED: TaskFailure = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
   text: "the task whose namespaces it shares has ended",
 };
@@ -44,7 +44,7 @@ export interface Runner {
   nextChange(): Promise<void>;
   changed(): void;
   onPid(pid: number): void;
-  report(state: TaskState, message: string, taskFailure?: Trouble): void;
+  report(state: TaskState, message: string, taskFailure?: TaskFailure): void;
   log(level: "warn", fields: object, message: string): void;
   stopContainer(grace: number): Promise<void>;
 }
@@ -57,8 +57,8 @@ export class Supervision {
   #postStart: "running" | "done" | undefined;
   #stopping: Promise<void> | undefined;
   /** Set if the worker stopped the task on its own initiative. */
-  #stopCause: Trouble | undefined;
-  #preStopFailure: Trouble | undefined;
+  #stopCause: TaskFailure | undefined;
+  #preStopFailure: TaskFailure | undefined;
   readonly #healthReportPauses = [...HEALTH_REPORT_PAUSES_MS];
   #healthReportTimer: Timer | undefined;
   #isHealthReportDue = false;
@@ -70,7 +70,7 @@ export class Supervision {
   }
 
   /** Observes the running container until it exits. */
-  async watch(): Promise<End> {
+  async watch(): Promise<TaskOutcome> {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
     let exit: Exit | undefined;
@@ -179,7 +179,7 @@ export class Supervision {
     return this.#stop(taskFailure);
   }
 
-  async #stop(taskFailure?: Trouble): Promise<void> {
+  async #stop(taskFailure?: TaskFailure): Promise<void> {
     const grace = () => graceSeconds(this.#runner.task());
     this.#stopCause = taskFailure;
     this.#runner.readiness.end();
@@ -211,7 +211,7 @@ export class Supervision {
       this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
   }
 
-  #outOfMemory(): Trouble {
+  #outOfMemory(): TaskFailure {
     const limit = this.#runner.task().spec?.limits?.memory;
     const reason = limit
       ? `: ${oomReason(limit, this.#env.engine.wasKilledAtLimit?.(this.#containerId))}`
@@ -219,7 +219,7 @@ export class Supervision {
     return { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: `out of memory${reason}` };
   }
 
-  #outcomeOf({ exitCode, trouble: taskFailure }: Exit, state: ContainerState | undefined): End {
+  #outcomeOf({ exitCode, trouble: taskFailure }: Exit, state: ContainerState | undefined): TaskOutcome {
     if (state?.interrupted) return { ...interrupted(this.#runner.task(), state.error), exitCode };
     if (this.#stopCause) return failedExit(exitCode, this.#stopCause);
     // even if managers restored from a backup want it to run again

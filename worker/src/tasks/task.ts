@@ -4,7 +4,14 @@ import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import { CONTAINER_GONE, type End, failed, interrupted, shutdownBefore, type Trouble } from "./ends.ts";
+import {
+  CONTAINER_GONE,
+  failed,
+  interrupted,
+  shutdownBefore,
+  type TaskFailure,
+  type TaskOutcome,
+} from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { ListenerWatch } from "./listeners.ts";
 import { watchMember } from "./member-check.ts";
@@ -14,7 +21,7 @@ import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
 import { graceSeconds } from "./spec.ts";
 import { Supervision } from "./supervision.ts";
-import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
+import { hasEnded, type Intent, volumeWaitReason } from "./volumes.ts";
 
 /** Initial poll interval while waiting for the previous user of a volume to exit. */
 const VOLUME_POLL_MS = 100;
@@ -190,7 +197,7 @@ export class TaskRunner {
     }
   }
 
-  async #runToEnd(existing: Container | undefined): Promise<End> {
+  async #runToEnd(existing: Container | undefined): Promise<TaskOutcome> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
       return failed("failed", CONTAINER_GONE);
     // a power cut has lost the engine's record of the start
@@ -201,7 +208,7 @@ export class TaskRunner {
     let needsStart = neverStarted(existing);
     // an earlier release has not recorded the disks of a running task
     if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#placeProblem();
-    const prepare = async (): Promise<End | undefined> => {
+    const prepare = async (): Promise<TaskOutcome | undefined> => {
       const outcome = await this.#prepare();
       if (outcome || this.#awaitsManagers || this.#writesVolumes) return outcome;
       needsStart = false;
@@ -270,7 +277,7 @@ export class TaskRunner {
   }
 
   /** Brings the task to READY, unless it ends. */
-  async #prepare(): Promise<End | undefined> {
+  async #prepare(): Promise<TaskOutcome | undefined> {
     const { calls } = this.#env;
     if (this.#isUnwanted) return shutdownBefore("prepared");
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
@@ -297,7 +304,7 @@ export class TaskRunner {
   }
 
   /** Starts the container, unless the task ends. */
-  async #start(): Promise<End | undefined> {
+  async #start(): Promise<TaskOutcome | undefined> {
     const { engine, calls } = this.#env;
     if (this.#isUnwanted) return shutdownBefore("started");
     const { sent, runOptions } = this.#task.spec?.container ?? {};
@@ -375,7 +382,7 @@ export class TaskRunner {
     const { engine, calls, clock, intentOf } = this.#env;
     for (let pause = VOLUME_POLL_MS; !this.#isUnwanted; pause = Math.min(pause * 1.2, 10 * VOLUME_POLL_MS)) {
       const containers = await calls.retry(() => engine.containersWithLabel(TASK_LABEL));
-      const text = previousUserText(this.#containerId, containers, intentOf);
+      const text = volumeWaitReason(this.#containerId, containers, intentOf);
       if (text === "") return;
       if (text !== this.#status?.err)
         this.#report(this.#state, "waiting for a volume", { code: TaskError.TASK_ERROR_VOLUME_IN_USE, text });
@@ -390,7 +397,7 @@ export class TaskRunner {
     await calls.insist("stop", id, () => engine.stopContainer(id, grace));
   }
 
-  #report(state: TaskState, message: string, failure?: Trouble, exitCode = 0): void {
+  #report(state: TaskState, message: string, failure?: TaskFailure, exitCode = 0): void {
     if (state < this.#state) return;
     const err = failure?.text ?? "";
     const listeners = this.listeners.current;

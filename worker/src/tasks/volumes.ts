@@ -37,7 +37,7 @@ export async function updateVolumeLabels(
  * Explains why the container `id` must wait: an outgoing container that has not exited yet still writes to one of its volumes.
  * Empty if it may start. Tasks that should keep running do not block it, since they share the volume by the user's choice.
  */
-export function previousUserText(
+export function volumeWaitReason(
   id: string,
   containers: Container[],
   intentOf: (container: Container) => Intent,

@@ -12,17 +12,17 @@ import type {
 import { removeTree } from "@creel/shared/remove-tree";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
 import { planSnapshots, removeSnapshots, takeSnapshots } from "./btrfs.ts";
+import { ConsistencyGroupWriter } from "./consistency-group.ts";
 import { copyBase } from "./continuous/base.ts";
-import { DUMP_FILE, RECIPE_FILE, recipeOf, writeDump } from "./dump.ts";
+import { abortOnLowDisk, LOW_DISK_ERROR, withDiskReserve } from "./disk-space.ts";
+import { DUMP_FILE, DUMP_METADATA_FILE, dumpMetadata, writeDump } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
-import { placeNamed } from "./folders.ts";
+import { resolveDataPlace } from "./folders.ts";
 import type { Mirror } from "./mirror.ts";
 import type { MirrorKeeper } from "./mirror-keeper.ts";
-import { Moment } from "./moment.ts";
 import { isMountPoint } from "./mount-points.ts";
 import { whilePaused } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
-import { DISK_FILLS, whileSpare, withinRoom } from "./room.ts";
 import { type Place, usersOf } from "./volume.ts";
 
 /** A volume or folder to back up. */
@@ -50,11 +50,12 @@ export async function backUpVolumes(
 ): Promise<Result> {
   const sources: Source[] = [];
   for (const request of volumes) sources.push({ ...(await placeOf(context, request)), request });
-  const group = new Moment(context, repository);
+  const group = new ConsistencyGroupWriter(context, repository);
   try {
     const notes: string[] = [];
     const others: Source[] = [];
-    for (const source of sources) if (!(await tryBaseBackup(context, group, source, notes))) others.push(source);
+    for (const source of sources)
+      if (!(await tryBaseBackup(context, group, source, notes))) others.push(source);
     let result = others.length > 0 ? await trySnapshotBackup(context, group, others) : {};
     if (!result) {
       const rest: Source[] = [];
@@ -70,13 +71,13 @@ export async function backUpVolumes(
 }
 
 function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): Promise<Place> {
-  return placeNamed(context, as?.volume ?? "", createdAt);
+  return resolveDataPlace(context, as?.volume ?? "", createdAt);
 }
 
 /** Returns false if no base backup was made. A failure adds a note, and the caller falls back to another method. */
 async function tryBaseBackup(
   context: StepContext,
-  group: Moment,
+  group: ConsistencyGroupWriter,
   source: Source,
   notes: string[],
 ): Promise<boolean> {
@@ -93,7 +94,7 @@ async function tryBaseBackup(
 /** Returns undefined if btrfs snapshots are not possible. */
 async function trySnapshotBackup(
   context: StepContext,
-  group: Moment,
+  group: ConsistencyGroupWriter,
   sources: Source[],
 ): Promise<Result | undefined> {
   const plan = await planSnapshots(
@@ -116,7 +117,7 @@ async function trySnapshotBackup(
     } else await take(context);
     if (!isTaken) return undefined;
     // a snapshot pins the disk space of all data that tasks overwrite meanwhile
-    await whileSpare(context, async (inner) => {
+    await abortOnLowDisk(context, async (inner) => {
       for (const [i, source] of sources.entries()) {
         const place = { path: plan.paths[i]!, isMountPoint: isMountPoint(source.mountpoint) };
         await group.store(inner, { as: labelled(source, "snapshot"), ...place, time });
@@ -128,7 +129,11 @@ async function trySnapshotBackup(
   }
 }
 
-async function tryDumpBackup(context: StepContext, group: Moment, source: Source): Promise<boolean> {
+async function tryDumpBackup(
+  context: StepContext,
+  group: ConsistencyGroupWriter,
+  source: Source,
+): Promise<boolean> {
   const { dump } = source.request;
   if (!dump) return false;
   const container = (await usersOf(context, source)).find(
@@ -138,8 +143,8 @@ async function tryDumpBackup(context: StepContext, group: Moment, source: Source
   const path = mkdtempSync(join(context.tempDir, "dump-"));
   context.progress("dumping");
   // not through a pipe: restic would mistake truncated input for a complete dump
-  await withinRoom(context, (inner) => writeDump(inner, container.id, dump, join(path, DUMP_FILE)));
-  writeFileSync(join(path, RECIPE_FILE), recipeOf(dump));
+  await withDiskReserve(context, (inner) => writeDump(inner, container.id, dump, join(path, DUMP_FILE)));
+  writeFileSync(join(path, DUMP_METADATA_FILE), dumpMetadata(dump));
   await group.store(context, { as: labelled(source, "dump"), path, content: true });
   await removeTree(path);
   return true;
@@ -148,7 +153,7 @@ async function tryDumpBackup(context: StepContext, group: Moment, source: Source
 async function backUpWithPause(
   context: StepContext,
   keeper: MirrorKeeper,
-  group: Moment,
+  group: ConsistencyGroupWriter,
   sources: Source[],
 ): Promise<Result> {
   let isFilled = false;
@@ -156,9 +161,9 @@ async function backUpWithPause(
     return await keeper.using(
       sources.map(({ mountpoint }) => mountpoint),
       (mirrors) =>
-        whileSpare(context, async (spare) => {
+        abortOnLowDisk(context, async (spare) => {
           spare.progress("copying");
-          await withinRoom(spare, async (inner) => {
+          await withDiskReserve(spare, async (inner) => {
             for (const mirror of mirrors) await mirror.fill(inner);
           });
           isFilled = true;
@@ -167,7 +172,7 @@ async function backUpWithPause(
     );
   } catch (error) {
     context.signal.throwIfAborted();
-    if (isFilled && error !== DISK_FILLS) throw error;
+    if (isFilled && error !== LOW_DISK_ERROR) throw error;
     const message = `the pause had to wait for the repository (${messageOf(error)})`;
     const result = await backUpWithoutMirrors(context, group, sources);
     return { ...result, message: result.paused ? message : "" };
@@ -177,13 +182,13 @@ async function backUpWithPause(
 /** The tasks are paused only while their last changes are copied to the mirrors, which are stored afterwards. */
 async function backUpFromMirrors(
   context: StepContext,
-  group: Moment,
+  group: ConsistencyGroupWriter,
   sources: Source[],
   mirrors: Mirror[],
 ): Promise<Result> {
   const time = context.clock.now();
   const pause = await whilePaused(context, sources, maxPauseOf(sources), (paused) =>
-    withinRoom(paused, async (inner) => {
+    withDiskReserve(paused, async (inner) => {
       for (const mirror of mirrors) await mirror.finish(inner);
     }),
   );
@@ -192,14 +197,18 @@ async function backUpFromMirrors(
     for (const [i, { path }] of mirrors.entries())
       await group.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
   } finally {
-    if (context.signal.reason !== DISK_FILLS) for (const mirror of mirrors) await mirror.keep();
+    if (context.signal.reason !== LOW_DISK_ERROR) for (const mirror of mirrors) await mirror.keep();
   }
   const advice = "with btrfs or a dump command, there would be none";
   return { ...pause, message: pause.pausedFor > LONG_PAUSE_MS ? advice : "" };
 }
 
 /** Fallback without disk space or rsync: uploads a draft while the tasks run, then the changes while they are paused. */
-async function backUpWithoutMirrors(context: StepContext, group: Moment, sources: Source[]): Promise<Result> {
+async function backUpWithoutMirrors(
+  context: StepContext,
+  group: ConsistencyGroupWriter,
+  sources: Source[],
+): Promise<Result> {
   const began = context.clock.now() - FILE_TIME_LAG_MS;
   for (const source of sources) {
     await flush(context, source.mountpoint);

@@ -11,7 +11,7 @@ import { createCipheriv } from "node:crypto";
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import type { Socket } from "node:net";
-import { failure } from "./environment.ts";
+import { permanentError } from "./environment.ts";
 import { differences, openLarge } from "./patch.ts";
 
 /** The length of the key of {@link fetchBlocks}. */
@@ -119,7 +119,7 @@ class Channel {
 
   constructor(socket: Socket) {
     this.#socket = socket.setTimeout(IDLE_MS, () =>
-      socket.destroy(failure("the other node has stopped responding")),
+      socket.destroy(permanentError("the other node has stopped responding")),
     );
     this.#incoming = socket[Symbol.asyncIterator]();
   }
@@ -127,7 +127,7 @@ class Channel {
   async read(bytes: number): Promise<Buffer> {
     while (this.#buffered.length < bytes) {
       const { done, value } = await this.#incoming.next();
-      if (done) throw failure("the other node has closed the connection");
+      if (done) throw permanentError("the other node has closed the connection");
       this.#buffered = Buffer.concat([this.#buffered, value]);
     }
     const data = this.#buffered.subarray(0, bytes);

@@ -7,12 +7,12 @@ import type { Copy, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { changesOf } from "./changes.ts";
+import { requireDiskSpace, withDiskReserve } from "./disk-space.ts";
 import type { StepContext } from "./environment.ts";
-import { placeNamed, stageOf } from "./folders.ts";
+import { resolveDataPlace, stagingDirOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
 import { patchFile } from "./patch.ts";
 import { flush, outputOf, requireProgram } from "./programs.ts";
-import { requireRoom, withinRoom } from "./room.ts";
 import { rsync, rsyncLocally } from "./rsync.ts";
 import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
@@ -20,14 +20,14 @@ import { dataVolume, findVolume, requireUnused } from "./volume.ts";
 
 /** Runs one copy pass from another node's volume into the operation's scratch volume, and syncs it to disk. */
 export function copy(outer: StepContext, request: Copy): Promise<void> {
-  return withinRoom(outer, async (context) => {
+  return withDiskReserve(outer, async (context) => {
     const { bytes, labels } = request.offered;
     requireProgram("rsync");
     const { mountpoint } = await scratchFor(context, request.volume, { labels, empty: request.first });
     if (request.first) {
       if (await findVolume(context, request.volume))
         await requireUnused(context, await dataVolume(context, request.volume, 0));
-      requireRoom(context.dir, bytes);
+      requireDiskSpace(context.dir, bytes);
       await prefetch(context, request.prefetch);
     }
     await applyChanges(context, request.offered, mountpoint, (options) =>
@@ -41,15 +41,15 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
   const { from, to, labels, last } = request;
   const first = request.changedSince === 0;
   requireProgram("rsync");
-  const source = await placeNamed(outer, from, 0);
+  const source = await resolveDataPlace(outer, from, 0);
   if (last) await requireUnused(outer, source);
   if (first) await requireExchangeable(outer, to);
   const scratch = await scratchFor(outer, to, { labels, empty: first });
-  const target = isFolder(to) ? join(stageOf(outer, to), DATA) : scratch.mountpoint;
+  const target = isFolder(to) ? join(stagingDirOf(outer, to), DATA) : scratch.mountpoint;
   if (first && isFolder(to)) await removeTree(target);
   mkdirSync(target, { recursive: true, mode: 0o700 });
   const changes = await changesOf(outer, source.mountpoint, request);
-  requireRoom(target, changes.bytes);
+  requireDiskSpace(target, changes.bytes);
   const pass = async (context: StepContext): Promise<void> => {
     let rest = "";
     for (const name of changes.changed.toString("latin1").split("\0").slice(0, -1))
@@ -59,7 +59,7 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
       rsyncLocally(context, { volume: from, last }, options, source.mountpoint, target),
     );
   };
-  await withinRoom(outer, pass, target);
+  await withDiskReserve(outer, pass, target);
   return changes.at;
 }
 

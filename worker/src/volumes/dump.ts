@@ -9,14 +9,14 @@ import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { framesOf } from "../engine/frames.ts";
-import { failure, type StepContext, watched } from "./environment.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "./environment.ts";
 import { oomKillCount, outOfMemory, throwIfOomKilled } from "./out-of-memory.ts";
 import { lastLines } from "./programs.ts";
 
 /** The name of the file in a snapshot. */
 export const DUMP_FILE = "dump";
 /** The metadata file next to the dump, with the restore command. */
-export const RECIPE_FILE = "restore.json";
+export const DUMP_METADATA_FILE = "restore.json";
 const SILENCE_MS = 600_000;
 const MAX_RESTORE_MS = 24 * 3_600_000;
 /** Timeout of the restore command in a restore test: a base time, plus a share for the dump's size. */
@@ -47,10 +47,10 @@ export async function writeDump(
   let [size, end, errors, lastOutputAt] = [0, "", "", clock.now()];
   const check = () => {
     if (clock.now() - lastOutputAt > SILENCE_MS)
-      throw failure("the dump command has printed nothing for 10 minutes");
+      throw permanentError("the dump command has printed nothing for 10 minutes");
   };
   const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
-  await watched(context, SILENCE_MS / 10, check, async ({ signal }) => {
+  await withPeriodicCheck(context, SILENCE_MS / 10, check, async ({ signal }) => {
     for await (const [stream, data] of framesOf(socket, signal)) {
       lastOutputAt = clock.now();
       if (stream !== STDOUT) errors = (errors + data).slice(-4096);
@@ -65,21 +65,22 @@ export async function writeDump(
     const { exitCode, running } = await engine.containers.execInspect({ id });
     if (exitCode === SIGKILLED && oomKillCount() > oomKillsBefore) throw outOfMemory("the dump command");
     const how = running || exitCode === 0 ? "was interrupted" : `exited with code ${exitCode}`;
-    throw failure(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
+    throw permanentError(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
   }
-  if (size === mark.length) throw failure("the dump command has printed nothing: its output is the backup");
+  if (size === mark.length)
+    throw permanentError("the dump command has printed nothing: its output is the backup");
   await file.truncate(size - mark.length);
 }
 
 /** The metadata stored with a dump. Omits the environment, which has passwords, since every node can read the repository. */
-export function recipeOf({ restoreCommand, target, container }: Dump): string {
+export function dumpMetadata({ restoreCommand, target, container }: Dump): string {
   const subpath = container?.mounts.find((mount) => mount.target === target)?.subpath;
   return JSON.stringify({ restoreCommand, target, subpath, image: container?.image, user: container?.user });
 }
 
 /** Combines the restore command stored with a dump with the service's current container spec, if the service still exists. */
-export function restorerOf(folder: string, current: Dump | undefined): Dump | undefined {
-  const path = join(folder, RECIPE_FILE);
+export function resolveRestoreCommand(folder: string, current: Dump | undefined): Dump | undefined {
+  const path = join(folder, DUMP_METADATA_FILE);
   if (!existsSync(path)) return current?.restoreCommand ? current : undefined;
   const stored: Record<string, unknown> = JSON.parse(readFileSync(path, "utf8"));
   const [restoreCommand, target, subpath, image, user] = [
@@ -98,7 +99,7 @@ export function restorerOf(folder: string, current: Dump | undefined): Dump | un
 }
 
 /** Fills an empty volume by running the restore command in an isolated container of the service's image. */
-export async function readDump(
+export async function restoreDump(
   context: StepContext,
   dump: Dump,
   path: string,
@@ -106,7 +107,9 @@ export async function readDump(
   trial: boolean,
 ): Promise<void> {
   const { engine, signal } = context;
-  const timeoutMs = trial ? Math.round(RESTORE_TEST_TIMEOUT.ms + statSync(path).size / RESTORE_TEST_TIMEOUT.bytesPerMs) : MAX_RESTORE_MS;
+  const timeoutMs = trial
+    ? Math.round(RESTORE_TEST_TIMEOUT.ms + statSync(path).size / RESTORE_TEST_TIMEOUT.bytesPerMs)
+    : MAX_RESTORE_MS;
   const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container;
   const mount = mounts.find(({ target }) => target === dump.target)!;
   await context.ensureImage(image, registryAuth, signal);
@@ -148,7 +151,7 @@ export async function readDump(
     const how = deadline.aborted
       ? `timed out after ${Math.round(timeoutMs / 60_000)} minutes`
       : `exited with code ${exitCode}`;
-    throw failure(`the restore command ${how}${output && `: ${output}`}`);
+    throw permanentError(`the restore command ${how}${output && `: ${output}`}`);
   } finally {
     await removeRestoreContainer(context);
   }

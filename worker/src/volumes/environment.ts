@@ -46,12 +46,12 @@ export interface StepContext extends VolumeEnvironment {
 }
 
 /** Builds an error that is not worth retrying. */
-export function failure(message: string): CreelError {
+export function permanentError(message: string): CreelError {
   return new CreelError("operation_failed", { message });
 }
 
 /** Runs `work` with a signal that also aborts when `check`, which is called every `ms`, throws. */
-export async function watched<T>(
+export async function withPeriodicCheck<T>(
   context: StepContext,
   ms: number,
   check: () => unknown,

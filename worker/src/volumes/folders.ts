@@ -6,13 +6,17 @@ import { join } from "node:path";
 import { removeTree, removeTreeSync } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
-import { failure, type StepContext } from "./environment.ts";
+import { permanentError, type StepContext } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, isOwnEntry } from "./mount-points.ts";
 import { dataVolume, move, type Place, requireUnused } from "./volume.ts";
 
 /** Resolves a host path or a volume name. A volume must have been created at `createdAt` (0: any time). */
-export async function placeNamed(context: StepContext, name: string, createdAt: number): Promise<Place> {
+export async function resolveDataPlace(
+  context: StepContext,
+  name: string,
+  createdAt: number,
+): Promise<Place> {
   await context.places.require(name, "read");
   return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
 }
@@ -20,22 +24,22 @@ export async function placeNamed(context: StepContext, name: string, createdAt: 
 /** Returns the directory or regular file at this path; throws if there is none. */
 export function dataFolder(path: string): Place {
   const stats = fs.statSync(path, { throwIfNoEntry: false });
-  if (!stats) throw failure(`${path} is missing on ${hostname()}`);
+  if (!stats) throw permanentError(`${path} is missing on ${hostname()}`);
   if (!stats.isDirectory() && !stats.isFile())
-    throw failure(
+    throw permanentError(
       `${path} on ${hostname()} is not a directory or a regular file: exclude it with creel.backup.exclude`,
     );
   return { name: path, mountpoint: resolved(path) };
 }
 
 /** The operation's staging directory for a host path. It is on the same file system, so that it can be renamed. */
-export function stageOf({ operationId }: StepContext, name: string): string {
+export function stagingDirOf({ operationId }: StepContext, name: string): string {
   return siblingPath(resolved(name), `creel-scratch-${operationId}`);
 }
 
 /** Whether the swap's plan file exists. From then on the swap is always completed, even after a crash. */
 export function hasBegunExchange(context: StepContext, name: string): boolean {
-  return fs.existsSync(join(stageOf(context, name), "plan"));
+  return fs.existsSync(join(stagingDirOf(context, name), "plan"));
 }
 
 /** Swaps in the staged content, or the path `taken`. Returns where the previous content is retained; empty if there was none. */
@@ -45,10 +49,10 @@ export async function installFolder(
   suffix: string,
   taken: string | undefined,
 ): Promise<string> {
-  const [path, stage] = [resolved(name), stageOf(context, name)];
+  const [path, stage] = [resolved(name), stagingDirOf(context, name)];
   const [from, kept] = [taken ?? join(stage, DATA), siblingPath(path, suffix)];
   if (!hasBegunExchange(context, name)) {
-    if (!fs.existsSync(from)) throw failure(`${from} was removed from ${hostname()}`);
+    if (!fs.existsSync(from)) throw permanentError(`${from} was removed from ${hostname()}`);
     await requireUnused(context, { name, mountpoint: path });
     context.signal.throwIfAborted();
     fs.mkdirSync(stage, { recursive: true, mode: 0o700 });
@@ -59,8 +63,8 @@ export async function installFolder(
 }
 
 /** Completes an interrupted swap, and removes the staging directory. */
-export async function tidyFolder(context: StepContext, name: string): Promise<void> {
-  const stage = stageOf(context, name);
+export async function cleanUpStaging(context: StepContext, name: string): Promise<void> {
+  const stage = stagingDirOf(context, name);
   if (hasBegunExchange(context, name)) exchange(resolved(name), stage);
   await removeTree(stage);
 }

@@ -22,14 +22,14 @@ export interface SizedFile {
 }
 
 /** Converts a Latin-1 byte string to the UTF-8 path that Node and program arguments need. */
-export function decoded(path: string): string {
+export function decodeRawPath(path: string): string {
   return Buffer.from(path, "latin1").toString();
 }
 
 /** Selects the files to clone or patch, largest first. Skips paths with invalid UTF-8 or rsync pattern characters. */
-export function largest(files: SizedFile[]): string[] {
+export function selectLargeFiles(files: SizedFile[]): string[] {
   return files
-    .filter(({ path, bytes }) => bytes >= LARGE_BYTES && !/[*?[\\\n\r\ufffd]/.test(decoded(path)))
+    .filter(({ path, bytes }) => bytes >= LARGE_BYTES && !/[*?[\\\n\r\ufffd]/.test(decodeRawPath(path)))
     .sort((a, b) => b.bytes - a.bytes)
     .slice(0, MAX_FILES)
     .map(({ path }) => path);
@@ -48,7 +48,7 @@ export async function findLarge(context: Context, root: string): Promise<SizedFi
 export async function cloneLarge(context: Context, from: string, to: string): Promise<string[]> {
   if (!mayClone(from) || !mayClone(context.tempDir)) return [];
   const cloned: string[] = [];
-  for (const name of largest(await findLarge(context, from)).map(decoded)) {
+  for (const name of selectLargeFiles(await findLarge(context, from)).map(decodeRawPath)) {
     await mkdir(dirname(join(to, name)), { recursive: true });
     if (await clone(context, join(from, name), join(to, name))) cloned.push(name);
   }

@@ -2,16 +2,16 @@
 import { hostname } from "node:os";
 import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Repository, RepositorySnapshot, type Retention } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { baseFor, spansOf } from "@creel/shared/log-spans";
+import { baseFor, recoveryWindowsOf } from "@creel/shared/log-spans";
 import type { StepContext } from "./environment.ts";
-import { type Listed, store, tagOf, unescaped } from "./repository.ts";
+import { type ResticSnapshot, store, tagOf, unescaped } from "./repository.ts";
 import { restic } from "./restic.ts";
 
 const WAL_TAG = "creel-log";
 const DAY_MS = 24 * 3_600_000;
 
 /** A WAL range with the id of its snapshot. */
-export interface StoredPiece extends LogPiece {
+export interface StoredWalRange extends LogPiece {
   id: string;
 }
 
@@ -21,17 +21,17 @@ export function ownerTag(clusterId: string, writer: string): string {
 }
 
 /** A receiver's directory of segments to upload, and its owner. */
-export interface Staged extends Pick<RepositorySnapshot, "series" | "clusterId" | "writer"> {
+export interface StagedWal extends Pick<RepositorySnapshot, "series" | "clusterId" | "writer"> {
   folderId: string;
   path: string;
   lockMarker: string;
 }
 
 /** Uploads a receiver's staged segments as a snapshot. */
-export async function storePiece(
+export async function uploadWalRange(
   context: StepContext,
   repository: Repository,
-  { series, clusterId, writer, folderId, path, lockMarker }: Staged,
+  { series, clusterId, writer, folderId, path, lockMarker }: StagedWal,
   { chainId, from, to, sure, until }: LogPiece,
 ): Promise<void> {
   const tags = Object.entries({ chain: chainId, from, to, sure, until }).map(
@@ -50,11 +50,11 @@ export async function storePiece(
 }
 
 /** Lists the WAL ranges with this tag, omitting snapshots that a later upload supersedes. */
-export async function listPieces(
+export async function listWalRanges(
   context: StepContext,
   repository: Repository,
   tag = WAL_TAG,
-): Promise<StoredPiece[]> {
+): Promise<StoredWalRange[]> {
   // without --group-by, restic 0.19.0 returns one snapshot in all
   const args = [
     "snapshots",
@@ -67,14 +67,14 @@ export async function listPieces(
     "--latest",
     "1",
   ];
-  const groups: { snapshots: Listed[] }[] = JSON.parse(await restic(context, repository, args)) ?? [];
+  const groups: { snapshots: ResticSnapshot[] }[] = JSON.parse(await restic(context, repository, args)) ?? [];
   return groups
     .flatMap(({ snapshots }) => snapshots)
     .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
     .map(walRangeOf);
 }
 
-function walRangeOf(listed: Listed): StoredPiece {
+function walRangeOf(listed: ResticSnapshot): StoredWalRange {
   const number = (key: string) => Number(tagOf(listed, key));
   const [from, to, sure, until] = [number("from"), number("to"), number("sure"), number("until")];
   const series = unescaped(listed.hostname).split(":").slice(1, -4).join(":");
@@ -86,7 +86,7 @@ function walRangeOf(listed: Listed): StoredPiece {
  * Keeps each recovery window intact for `keep.daily` days, and back to the oldest of the last `keep.last` backups. Returns the
  * base backups that must be retained regardless of the retention policy, and the WAL ranges that are no longer needed.
  */
-export function retainSpans<Piece extends LogPiece>(
+export function retainRecoveryWindows<Piece extends LogPiece>(
   snapshots: RepositorySnapshot[],
   pieces: Piece[],
   { keep, spared, now }: { keep: Retention; spared: string[]; now: number },
@@ -94,7 +94,7 @@ export function retainSpans<Piece extends LogPiece>(
   const bySeries = Map.groupBy(snapshots, ({ series }) => series);
   const bases = new Set<string>();
   const neededFrom = new Map<string, number>();
-  const windows = spansOf(snapshots, pieces);
+  const windows = recoveryWindowsOf(snapshots, pieces);
   for (const recoveryWindow of windows) {
     const series = recoveryWindow.bases[0]?.series ?? "";
     const oldestOfLast = bySeries.get(series)?.slice(-keep.last)[0]?.time ?? 0;

@@ -4,9 +4,9 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf, type Timer } from "@creel/shared";
 import { removeTree } from "@creel/shared/remove-tree";
+import { freeShare } from "./disk-space.ts";
 import type { VolumeEnvironment } from "./environment.ts";
 import { FREE_FOR_STANDBY, Mirror, mirrorsIn, STANDBY } from "./mirror.ts";
-import { freeShare } from "./room.ts";
 
 /** The share of the disk that must be free for mirrors to be retained until the next backup. */
 const FREE_TO_KEEP = 0.2;

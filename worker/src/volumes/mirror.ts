@@ -7,13 +7,13 @@ import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
-import { refuseMounts, removeTree } from "@creel/shared/remove-tree";
-import { failure, type StepContext } from "./environment.ts";
-import { cloneLarge, copyLarge, decoded, largest, type SizedFile } from "./large-files.ts";
+import { assertNoMounts, removeTree } from "@creel/shared/remove-tree";
+import { freeShare } from "./disk-space.ts";
+import { permanentError, type StepContext } from "./environment.ts";
+import { cloneLarge, copyLarge, decodeRawPath, type SizedFile, selectLargeFiles } from "./large-files.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { LARGE_BYTES } from "./patch.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
-import { freeShare } from "./room.ts";
 import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 
 /** The name of the stored folder in every snapshot of files. */
@@ -88,7 +88,7 @@ export class Mirror {
 
   /** Copies the live source in passes, until few changes remain. Throws if there is not enough disk space. */
   async fill(context: Context): Promise<void> {
-    refuseMounts(this.path);
+    assertNoMounts(this.path);
     this.#from = this.#source;
     this.#progress = await this.#loadProgress();
     await rm(join(this.dir, "progress"), { force: true });
@@ -113,17 +113,20 @@ export class Mirror {
       isFilled = true;
       const copying = context.clock.now() - scannedAt;
       await rename(all, join(this.dir, "seen"));
-      this.#progress = { since: startedAt - FILE_TIME_LAG_MS, folders: await this.#copiedFolders(context, changes) };
+      this.#progress = {
+        since: startedAt - FILE_TIME_LAG_MS,
+        folders: await this.#copiedFolders(context, changes),
+      };
       const took = context.clock.now() - startedAt;
       if (took < SHORT_MS.pass || copying < SHORT_MS.copying || took > 0.7 * before) return;
       before = took;
     }
-    if (!isFilled) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
+    if (!isFilled) throw permanentError(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
   }
 
   /** Runs the final pass. Either the source's writers must be paused, or a `snapshot` of it must be given. */
   async finish(context: Context, snapshot?: string): Promise<void> {
-    refuseMounts(this.path);
+    assertNoMounts(this.path);
     this.#from = snapshot ?? this.#source;
     if (!this.#isFolder()) return await this.#copyFile(context, false);
     if (!this.#progress) {
@@ -140,11 +143,11 @@ export class Mirror {
   requireSpace(bytes = 0): void {
     const free = freeShare(this.dir, bytes);
     if (this.#purpose === STANDBY && free < FREE_FOR_STANDBY)
-      throw failure(
+      throw permanentError(
         `${hostname()} lacks the disk space for a local copy of the data, with a tenth of the disk to spare`,
       );
     if (this.#purpose !== STANDBY && free < Math.min(FREE_TO_MAKE, (1 - SMALL_SHARE) * freeShare(this.dir)))
-      throw failure(`${hostname()} has no disk space for a copy`);
+      throw permanentError(`${hostname()} has no disk space for a copy`);
   }
 
   /** Saves the mirror's progress for the next backup. The mirror of a single file is deleted instead, unless `always` is set. */
@@ -247,8 +250,8 @@ export class Mirror {
       this.#progress?.folders.get(path) === inode ? [] : path,
     );
     const cloned = new Set<string>();
-    for (const path of largest(files)) {
-      const file = { from: this.#from, to: this.path, name: decoded(path) };
+    for (const path of selectLargeFiles(files)) {
+      const file = { from: this.#from, to: this.path, name: decodeRawPath(path) };
       if (await copyLarge(context, file, isLive && this.#lowPriority)) cloned.add(path);
     }
     const inside = (path: string) => `${path}/`;
@@ -295,7 +298,7 @@ export class Mirror {
       return code === VANISHED && !errors.includes("directory has vanished");
     if (code === VANISHED)
       throw new CreelError("conflict", { message: `${this.#source} has changed during its backup` });
-    throw failure(`the copy of ${this.#source} failed on ${hostname()}: ${lastLines(errors)}`);
+    throw permanentError(`the copy of ${this.#source} failed on ${hostname()}: ${lastLines(errors)}`);
   }
 }
 
@@ -303,8 +306,8 @@ export class Mirror {
 async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
   const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
   if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))
-    throw failure(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
-  if (!output) throw failure(`${root} has too many folders and changed files`);
+    throw permanentError(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
+  if (!output) throw permanentError(`${root} has too many folders and changed files`);
   return output.toString("latin1").split("\0").slice(0, -1);
 }
 

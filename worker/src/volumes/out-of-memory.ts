@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import type { CreelError } from "@creel/shared";
-import { failure, type VolumeEnvironment } from "./environment.ts";
+import { permanentError, type VolumeEnvironment } from "./environment.ts";
 
 export function outOfMemory(what: string): CreelError {
-  return failure(`${what} was killed on ${hostname()}: out of memory`);
+  return permanentError(`${what} was killed on ${hostname()}: out of memory`);
 }
 
 /** The number of OOM kills since boot. Used for programs without a cgroup of their own. */

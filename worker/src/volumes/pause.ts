@@ -3,8 +3,13 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, isCreelError, Semaphore, sleep } from "@creel/shared";
-import { asOwnPause } from "../engine/own-pauses.ts";
-import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
+import { withInternalPause } from "../engine/own-pauses.ts";
+import {
+  permanentError,
+  type StepContext,
+  type VolumeEnvironment,
+  withPeriodicCheck,
+} from "./environment.ts";
 import { type Place, usersOf } from "./volume.ts";
 
 const MAX_QUEUED = 100;
@@ -21,7 +26,10 @@ const pauseLock = new Semaphore(1, MAX_QUEUED);
 
 /** Runs `work` with all writers of these places paused, for at most `limitMs`. Throws if anything may have written meanwhile. */
 export const whilePaused: typeof pauseFor = (context, places, limitMs, work, remedy) =>
-  pauseLock.run(() => asOwnPause(() => pauseFor(context, places, limitMs, work, remedy)), context.signal);
+  pauseLock.run(
+    () => withInternalPause(() => pauseFor(context, places, limitMs, work, remedy)),
+    context.signal,
+  );
 
 async function pauseFor(
   context: StepContext,
@@ -58,7 +66,7 @@ async function pauseFor(
   const [startedAt, paused] = [clock.now(), running.length > 0];
   const check = () => {
     if (!paused || clock.now() < startedAt + limitMs) return requireSameWriters();
-    throw failure(
+    throw permanentError(
       `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: ${remedy}`,
     );
   };
@@ -66,7 +74,7 @@ async function pauseFor(
   if (paused) writeFileSync(journalOf(context), running.join("\n"));
   try {
     for (const id of running) await engine.containers.pauseFor({ id, limitMs: limitMs + ENGINE_MARGIN_MS });
-    await watched(context, POLL_MS, check, (inner) => work(inner, paused));
+    await withPeriodicCheck(context, POLL_MS, check, (inner) => work(inner, paused));
     await check();
   } finally {
     await resumePaused(context);

@@ -6,7 +6,7 @@ import { basename, isAbsolute } from "node:path";
 import { CreelError } from "@creel/shared";
 import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { findProgram } from "@creel/shared/local-files";
-import { failure, type StepContext } from "./environment.ts";
+import { permanentError, type StepContext } from "./environment.ts";
 import { oomKillCount, outOfMemory } from "./out-of-memory.ts";
 
 const MAX_OUTPUT = 32 << 20;
@@ -34,7 +34,7 @@ export interface ProgramOptions {
   onStart?(child: ChildProcessWithoutNullStreams): void;
 }
 
-export interface Ended {
+export interface ProgramResult {
   code: number;
   /** Undefined if it was too long. */
   output: Buffer | undefined;
@@ -49,7 +49,8 @@ export function isInstalled(program: string): boolean {
 /** The path of the program; throws unless this node has it. */
 export function requireProgram(program: string, packageName = program): string {
   const path = findProgram(program, PATH);
-  if (!path) throw failure(`${program} is not installed on ${hostname()}: install the package ${packageName}`);
+  if (!path)
+    throw permanentError(`${program} is not installed on ${hostname()}: install the package ${packageName}`);
   return path;
 }
 
@@ -95,7 +96,7 @@ export async function runProgram(
   { signal, clock }: Pick<StepContext, "signal" | "clock">,
   command: string[],
   options: ProgramOptions = {},
-): Promise<Ended> {
+): Promise<ProgramResult> {
   signal.throwIfAborted();
   const oomKillsBefore = oomKillCount();
   const child = startProgram(command, options);
@@ -154,7 +155,7 @@ export async function outputOf(
 ): Promise<string> {
   const { code, output, errors } = await runProgram(context, command, cwd ? { cwd } : {});
   if (code !== 0)
-    throw failure(`${command[0]} failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
+    throw permanentError(`${command[0]} failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
   return output?.toString() ?? "";
 }
 

@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { isCreelError } from "@creel/shared";
 import type { OpenRepository, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { failure, type StepContext } from "./environment.ts";
+import { permanentError, type StepContext } from "./environment.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { lastLines } from "./programs.ts";
 import { restic } from "./restic.ts";
@@ -22,7 +22,7 @@ const LOST_PARTS = /not found in the repository index|could not be loaded/;
 const UNNAMED_ERROR = '"error":{},"during":"archival"';
 
 /** A snapshot as restic lists it. */
-export interface Listed {
+export interface ResticSnapshot {
   id: string;
   time: string;
   hostname: string;
@@ -109,7 +109,7 @@ export async function listSnapshots(
 }
 
 /** Selects and parses the snapshots that are valid backups. */
-export function backupsAmong(all: Listed[]): RepositorySnapshot[] {
+export function backupsAmong(all: ResticSnapshot[]): RepositorySnapshot[] {
   const confirmations = new Map(
     all.filter(({ tags }) => tags?.includes(CONFIRMATION)).map((each) => [tagOf(each, "moment"), each]),
   );
@@ -134,7 +134,7 @@ export function backupsAmong(all: Listed[]): RepositorySnapshot[] {
 }
 
 /** The value of a tag `key=value`; empty if the snapshot has none. */
-export function tagOf({ tags = [] }: Listed, key: string): string {
+export function tagOf({ tags = [] }: ResticSnapshot, key: string): string {
   return tags.find((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
 }
 
@@ -198,19 +198,24 @@ export async function store(
       return restic(context, repository, [...args, "--force"], run);
     });
   };
-  await locking(context, repository, backUp, options.lockMarker).catch((error: unknown) => {
+  await withLockRecovery(context, repository, backUp, options.lockMarker).catch((error: unknown) => {
     // files may vanish under a draft
     if (!draft || summary("snapshot_id") === "") throw error;
   });
-  if (summary("snapshot_id") === "") throw failure(`restic has stored nothing: ${lastLines(lines, 1)}`);
+  if (summary("snapshot_id") === "")
+    throw permanentError(`restic has stored nothing: ${lastLines(lines, 1)}`);
   return { ...as, id: summary("snapshot_id"), time, bytes: Number(summary("total_bytes_processed")) };
 }
 
 /** The snapshots that have one of these tags, oldest first. */
-export async function list(context: StepContext, repository: Repository, tags: string[]): Promise<Listed[]> {
+export async function list(
+  context: StepContext,
+  repository: Repository,
+  tags: string[],
+): Promise<ResticSnapshot[]> {
   const filters = tags.flatMap((tag) => ["--tag", tag]);
   const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters]);
-  const snapshots: Listed[] = JSON.parse(json) ?? [];
+  const snapshots: ResticSnapshot[] = JSON.parse(json) ?? [];
   return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
 }
 
@@ -218,7 +223,7 @@ export async function list(context: StepContext, repository: Repository, tags: s
  * Runs work that locks the repository. The marker file shows that an earlier attempt did not finish, so its stale lock is
  * removed first. Only this node can recognize that lock as stale immediately.
  */
-export async function locking(
+export async function withLockRecovery(
   context: StepContext,
   repository: Repository,
   work: () => Promise<unknown>,

@@ -13,12 +13,12 @@ import { CreelError, sleep } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { resticMinor, resticProblem, shownRepository, sshOptions } from "@creel/shared/repository";
-import { failure, type StepContext, watched } from "./environment.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "./environment.ts";
 import {
-  type Ended,
   lastLines,
   outputOf,
   type ProgramOptions,
+  type ProgramResult,
   requireProgram,
   runProgram,
 } from "./programs.ts";
@@ -48,7 +48,7 @@ export async function restic(
     const message = text + (await versionHint(context, repository));
     throw new CreelError(isDamaged ? "backup_damaged" : cause, { message });
   }
-  if (!output) throw failure(`the output of restic ${args[0]} is too large`);
+  if (!output) throw permanentError(`the output of restic ${args[0]} is too large`);
   return output.toString();
 }
 
@@ -58,7 +58,7 @@ export async function runRestic(
   repository: Repository,
   args: string[],
   options: ProgramOptions,
-): Promise<Ended> {
+): Promise<ProgramResult> {
   const result = await attempt(context, repository, args, options);
   if (result.code === 0 || !/already locked/.test(result.errors)) return result;
   await attempt(context, repository, ["unlock"], {});
@@ -70,7 +70,7 @@ export async function runRestic(
 }
 
 /** Whether this node's restic is 0.`minor` or newer. */
-export async function isAtLeast(context: StepContext, minor: number): Promise<boolean> {
+export async function isResticAtLeast(context: StepContext, minor: number): Promise<boolean> {
   return (await findRestic(context)).minor >= minor;
 }
 
@@ -85,7 +85,7 @@ async function findRestic(context: StepContext): Promise<{ path: string; minor: 
   if (checked?.file !== file) {
     const version = await outputOf(context, [path, "version"]);
     const problem = resticProblem(version);
-    if (problem) throw failure(`on ${hostname()}, ${problem}`);
+    if (problem) throw permanentError(`on ${hostname()}, ${problem}`);
     checked = { file, minor: resticMinor(version) };
   }
   return { path, minor: checked.minor };
@@ -93,7 +93,7 @@ async function findRestic(context: StepContext): Promise<{ path: string; minor: 
 
 async function versionHint(context: StepContext, { env }: Repository): Promise<string> {
   const names = Object.keys(env).filter((name) => name.startsWith("RESTIC_REST_"));
-  if (names.length === 0 || (await isAtLeast(context, 16))) return "";
+  if (names.length === 0 || (await isResticAtLeast(context, 16))) return "";
   return `; ${names.join(" and ")} need restic 0.16 or newer, which ${hostname()} does not have: upgrade it, or write rest:https://USER:PASSWORD@HOST/`;
 }
 
@@ -138,13 +138,13 @@ async function attempt(
     // restic also keeps retrying to read a damaged file
     throw args[0] === "restore" && DAMAGE.test(stderr)
       ? new CreelError("backup_damaged", { message })
-      : failure(message);
+      : permanentError(message);
   };
   try {
     // restic reads this variable only from 0.16 on
     const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
     const command = [path, ...sshOptions(repository, file), ...roots, ...args];
-    return await watched(context, POLL_MS, check, (inner) =>
+    return await withPeriodicCheck(context, POLL_MS, check, (inner) =>
       runProgram(inner, command, {
         ...options,
         env,

@@ -3,23 +3,23 @@ import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isSameKey } from "@creel/shared/repository";
-import { failure, type StepContext } from "./environment.ts";
-import { listPieces, ownerTag, retainSpans } from "./log-pieces.ts";
+import { permanentError, type StepContext } from "./environment.ts";
+import { listWalRanges, ownerTag, retainRecoveryWindows } from "./log-pieces.ts";
 import {
   BACKUP,
   backupsAmong,
   CONFIRMATION,
   DRAFT,
   keysOf,
-  type Listed,
   list,
-  locking,
+  type ResticSnapshot,
   tagOf,
+  withLockRecovery,
 } from "./repository.ts";
-import { isAtLeast, restic, runRestic } from "./restic.ts";
+import { isResticAtLeast, restic, runRestic } from "./restic.ts";
 
 const REFUSED_REMOVAL = /(Remove\(<(?!lock)|not removed|unable to remove).*(403|Forbidden|Access ?Denied)/i;
-const APPEND_ONLY = failure("the repository does not allow deletes");
+const APPEND_ONLY = permanentError("the repository does not allow deletes");
 
 /** Applies the retention policy to this cluster's snapshots, and frees their space. Returns the backups as listed beforehand. */
 export async function prune(
@@ -36,7 +36,7 @@ export async function prune(
   if (!keep) return { snapshots };
   const own = all.filter((each) => tagOf(each, "writer") === writer);
   const isBackup = new Set(snapshots.map(({ id }) => id));
-  const has = (tag: string) => (each: Listed) => each.tags?.includes(tag);
+  const has = (tag: string) => (each: ResticSnapshot) => each.tags?.includes(tag);
   const rejected = [
     ...own.filter(has(DRAFT)),
     ...own.filter(has(BACKUP)).filter(({ id }) => !isBackup.has(id)),
@@ -44,14 +44,18 @@ export async function prune(
   const policy = Object.entries(keep).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
   const dryRunArgs = ["forget", "--dry-run", "--no-lock", "--json", "--group-by", "host", ...policy];
   const appendOnly = await failsAsAppendOnly(() =>
-    locking(context, repository, async () => {
+    withLockRecovery(context, repository, async () => {
       // remove drafts and unconfirmed snapshots first, or they would count towards --keep-last
       await forget(context, repository, rejected);
-      const json = await restic(context, repository, [...dryRunArgs, "--tag", `${BACKUP},cluster=${clusterId}`]);
-      const groups: { remove: Listed[] | null }[] = JSON.parse(json || "null") ?? [];
+      const json = await restic(context, repository, [
+        ...dryRunArgs,
+        "--tag",
+        `${BACKUP},cluster=${clusterId}`,
+      ]);
+      const groups: { remove: ResticSnapshot[] | null }[] = JSON.parse(json || "null") ?? [];
       const old = new Set(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
-      const walRanges = await listPieces(context, repository, ownerTag(clusterId, writer));
-      const windows = retainSpans(snapshots, walRanges, { keep, spared, now: context.clock.now() });
+      const walRanges = await listWalRanges(context, repository, ownerTag(clusterId, writer));
+      const windows = retainRecoveryWindows(snapshots, walRanges, { keep, spared, now: context.clock.now() });
       const kept = snapshots.filter(
         ({ id, series }) => !old.has(id) || spared.includes(series) || windows.bases.has(id),
       );
@@ -84,9 +88,10 @@ export async function prune(
 export async function forget(
   context: StepContext,
   repository: Repository,
-  snapshots: Pick<Listed, "id">[],
+  snapshots: Pick<ResticSnapshot, "id">[],
 ): Promise<void> {
-  if (snapshots.length > 0) await runDeletion(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
+  if (snapshots.length > 0)
+    await runDeletion(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
 }
 
 /** Removes these keys if they exist, except the one in use. */
@@ -118,7 +123,7 @@ export async function repair(context: StepContext, repository: Repository): Prom
   const all = (await restic(context, repository, ["list", "packs", "--no-lock"])).split("\n");
   const packs = all.filter((pack) => named.some((id) => pack.startsWith(id)));
   const folder = /^(?:local:)?(\/.*)/.exec(repository.location)?.[1];
-  if (packs.length > 0 && (await isAtLeast(context, 17))) {
+  if (packs.length > 0 && (await isResticAtLeast(context, 17))) {
     await runDeletion(context, repository, ["repair", "packs", ...packs], context.tempDir);
   } else if (packs.length > 0 && folder !== undefined) {
     mkdirSync(join(folder, "damaged"), { recursive: true, mode: 0o700 });

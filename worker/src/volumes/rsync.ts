@@ -1,10 +1,10 @@
 import { hostname } from "node:os";
 import { CreelError } from "@creel/shared";
 import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { refuseMounts } from "@creel/shared/remove-tree";
-import { failure, type StepContext } from "./environment.ts";
+import { assertNoMounts } from "@creel/shared/remove-tree";
+import { permanentError, type StepContext } from "./environment.ts";
 import { openLink } from "./link.ts";
-import { type Ended, lastLines, runProgram } from "./programs.ts";
+import { lastLines, type ProgramResult, runProgram } from "./programs.ts";
 
 /** rsync options that preserve owners, modes, nanosecond times, links, ACLs, extended attributes and holes. Not recursive. */
 export const EXACT_COPY: readonly string[] = [
@@ -29,11 +29,16 @@ export async function rsync(
   options: string[],
   to: string,
 ): Promise<void> {
-  refuseMounts(to);
+  assertNoMounts(to);
   throwIfFailed(await withAclRetry(() => pull(context, request, options, to)), request, request.fromAddr);
 }
 
-async function pull(context: StepContext, request: Copy, options: string[], to: string): Promise<Ended> {
+async function pull(
+  context: StepContext,
+  request: Copy,
+  options: string[],
+  to: string,
+): Promise<ProgramResult> {
   const { volume, offered } = request;
   const link = await openLink(context, request, (bytes) => {
     if (request.first && offered.bytes > 0)
@@ -55,32 +60,32 @@ export async function rsyncLocally(
   from: string,
   to: string,
 ): Promise<void> {
-  refuseMounts(to);
+  assertNoMounts(to);
   const command = ["rsync", ...OPTIONS, "--timeout=0", ...options, `${from}/`, `${to}/`];
   throwIfFailed(await withAclRetry(() => runProgram(context, command)), request, hostname());
 }
 
 /** rsync fails to read the default ACL of a folder that it has just replaced with a hard link. A second run finds the link. */
-export async function withAclRetry(run: () => Promise<Ended>): Promise<Ended> {
+export async function withAclRetry(run: () => Promise<ProgramResult>): Promise<ProgramResult> {
   const result = await run();
   return result.code !== 0 && result.errors.includes("[generator] get_acl:") ? await run() : result;
 }
 
 /** Whether rsync has skipped files, as it does when the source changes during the copy. */
-export function isPartial({ code, errors }: Pick<Ended, "code" | "errors">): boolean {
+export function isPartial({ code, errors }: Pick<ProgramResult, "code" | "errors">): boolean {
   // rsync exits with this protocol error if all links to a hard-linked file have vanished.
   return code === INCOMPLETE || code === VANISHED || errors.includes("Invalid packet at end of run");
 }
 
 type Pass = Pick<Copy, "volume" | "last">;
 
-function throwIfFailed({ code, errors }: Ended, { volume, last }: Pass, addr: string): void {
+function throwIfFailed({ code, errors }: ProgramResult, { volume, last }: Pass, addr: string): void {
   if (code === 0) return;
   // first, since a file that cannot be created gives the same status as one that has changed
   if (/No space left|quota exceeded/.test(errors))
-    throw failure(`not enough disk space on ${hostname()} for volume ${volume}`);
+    throw permanentError(`not enough disk space on ${hostname()} for volume ${volume}`);
   if (!last && isPartial({ code, errors })) return;
   const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
   if (CONNECTION_LOST.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
-  throw failure(`the copy of volume ${volume} failed: ${message}`);
+  throw permanentError(`the copy of volume ${volume} failed: ${message}`);
 }

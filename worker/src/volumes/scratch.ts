@@ -9,8 +9,8 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
 import { removeRestoreContainer } from "./dump.ts";
-import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
-import { hasBegunExchange, installFolder, resolved, tidyFolder } from "./folders.ts";
+import { permanentError, type StepContext, type VolumeEnvironment } from "./environment.ts";
+import { cleanUpStaging, hasBegunExchange, installFolder, resolved } from "./folders.ts";
 import { mountPointsIn, mountPointWithin } from "./mount-points.ts";
 import { changedAfter, outputOf } from "./programs.ts";
 import {
@@ -34,7 +34,7 @@ export async function scratchFor(
   options: { labels?: Record<string, string>; empty?: boolean },
 ): Promise<Volume> {
   const found = await findVolume(context, scratchName(context, name));
-  if (found && !existsSync(found.mountpoint)) throw failure(`volume ${name} is installed already`);
+  if (found && !existsSync(found.mountpoint)) throw permanentError(`volume ${name} is installed already`);
   if (found && !options.empty) return found;
   if (found) await removeVolume(context, found.name);
   return await create(context, scratchName(context, name), { ...options.labels, [SCRATCH_FOR_LABEL]: name });
@@ -53,7 +53,7 @@ export async function requireExchangeable(context: StepContext, name: string): P
   const inner =
     isFolder(name) && statSync(path).isDirectory() ? mountPointsIn(path)[0] : mountPointWithin(path);
   if (inner !== undefined)
-    throw failure(
+    throw permanentError(
       `${name} cannot be replaced while ${inner} is a mount point on ${hostname()}: unmount that, or restore elsewhere with --to and copy the files`,
     );
 }
@@ -98,7 +98,8 @@ async function requireUndoSource(
   const isThere = isFolder(name)
     ? existsSync(undoSource) || hasBegunExchange(context, name)
     : (await findVolume(context, undoSource)) || (await findVolume(context, keptNameOf(name, suffix)));
-  if (!isThere) throw failure(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
+  if (!isThere)
+    throw permanentError(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
 }
 
 /** Returns the name of the volume that retains the previous content; empty if there was none. */
@@ -113,7 +114,7 @@ async function installVolume(
   const isDone = undoSource !== undefined && !scratch && (await findVolume(context, keptName));
   if (isDone) return keptName;
   if (!scratch)
-    throw failure(
+    throw permanentError(
       `${undoSource ? `volume ${undoSource}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
     );
   if (existsSync(scratch.mountpoint)) {
@@ -145,12 +146,12 @@ export async function completeInstalls(environment: Pick<VolumeEnvironment, "eng
 }
 
 /** Deletes the operation's temporary data on this node, and the unused volumes that it installed and `uninstall` lists. */
-export async function tidy(context: StepContext, { uninstall }: Tidy): Promise<void> {
+export async function cleanUpOperation(context: StepContext, { uninstall }: Tidy): Promise<void> {
   await removeRestoreContainer(context);
   await completeInstalls(context);
   for (const scratch of await scratchVolumes(context, `${SCRATCH_PREFIX}${context.operationId}-`)) {
     const name = scratch.labels[SCRATCH_FOR_LABEL]!;
-    if (isFolder(name)) await tidyFolder(context, name);
+    if (isFolder(name)) await cleanUpStaging(context, name);
     const volume =
       uninstall.includes(name) && !existsSync(scratch.mountpoint) && (await findVolume(context, name));
     if (volume && (await usersOf(context, volume)).length === 0) await removeVolume(context, name);
@@ -165,7 +166,8 @@ export async function release(context: StepContext, { volumes }: Release): Promi
     if (!(await findVolume(context, name))) continue;
     const volume = await dataVolume(context, name, fromCreatedAt);
     const mounted = mountPointWithin(resolved(volume.mountpoint));
-    if (mounted !== undefined) throw failure(`${mounted} is a mount point, whose files others may need`);
+    if (mounted !== undefined)
+      throw permanentError(`${mounted} is a mount point, whose files others may need`);
     const changed = await outputOf(context, [
       "find",
       volume.mountpoint,
@@ -173,10 +175,10 @@ export async function release(context: StepContext, { volumes }: Release): Promi
       "-print",
       "-quit",
     ]);
-    if (changed !== "") throw failure(`volume ${name} has changed there since it was copied`);
+    if (changed !== "") throw permanentError(`volume ${name} has changed there since it was copied`);
     const users = await usersOf(context, volume);
     const other = users.find((user) => isActive(user) || user.spec?.labels[TASK_LABEL] === undefined);
-    if (other) throw failure(`container ${other.name} has volume ${name}`);
+    if (other) throw permanentError(`container ${other.name} has volume ${name}`);
     for (const { id } of users) await context.engine.containers.remove({ id, force: false, volumes: true });
     await removeVolume(context, name);
   }
@@ -192,7 +194,9 @@ async function scratchVolumes(
   prefix: string,
 ): Promise<Volume[]> {
   const { volumes } = await engine.volumes.list({ sizes: false });
-  return volumes.filter(({ name, labels }) => name.startsWith(prefix) && labels[SCRATCH_FOR_LABEL] !== undefined);
+  return volumes.filter(
+    ({ name, labels }) => name.startsWith(prefix) && labels[SCRATCH_FOR_LABEL] !== undefined,
+  );
 }
 
 /** Creates a volume, or returns the one that has the name. */

@@ -18,17 +18,17 @@ import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
 import { removeSnapshots } from "./btrfs.ts";
 import { removePrograms } from "./continuous/programs.ts";
-import { Receivers } from "./continuous/receivers.ts";
-import { Sources } from "./continuous/sources.ts";
+import { WalReceivers } from "./continuous/receivers.ts";
+import { WalSources } from "./continuous/sources.ts";
 import { copy } from "./copy.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
-import { listPieces } from "./log-pieces.ts";
+import { listWalRanges } from "./log-pieces.ts";
 import { MirrorKeeper } from "./mirror-keeper.ts";
 import { Offers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
 import { listSnapshots, openRepository } from "./repository.ts";
 import { prune, removeKeys, repair } from "./retention.ts";
-import { completeInstalls, install, release, tidy } from "./scratch.ts";
+import { cleanUpOperation, completeInstalls, install, release } from "./scratch.ts";
 import { doStandbyStep } from "./standby/steps.ts";
 import { backUpState } from "./state.ts";
 import { tryService } from "./trial.ts";
@@ -106,8 +106,8 @@ type Result = Partial<StepResult> | undefined;
  */
 class StepRunner {
   readonly offers: Offers;
-  readonly sources: Sources;
-  readonly #receivers: Receivers;
+  readonly sources: WalSources;
+  readonly #receivers: WalReceivers;
   readonly #environment: VolumeEnvironment;
   readonly #recovered: Promise<void>;
   readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
@@ -120,8 +120,8 @@ class StepRunner {
     this.#environment = environment;
     this.#recovered = recovered;
     this.offers = new Offers(environment);
-    this.sources = new Sources(environment);
-    this.#receivers = new Receivers(environment);
+    this.sources = new WalSources(environment);
+    this.#receivers = new WalReceivers(environment);
     this.#mirrors = new MirrorKeeper(environment);
   }
 
@@ -194,7 +194,7 @@ class StepRunner {
         const snapshots = await listSnapshots(context, repository());
         return {
           snapshots,
-          pieces: snapshots.some(({ base }) => base) ? await listPieces(context, repository()) : [],
+          pieces: snapshots.some(({ base }) => base) ? await listWalRanges(context, repository()) : [],
         };
       }
       case "offerLog":
@@ -234,7 +234,7 @@ class StepRunner {
       case "install":
         return await install(context, kind.value);
       case "tidy":
-        return void (await tidy(context, kind.value));
+        return void (await cleanUpOperation(context, kind.value));
       case "release":
         return void (await release(context, kind.value));
       case "standby":

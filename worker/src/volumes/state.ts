@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { append } from "@creel/shared";
 import type { BackUpState, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { withDiskReserve } from "./disk-space.ts";
 import type { StepContext } from "./environment.ts";
 import { store } from "./repository.ts";
-import { withinRoom } from "./room.ts";
 
 /** The name of the state's file in a snapshot. */
 export const STATE_FILE = "cluster.backup";
@@ -23,7 +23,8 @@ export async function backUpState(
   writeFileSync(join(path, STATE_FILE), await context.clusterState(), { mode: 0o600 });
   const clusterOnlyImages: string[] = [];
   for (const ref of images) if (await context.mayBeOnlyInCluster(ref)) clusterOnlyImages.push(ref);
-  if (clusterOnlyImages.length > 0) await withinRoom(context, (inner) => saveImages(inner, clusterOnlyImages, join(path, "images.tar")));
+  if (clusterOnlyImages.length > 0)
+    await withDiskReserve(context, (inner) => saveImages(inner, clusterOnlyImages, join(path, "images.tar")));
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0);
   const snapshot = await store(context, repository, {
     as: { ...as, method: "state", bytes },

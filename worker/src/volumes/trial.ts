@@ -15,10 +15,10 @@ import { expandTask } from "../tasks/expansion.ts";
 import { withSentFiles } from "../tasks/secret-files.ts";
 import { SecretsAndConfigs } from "../tasks/secrets-and-configs.ts";
 import { containerSpec } from "../tasks/spec.ts";
+import { withDiskReserve } from "./disk-space.ts";
 import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
 import { throwIfOomKilled } from "./out-of-memory.ts";
-import { withinRoom } from "./room.ts";
 import { scratchFor } from "./scratch.ts";
 
 const POLL_MS = 250;
@@ -32,7 +32,7 @@ type Outcome = Pick<StepResult, "ready" | "message">;
 
 /** Runs the task's container until it is ready. It has no network, and none of the real volumes. */
 export function tryService(outer: StepContext, request: TryService): Promise<Outcome> {
-  return withinRoom(outer, async (context) => {
+  return withDiskReserve(outer, async (context) => {
     const { engine, signal } = context;
     const { image, registryAuth } = request.task.spec.container;
     await context.ensureImage(image, registryAuth, signal);
@@ -75,7 +75,11 @@ async function specOf(context: StepContext, request: TryService): Promise<Contai
 }
 
 /** Redirects a mount to the restored copy or an empty volume. A real one would expose live data, or a socket inside it. */
-async function isolatedMount(context: StepContext, { volumes, empty }: TryService, mount: Mount): Promise<Mount> {
+async function isolatedMount(
+  context: StepContext,
+  { volumes, empty }: TryService,
+  mount: Mount,
+): Promise<Mount> {
   const { target, readOnly, subpath, noCopy } = mount;
   const path = hostPathOf(mount);
   const name = volumes.find((each) => (path ? isWithin(each, path) : each === mount.source));

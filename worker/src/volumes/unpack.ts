@@ -14,20 +14,20 @@ import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
-import { downloadLog, replayLog } from "./continuous/replay.ts";
-import { DUMP_FILE, readDump, removeRestoreContainer, restorerOf } from "./dump.ts";
-import { failure, type StepContext } from "./environment.ts";
-import { stageOf } from "./folders.ts";
+import { downloadWal, replayWal } from "./continuous/replay.ts";
+import { withDiskReserve } from "./disk-space.ts";
+import { DUMP_FILE, removeRestoreContainer, resolveRestoreCommand, restoreDump } from "./dump.ts";
+import { permanentError, type StepContext } from "./environment.ts";
+import { stagingDirOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
 import { flush } from "./programs.ts";
-import { isAtLeast, restic } from "./restic.ts";
-import { withinRoom } from "./room.ts";
+import { isResticAtLeast, restic } from "./restic.ts";
 import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
-  return withinRoom(outer, async (context) => {
+  return withDiskReserve(outer, async (context) => {
     const { snapshot, trial } = request;
     const { id, method, base } = snapshot;
     const { replay } = request;
@@ -39,22 +39,23 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     // a volume is unpacked next to its scratch directory, so that removing the scratch volume always cleans it up
     const isStaged = isFolder(request.volume) && !trial;
     const target = isStaged
-      ? stageOf(context, request.volume)
+      ? stagingDirOf(context, request.volume)
       : join(dirname(scratch.mountpoint), "unpacked");
-    if (isStaged && !isFiles) throw failure(`snapshot ${id.slice(0, 8)} is a dump: restore it into a volume`);
+    if (isStaged && !isFiles)
+      throw permanentError(`snapshot ${id.slice(0, 8)} is a dump: restore it into a volume`);
     if (!trial) await requireExchangeable(context, request.volume);
     await removeTree(target);
     // on a new machine, the folders above may be missing
     mkdirSync(dirname(target), { recursive: true });
     mkdirSync(target, { recursive: true, mode: 0o700 });
-    const supportsSparse = await isAtLeast(context, 15);
+    const supportsSparse = await isResticAtLeast(context, 15);
     const options = [...(supportsSparse ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
     context.progress("downloading");
     const args = ["restore", id, "--no-lock", "--verify", "--target", target, ...options];
     // a folder may be on another disk than the volumes
     const [files, wal] = await Promise.allSettled([
-      withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target),
-      base && replay ? downloadLog(context, repository, base, replay, request.tails) : [],
+      withDiskReserve(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target),
+      base && replay ? downloadWal(context, repository, base, replay, request.tails) : [],
     ]);
     if (files.status === "rejected") throw files.reason;
     if (wal.status === "rejected") throw wal.reason;
@@ -64,30 +65,30 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
     const path = join(target, expected);
     if (!existsSync(path) || lstatSync(path).isSymbolicLink())
-      throw failure(`snapshot ${id.slice(0, 8)} has no ${expected}`);
+      throw permanentError(`snapshot ${id.slice(0, 8)} has no ${expected}`);
     if (isFiles && !isStaged && !lstatSync(path).isDirectory()) {
-      if (!trial) throw failure(`${snapshot.volume} is a file: restore it to a path`);
+      if (!trial) throw permanentError(`${snapshot.volume} is a file: restore it to a path`);
       rmdirSync(scratch.mountpoint);
     }
     const data = isStaged ? join(target, DATA) : scratch.mountpoint;
     if (isFiles) renameSync(path, data);
     if (base && replay)
-      await withinRoom(
+      await withDiskReserve(
         context,
-        (inner) => replayLog(inner, { ...request, base, replay }, { unpacked: target, data }, wal.value),
+        (inner) => replayWal(inner, { ...request, base, replay }, { unpacked: target, data }, wal.value),
         target,
       );
     if (method === "state") context.checkState(readFileSync(path));
     if (method === "dump") {
-      const dump = restorerOf(target, request.dump);
+      const dump = resolveRestoreCommand(target, request.dump);
       if (!dump)
-        throw failure(
+        throw permanentError(
           `snapshot ${id.slice(0, 8)} is a dump, and no service of its volume has the label creel.backup.restore`,
         );
       context.progress("running the restore command");
-      await readDump(context, dump, path, scratch, trial);
+      await restoreDump(context, dump, path, scratch, trial);
       if (!hasContent(scratch.mountpoint))
-        throw failure(`the restore command has written nothing to ${dump.target}`);
+        throw permanentError(`the restore command has written nothing to ${dump.target}`);
       rmSync(path);
     }
     if (!trial) await flush(context, target);

@@ -7,7 +7,7 @@ import { isWithin } from "@creel/shared/data-files";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
-import { failure, type VolumeEnvironment } from "./environment.ts";
+import { permanentError, type VolumeEnvironment } from "./environment.ts";
 
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
@@ -26,11 +26,11 @@ export function findVolume({ engine }: WithEngine, name: string): Promise<Volume
 export async function dataVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
   const volume = await findVolume(context, name);
   if (!volume || (createdAt !== 0 && createdAt !== creationTime(volume)))
-    throw failure(
+    throw permanentError(
       `the data of volume ${name} is missing on ${hostname()}: the volume was removed, or created again`,
     );
   if (volume.driver !== "local" || volume.options.device !== undefined)
-    throw failure(
+    throw permanentError(
       `volume ${name} of ${hostname()} is not on its own disk: a driver or a device has its data`,
     );
   return volume;
@@ -67,7 +67,7 @@ export function isActive({ state }: Container): boolean {
 export async function requireUnused(context: WithEngine, volume: Place): Promise<void> {
   const user = (await usersOf(context, volume)).find(isActive);
   if (user)
-    throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
+    throw permanentError(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
 }
 
 /** Renames durably, by syncing both parent directories. */

@@ -130,7 +130,9 @@ export function silence(command: Command, bind: Bind): void {
       bind(
         async ({ client, print }: Context, name: string | undefined, o: { for?: number; end?: boolean }) => {
           const Seconds = o.end ? 0 : (o.for ?? HOUR_NANOS) / 1e9;
-          const created = await client.call("POST /creel/alerts/silences", { body: { Subject: name, Seconds } });
+          const created = await client.call("POST /creel/alerts/silences", {
+            body: { Subject: name, Seconds },
+          });
           print(Seconds > 0 ? silenceText(created) : `Alerts resumed${name ? ` for ${name}` : ""}`);
         },
       ),

@@ -44,7 +44,8 @@ export function ls(command: Command, bind: Bind): void {
             : [],
         ),
       );
-      if (recoveryWindows.size > 0 && !o.format && !o.quiet) for (const line of ["", ...recoveryWindows]) print(line);
+      if (recoveryWindows.size > 0 && !o.format && !o.quiet)
+        for (const line of ["", ...recoveryWindows]) print(line);
     }),
   );
   examples(command, "creel backup ls", "creel backup ls db-data");
@@ -64,7 +65,8 @@ export function run(command: Command, bind: Bind): void {
         );
         if (o.detach) return;
         const { Problems } = await context.client.call("GET /creel/backups", { query: { survey: true } });
-        const isRelevant = (text: string) => Volumes.length === 0 || Volumes.some((name) => text.includes(name));
+        const isRelevant = (text: string) =>
+          Volumes.length === 0 || Volumes.some((name) => text.includes(name));
         for (const problem of Problems.filter(isRelevant)) context.warn(`WARNING: ${problem}`);
       }),
     );

@@ -86,7 +86,9 @@ async function openDirectory(
   const root = realpathSync(location);
   const { text } = decodeText(dockerfileContent);
   const specificIgnoreFile = path === undefined ? "" : `${path}.dockerignore`;
-  const ignoreFile = [specificIgnoreFile, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));
+  const ignoreFile = [specificIgnoreFile, join(root, ".dockerignore")].find(
+    (each) => each !== "" && existsSync(each),
+  );
   const ignored = ignoreFile === undefined ? "" : readFileSync(ignoreFile);
   const inside = path === undefined ? "../" : relative(root, path).replaceAll(sep, "/");
   const isInside = !inside.startsWith("../") && !isAbsolute(inside);
@@ -100,7 +102,10 @@ async function openDirectory(
     needed: new Set([dockerfile, `${dockerfile}.dockerignore`, ".dockerignore"]),
     more: isInside
       ? {}
-      : { [hidden]: dockerfileContent, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
+      : {
+          [hidden]: dockerfileContent,
+          [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n`,
+        },
   };
   const hash = createHash("sha256");
   const common = {

@@ -58,7 +58,11 @@ const METHODS: Record<string, MethodHandler> = {
 };
 
 /** Opens a session, which a build names by its id. */
-export async function openSession(client: Client, id: string, resources: SessionResources): Promise<{ close(): void }> {
+export async function openSession(
+  client: Client,
+  id: string,
+  resources: SessionResources,
+): Promise<{ close(): void }> {
   const { socket, head } = await client
     .with({
       upgrade: "h2c",
@@ -79,7 +83,11 @@ export async function openSession(client: Client, id: string, resources: Session
   return { close: () => socket.destroy() };
 }
 
-async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, resources: SessionResources): Promise<void> {
+async function serve(
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  resources: SessionResources,
+): Promise<void> {
   stream.on("error", () => {});
   if (stream.closed) return;
   stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });

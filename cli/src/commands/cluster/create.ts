@@ -17,7 +17,7 @@ import {
   probe,
   soleAddress,
 } from "../../machines/addresses.ts";
-import { checkUp } from "../../machines/checkup.ts";
+import { checkJoinedMachines } from "../../machines/checkup.ts";
 import { firewallCommands } from "../../machines/firewalls.ts";
 import { encryptByDefault } from "../../machines/first-node.ts";
 import {
@@ -73,7 +73,7 @@ export function create(command: Command, bind: Bind): void {
     .option("--dispatcher-heartbeat <duration>", "node heartbeat interval", parseDuration)
     .action(
       bind((context: Context, name: string, machines: string[], o: CreateOptions) =>
-        onMachines(context, name, machines, o, newCluster(context, name, o)),
+        provisionCluster(context, name, machines, o, newCluster(context, name, o)),
       ),
     );
   examples(
@@ -102,7 +102,7 @@ export function clusterArguments(command: Command): Command {
 }
 
 /** Installs Creel on the machines, joins them into a cluster, and saves its context. */
-export function onMachines(
+export function provisionCluster(
   context: Context,
   name: string,
   machines: string[],
@@ -186,7 +186,8 @@ async function createCluster(
   for (const each of all)
     await lines.on(each.machine.name, async (report) => {
       const currentManagers = await managers();
-      const isManager = currentManagers.length < o.managers || currentManagers.some(({ ID }) => ID === ids.get(each));
+      const isManager =
+        currentManagers.length < o.managers || currentManagers.some(({ ID }) => ID === ids.get(each));
       if (isManager) await promote(cluster, ids.get(each)!, each.machine.name);
       report(`${isManager ? "manager" : "worker"} at ${each.candidates[0]}`);
     });
@@ -197,7 +198,8 @@ async function createCluster(
   for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
     if (process.env[key])
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
-  for (const warning of [...warnings, ...(await checkUp(cluster, machines))]) warn(`Warning: ${warning}`);
+  for (const warning of [...warnings, ...(await checkJoinedMachines(cluster, machines))])
+    warn(`Warning: ${warning}`);
   await bootstrap.finish(cluster, [...ids.values()]);
 }
 

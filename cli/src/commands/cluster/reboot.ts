@@ -7,13 +7,13 @@ import type { Context } from "../../context.ts";
 import type { DaemonError } from "../../error.ts";
 import { dnsWaitOption } from "../../machines/dns.ts";
 import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
-import { MachineLines, waitUntilWell } from "../../machines/progress.ts";
+import { MachineLines, waitUntilNoProblem } from "../../machines/progress.ts";
 import {
   type RollingOptions,
   rankOf,
+  restartNodeSafely,
   rollingOptions,
   rollingTargets,
-  takeTurn,
   timeoutOf,
 } from "../../machines/rolling.ts";
 import { plural } from "../../output/format.ts";
@@ -79,7 +79,7 @@ async function rebootAll(context: Context, machines: Machine[], options: RebootO
   const warnings: string[] = [];
   for (const { machine, node } of pending)
     await lines.on(machine.name, async (report) => {
-      const warning = await takeTurn(
+      const warning = await restartNodeSafely(
         { verb: "reboot", options, cluster: clusterFor(machine), machine, nodeId: node.ID, report },
         () => {
           report("rebooting");
@@ -119,7 +119,7 @@ async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void>
     });
     return isOldBoot ? "it has not shut down" : undefined;
   };
-  await waitUntilWell(
+  await waitUntilNoProblem(
     machine.client,
     timeoutMs,
     () => problem().catch((error: Error) => error.message),

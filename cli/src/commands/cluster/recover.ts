@@ -17,7 +17,7 @@ import { NODE_SOCKET, quote } from "../../ssh/target.ts";
 import { ACCEPT_LOSS, restoreLost } from "../backup/restore.ts";
 import { type CredentialOptions, credentialOptions, credentialsOf } from "../backup/settings.ts";
 import { REHEARSE } from "./backup.ts";
-import { type CreateOptions, clusterArguments, onMachines } from "./create.ts";
+import { type CreateOptions, clusterArguments, provisionCluster } from "./create.ts";
 
 /** The timeout for downloading the cluster state and its images. */
 const DOWNLOAD_TIMEOUT_MS = 6 * 3_600_000;
@@ -71,7 +71,7 @@ async function recoverCluster(context: Context, name: string, machines: string[]
   checkRepository(repository);
   const unlockKey = o.unlockKeyFile === undefined ? "" : readTextFile(o.unlockKeyFile).trim();
   let restoredFrom = "";
-  await onMachines(context, name, machines, o, {
+  await provisionCluster(context, name, machines, o, {
     async isFirstManager(client) {
       const { Repository, Rehearsal = false } = await client.call("GET /creel/backups");
       return Repository === shownRepository(o.repository) && Rehearsal === Boolean(o.rehearse);
@@ -145,7 +145,9 @@ export function chooseState(
   // A recovered cluster starts writing after the lost one has stopped, so that sequence is not ambiguous.
   const conflicting = histories
     .flatMap((history) => history.slice(-1))
-    .filter((each) => tagOf(each, "cluster") !== tagOf(last, "cluster") || Date.parse(each.time) >= historyStart);
+    .filter(
+      (each) => tagOf(each, "cluster") !== tagOf(last, "cluster") || Date.parse(each.time) >= historyStart,
+    );
   if (conflicting.length > 1)
     throw invalid(
       `several clusters have written to the repository; choose one with --snapshot:${conflicting.map((each) => `\n    ${stateText(each)}`).join("")}`,

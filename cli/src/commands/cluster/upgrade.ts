@@ -5,7 +5,7 @@ import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { type Facts, factsOf } from "../../machines/facts.ts";
+import { gatherFacts, type MachineFacts } from "../../machines/facts.ts";
 import { install, prepareSystem } from "../../machines/install.ts";
 import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
 import type { Package, PackageSource } from "../../machines/package.ts";
@@ -14,9 +14,9 @@ import { MachineLines, type Report } from "../../machines/progress.ts";
 import {
   type RollingOptions,
   rankOf,
+  restartNodeSafely,
   rollingOptions,
   rollingTargets,
-  takeTurn,
 } from "../../machines/rolling.ts";
 import { plural } from "../../output/format.ts";
 import { compareNatural } from "../../output/natural-order.ts";
@@ -28,7 +28,7 @@ interface UpgradeOptions extends RollingOptions {
 }
 interface UpgradeStep {
   machine: Machine;
-  facts: Facts;
+  facts: MachineFacts;
   /** Undefined if creeld is not running, for example after a failed installation. */
   info: Info | undefined;
   package: Package;
@@ -66,7 +66,8 @@ async function upgradeAll(
   const clusterFor = (step?: UpgradeStep): Client =>
     (managers.find((each) => each !== step) ?? managers[0])?.machine.client ?? context.client;
   const nodes = await clusterFor().call("GET /nodes");
-  const nodeOf = ({ info }: UpgradeStep): Node | undefined => nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
+  const nodeOf = ({ info }: UpgradeStep): Node | undefined =>
+    nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
   throwAll(
     steps
       .filter((step) => step.info && !nodeOf(step))
@@ -85,7 +86,7 @@ async function upgradeAll(
   for (const step of pending)
     await lines.on(step.machine.name, async (report) => {
       const { machine, facts, info, package: pack } = step;
-      await takeTurn(
+      await restartNodeSafely(
         {
           verb: "upgrade",
           options,
@@ -126,7 +127,7 @@ const isUpToDate = ({ facts, info, package: pack }: UpgradeStep): boolean =>
 
 async function planStep(machine: Machine, source: PackageSource, report: Report): Promise<UpgradeStep> {
   report("checking");
-  const facts = await factsOf(machine);
+  const facts = await gatherFacts(machine);
   if (!facts.root) throw invalid(`Creel is not installed on ${machine.name}: use creel node add`);
   const pack = await source(machine.name, facts, report);
   const info = await machine.client.call("GET /info").catch((error: Error) => {

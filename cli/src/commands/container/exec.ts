@@ -7,7 +7,7 @@ import { linesOfFiles } from "../../options/files.ts";
 import { environment } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import type { Client } from "../../rest/client.ts";
-import { cutOff } from "../../rest/frames.ts";
+import { truncatedOutputError } from "../../rest/frames.ts";
 import { copyOutput, exitForFailure } from "./foreground.ts";
 import { locateContainer } from "./locate.ts";
 import { configuredDetachKeys, followSize, forwardInput, requireTerminal, resize } from "./terminal.ts";
@@ -126,6 +126,6 @@ async function exitStatus(client: Client, id: string): Promise<number> {
   const deadline = Date.now() + EXIT_WAIT_MS;
   const states = polled(() => client.call("GET /exec/:id/json", { params: { id } }), { everyMs: POLL_MS });
   const state = await until(states, ({ Running }) => !Running || Date.now() > deadline);
-  if (state.Running) throw cutOff();
+  if (state.Running) throw truncatedOutputError();
   return state.ExitCode ?? 0;
 }

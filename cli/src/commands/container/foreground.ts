@@ -1,7 +1,7 @@
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import type { Hijacked } from "../../rest/client.ts";
-import { cutOff, demultiplex, write } from "../../rest/frames.ts";
+import { demultiplex, truncatedOutputError, write } from "../../rest/frames.ts";
 import { configuredDetachKeys, followSize, forwardInput, resize } from "./terminal.ts";
 
 interface AttachOptions {
@@ -71,7 +71,9 @@ export async function copyOutput({ socket, head, marksEnd }: Hijacked, raw: bool
     return await demultiplex(socket, process.stdout, process.stderr, { head, marksEnd }).catch(
       // Replace uninformative socket errors. SSH errors already name their cause.
       (error: Error) =>
-        Promise.reject(marksEnd && error === socket.errored && "syscall" in error ? cutOff() : error),
+        Promise.reject(
+          marksEnd && error === socket.errored && "syscall" in error ? truncatedOutputError() : error,
+        ),
     );
   if (head.length > 0) await write(process.stdout, head);
   for await (const chunk of socket) await write(process.stdout, chunk as Buffer);

@@ -5,12 +5,12 @@ import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { findByComposeName } from "../../scope/compose-name.ts";
-import { keepAwakeByName, refuseSleeper } from "../../sleep/wake.ts";
+import { keepAwakeByName, throwIfAsleep } from "../../sleep/wake.ts";
 
 const LOOKUP_TIMEOUT_MS = 5_000;
 
 /** A container, and a client routed to its node. */
-export interface Located {
+export interface LocatedContainer {
   client: Client;
   container: string;
   /** Set if the container was found through its task. */
@@ -26,7 +26,7 @@ export async function locateContainer(
   context: Context,
   name: string,
   { wakes = true } = {},
-): Promise<Located> {
+): Promise<LocatedContainer> {
   const { client } = context;
   try {
     const service = (await inspectContainer(client, name)).Config.Labels?.[SERVICE_LABEL];
@@ -42,7 +42,7 @@ export async function locateContainer(
     const task = await findTask(client, name);
     const container = task?.Status.ContainerStatus?.ContainerID;
     if (!task || !container) {
-      await refuseSleeper(client, serviceName);
+      await throwIfAsleep(client, serviceName);
       throw error;
     }
     if (wakes && !service) await keepAwakeByName(client, task.ServiceID);
@@ -51,7 +51,11 @@ export async function locateContainer(
 }
 
 /** The other started replicas, if `name` refers to a whole service instead of one task. */
-export async function otherReplicas(client: Client, name: string, { task }: Located): Promise<Located[]> {
+export async function otherReplicas(
+  client: Client,
+  name: string,
+  { task }: LocatedContainer,
+): Promise<LocatedContainer[]> {
   if (!task || name.endsWith(`.${task.Slot}`) || task.ID.startsWith(name)) return [];
   if (await findByComposeName(client, name)) return [];
   const filters = JSON.stringify({ service: [task.ServiceID], "desired-state": ["running"] });

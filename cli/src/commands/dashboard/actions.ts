@@ -6,7 +6,7 @@ import type { PlannedRequest } from "@creel/shared/api/plan";
 import type { RestKey } from "@creel/shared/api/rest";
 import { CreelError, invalid } from "@creel/shared/errors";
 import { OUTAGE_MS, polled, until } from "../../live/follow.ts";
-import { balancedNodes, DEFAULT_WAIT_MS, turnAwayBefore } from "../../machines/balancers.ts";
+import { balancedNodes, DEFAULT_WAIT_MS, drainBehindBalancer } from "../../machines/balancers.ts";
 import type { Client } from "../../rest/client.ts";
 import { startDrain } from "../node/drain.ts";
 import { requireSuccess } from "../operation/procedures.ts";
@@ -46,7 +46,7 @@ interface Change {
 
 const isBackupAction = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
 
-export function readAction(body: unknown): Action {
+export function parseAction(body: unknown): Action {
   const { Kind, ID, From, Replicas, To, Version } = Object(body) as Action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "") throw invalid("unknown dashboard action");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
@@ -78,7 +78,7 @@ export async function planAction(client: Client, action: Action): Promise<Planne
 }
 
 /** Applies a planned action. Fails if the object has changed since it was planned. */
-export async function carryOut(client: Client, action: Action): Promise<{ Warnings: string[] }> {
+export async function applyAction(client: Client, action: Action): Promise<{ Warnings: string[] }> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
   if (isBackupAction(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
   if (action.Kind === "rollback-stack") {
@@ -100,12 +100,14 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
   const started = await startDrain(client, node.ID, {});
   if (started) {
     const fetchProcedure = () => client.call("GET /creel/procedures/:id", { params: { id: started.ID } });
-    requireSuccess(await until(polled(fetchProcedure, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"));
+    requireSuccess(
+      await until(polled(fetchProcedure, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"),
+    );
     return { Warnings: [] };
   }
   // With older managers the client waits for the load balancer. The plan has announced that, so nothing is printed.
   const ignoreProgress = (): void => {};
-  await turnAwayBefore(client, node, DEFAULT_WAIT_MS, ignoreProgress, () => send(client, action));
+  await drainBehindBalancer(client, node, DEFAULT_WAIT_MS, ignoreProgress, () => send(client, action));
   return { Warnings: [] };
 }
 

@@ -1,9 +1,9 @@
 import { READ_CALLS } from "@creel/shared/api/dashboard";
 import { followLog } from "../../live/logs.ts";
 import { watchOnce } from "../../live/watch.ts";
-import { watchAgain } from "../../live/watch-again.ts";
+import { reconnectWatch } from "../../live/watch-again.ts";
 import { type Client, readText } from "../../rest/client.ts";
-import { carryOut, planAction, readAction } from "./actions.ts";
+import { applyAction, parseAction, planAction } from "./actions.ts";
 
 /** A dashboard request that has passed the origin and token checks. */
 export interface PageRequest {
@@ -15,23 +15,23 @@ export interface PageRequest {
 }
 
 /** Routes a dashboard request. The page is limited to these routes, not the whole API. Returns undefined for an unknown route. */
-export async function answer(
+export async function handlePageRequest(
   client: Client,
   { route, query, body, signal }: PageRequest,
 ): Promise<{ json: unknown } | { lines: AsyncIterable<unknown> } | undefined> {
   const text = (name: string) => query.get(name) ?? "";
   switch (route) {
     case "GET /api/watch":
-      return { lines: watchAgain(client, () => watchOnce(client, signal)) };
+      return { lines: reconnectWatch(client, () => watchOnce(client, signal)) };
     case "GET /api/logs": {
       const times = { since: text("since"), until: text("until") };
       const wanted = { id: text("id"), service: text("service"), search: text("search"), ...times };
       return { lines: followLog(client, wanted, signal) };
     }
     case "POST /api/plan":
-      return { json: await planAction(client, readAction(body)) };
+      return { json: await planAction(client, parseAction(body)) };
     case "POST /api/apply":
-      return { json: await carryOut(client, readAction(body)) };
+      return { json: await applyAction(client, parseAction(body)) };
   }
   const key = READ_CALLS.find((each) => each.replace(" ", " /api") === route);
   if (!key) return undefined;

@@ -6,7 +6,7 @@ import { files } from "@creel/dashboard";
 import { invalid, isOutOfSequence } from "@creel/shared/errors";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
-import { answer } from "./answers.ts";
+import { handlePageRequest } from "./answers.ts";
 
 const HOST = "127.0.0.1";
 const MAX_BODY = 4_096;
@@ -55,12 +55,18 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
       hasBearerToken(authorization, singleUse.token)
     )
       singleUse.until = 0;
-    else if (!hasBearerToken(authorization, token)) throw new Refusal(401, "open the URL printed by creel dashboard");
+    else if (!hasBearerToken(authorization, token))
+      throw new Refusal(401, "open the URL printed by creel dashboard");
     if (route === "POST /api/session") return sendJson(response, 200, { Token: token });
     const closed = new AbortController();
     response.on("close", () => closed.abort());
     const body = request.method === "POST" ? await readJson(request) : undefined;
-    const result = await answer(client, { route, query: url.searchParams, body, signal: closed.signal });
+    const result = await handlePageRequest(client, {
+      route,
+      query: url.searchParams,
+      body,
+      signal: closed.signal,
+    });
     if (!result) throw new Refusal(404, `no such dashboard endpoint: ${route}`);
     if ("json" in result) sendJson(response, 200, result.json);
     else await sendLines(response, result.lines, closed.signal);

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 const REQUIRED_CONTROLLERS = ["cpu", "memory", "pids"];
 const IMPACT_IF_MISSING: Record<string, string> = {
@@ -42,7 +42,7 @@ export function readCgroups(mountinfo: string, v2Controllers: string): CgroupInf
 
 export function checkCgroups(cgroups: CgroupInfo = readHostCgroups()): Finding[] {
   const { version, controllers } = cgroups;
-  const mode = finding(
+  const mode = checkResult(
     "cgroups",
     "version",
     version !== "none",
@@ -55,7 +55,7 @@ export function checkCgroups(cgroups: CgroupInfo = readHostCgroups()): Finding[]
     mode,
     ...Object.entries(IMPACT_IF_MISSING).map(([name, impact]) => {
       const has = controllers.has(name);
-      return finding(
+      return checkResult(
         "cgroups",
         name,
         has,

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 const TIME_DAEMONS = new Set(["chronyd", "ntpd", "systemd-timesyn", "openntpd", "ptp4l", "phc2sys"]);
 /** Certificates are backdated by an hour, which is therefore the maximum tolerable clock skew. */
@@ -9,7 +9,7 @@ export const TOLERANCE_MS = 60 * 60_000;
 export function checkClock(now = Date.now()): Finding[] {
   const source = findTimeSource();
   return [
-    finding(
+    checkResult(
       "clock",
       "kept in time",
       source !== undefined,
@@ -17,7 +17,7 @@ export function checkClock(now = Date.now()): Finding[] {
       "poor",
       "certificates and tokens require synchronized clocks: run chrony or systemd-timesyncd",
     ),
-    finding(
+    checkResult(
       "clock",
       "date",
       now > Date.UTC(2025, 0, 1),
@@ -33,7 +33,7 @@ export function checkDaemonClock(daemonDate: number | undefined, now = Date.now(
   if (daemonDate === undefined) return [];
   const difference = Math.abs(now - daemonDate);
   return [
-    finding(
+    checkResult(
       "clock",
       "daemon's clock",
       difference < TOLERANCE_MS,

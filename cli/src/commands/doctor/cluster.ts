@@ -2,21 +2,25 @@ import type { NodeCheck, PathCheck } from "@creel/shared";
 import { PING_ADVICE } from "@creel/shared/firewall";
 import { plural } from "../../output/format.ts";
 import { TOLERANCE_MS } from "./clock.ts";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 /** Clock skew above this makes logs and events from different nodes hard to correlate. */
 const SKEW_WARNING_MS = 2000;
 
 /** Converts the nodes' reports into check results. Failed connectivity checks are listed, and successful ones only counted. */
 export function checkCluster(checked: NodeCheck[]): Finding[] {
-  const duplicateHostnames = [...Map.groupBy(checked, ({ Hostname }) => Hostname)].filter(([, all]) => all.length > 1);
+  const duplicateHostnames = [...Map.groupBy(checked, ({ Hostname }) => Hostname)].filter(
+    ([, all]) => all.length > 1,
+  );
   const withUniqueName = (node: NodeCheck): NodeCheck =>
     duplicateHostnames.some(([name]) => name === node.Hostname)
       ? { ...node, Hostname: `${node.Hostname} (${node.ID.slice(0, 12)})` }
       : node;
   const nodes = checked.map(withUniqueName).sort((a, b) => a.Hostname.localeCompare(b.Hostname));
   const byId = new Map(nodes.map((node) => [node.ID, node]));
-  const connectivity = nodes.flatMap((from) => from.Paths.map((path) => checkConnectivity(from, byId.get(path.To)!, path)));
+  const connectivity = nodes.flatMap((from) =>
+    from.Paths.map((path) => checkConnectivity(from, byId.get(path.To)!, path)),
+  );
   const good = connectivity.filter((problems) => problems.length === 0).length;
   const versions = Map.groupBy(nodes, ({ Version }) => Version || "unknown");
   const listed = [...versions].map(([version, all]) =>
@@ -25,7 +29,7 @@ export function checkCluster(checked: NodeCheck[]): Finding[] {
   return [
     ...nodes.map(checkNode),
     ...duplicateHostnames.map(([name, all]) =>
-      finding(
+      checkResult(
         "nodes",
         name,
         false,
@@ -36,10 +40,10 @@ export function checkCluster(checked: NodeCheck[]): Finding[] {
     ),
     ...connectivity.flat(),
     ...(good > 0
-      ? [finding("paths", plural(good, "path"), true, "connectivity and MTU checks passed", "poor", "")]
+      ? [checkResult("paths", plural(good, "path"), true, "connectivity and MTU checks passed", "poor", "")]
       : []),
     ...checkClocks(nodes),
-    finding(
+    checkResult(
       "versions",
       "nodes",
       versions.size === 1,
@@ -68,7 +72,7 @@ function checkNode({
     };
   const found = error ?? `at ${Addr}/tcp and ${DataPath}/udp${BehindNAT ? ", behind NAT" : ""}`;
   const means = `its outgoing connections were not tested: check that creeld and creel-engine respond there, and that ${Addr}/tcp is open to the nodes`;
-  return finding("nodes", name, error === undefined, found, "missing", means);
+  return checkResult("nodes", name, error === undefined, found, "missing", means);
 }
 
 function checkConnectivity(
@@ -128,9 +132,9 @@ function natAdvice({ Hostname, DataPath, SeenFrom, BehindNAT }: NodeCheck): stri
 
 function checkClocks(nodes: NodeCheck[]): Finding[] {
   const skewed = nodes.filter(({ ClockOffsetMs = 0 }) => Math.abs(ClockOffsetMs) >= SKEW_WARNING_MS);
-  if (skewed.length === 0) return [finding("clock", "nodes", true, "agree", "poor", "")];
+  if (skewed.length === 0) return [checkResult("clock", "nodes", true, "agree", "poor", "")];
   return skewed.map(({ Hostname, ClockOffsetMs: ms = 0 }) =>
-    finding(
+    checkResult(
       "clock",
       Hostname,
       false,

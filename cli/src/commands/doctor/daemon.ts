@@ -1,6 +1,6 @@
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 /** What the daemon reports about itself. */
 export interface DaemonFacts {
@@ -66,7 +66,7 @@ export function checkDaemon(facts: DaemonFacts | Error, clientVersion: string, i
     ];
   }
   versions.push(
-    finding(
+    checkResult(
       "versions",
       "creeld",
       facts.version === clientVersion,
@@ -77,7 +77,7 @@ export function checkDaemon(facts: DaemonFacts | Error, clientVersion: string, i
   );
   if (facts.engineVersion !== undefined)
     versions.push(
-      finding(
+      checkResult(
         "versions",
         "creel-engine",
         facts.engineVersion === facts.version,
@@ -95,7 +95,7 @@ export function checkDaemon(facts: DaemonFacts | Error, clientVersion: string, i
       found: `responding, storage driver ${facts.driver}`,
       means: "",
     },
-    finding(
+    checkResult(
       "daemon",
       "cluster",
       facts.swarmError === "",

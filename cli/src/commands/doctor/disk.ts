@@ -2,7 +2,7 @@ import { existsSync, statfsSync } from "node:fs";
 import { totalmem } from "node:os";
 import { dirname } from "node:path";
 import { binarySize } from "../../output/format.ts";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 const GIB = 1024 ** 3;
 const MIN_FREE_BYTES = 2 * GIB;
@@ -39,7 +39,7 @@ export function checkDisk(dataRoot: string): Finding[] {
   const percent = `${Math.round(used * 100)}% used`;
   const inodes = disk.files === 0 ? 1 : disk.ffree / disk.files;
   return [
-    finding(
+    checkResult(
       "disk",
       "file system",
       kind.means === undefined,
@@ -47,7 +47,7 @@ export function checkDisk(dataRoot: string): Finding[] {
       "poor",
       kind.means ?? "",
     ),
-    finding(
+    checkResult(
       "disk",
       "free",
       free >= MIN_FREE_BYTES && used < MAX_USED_FRACTION,
@@ -55,7 +55,7 @@ export function checkDisk(dataRoot: string): Finding[] {
       free < MIN_FREE_BYTES / 8 ? "missing" : "poor",
       "images and logs need disk space: free some, or start the daemon with another --data-root",
     ),
-    finding(
+    checkResult(
       "disk",
       "inodes",
       inodes > 0.05,
@@ -63,7 +63,7 @@ export function checkDisk(dataRoot: string): Finding[] {
       "poor",
       "layers contain many small files: free some inodes",
     ),
-    finding(
+    checkResult(
       "disk",
       "memory",
       totalmem() >= MIN_MEMORY_BYTES,

@@ -18,7 +18,7 @@ import { checkFirewall, checkForwarding, checkRoutes } from "./firewall.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 import { checkPrograms } from "./programs.ts";
-import { examineByApi, examineBySsh, unexamined } from "./remote.ts";
+import { checkViaApi, checkViaSsh, uncheckedMachineResult } from "./remote.ts";
 
 const DATA_ROOT = "/var/lib/creel";
 
@@ -74,9 +74,11 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
   const machine = async (): Promise<Finding[]> => {
     if (client.host.socketPath !== undefined && process.platform === "linux" && !isRemote)
       return await checkThisMachine(o.dataRoot ?? facts?.dataRoot ?? DATA_ROOT, facts?.isActive ?? false);
-    if (facts) return await examineByApi(client);
-    const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
-    return found || [unexamined("missing", `${addressOf(client.host)} is not responding`, "see below")];
+    if (facts) return await checkViaApi(client);
+    const found = client.host.ssh && !(daemon instanceof SshError) && (await checkViaSsh(client.host.ssh));
+    return (
+      found || [uncheckedMachineResult("missing", `${addressOf(client.host)} is not responding`, "see below")]
+    );
   };
   const isNode = client.host.advice === undefined;
   const routes = facts?.isActive && client.host.socketPath === undefined ? await checkRoutes(client) : [];

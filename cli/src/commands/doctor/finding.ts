@@ -6,7 +6,7 @@ export type { Finding };
  * Builds a check result. `found` is the observed value. If the check did not pass, `status` is its severity ("poor" warns,
  * "missing" fails) and `means` gives the impact or remedy.
  */
-export function finding(
+export function checkResult(
   area: Finding["area"],
   name: string,
   passed: boolean,

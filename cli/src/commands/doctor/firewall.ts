@@ -1,7 +1,7 @@
 import { firewallAdvice, forwardingProblem, inspectFirewall, portsText } from "@creel/shared/firewall";
 import { exposureProblems } from "../../machines/exposure.ts";
 import type { Client } from "../../rest/client.ts";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 const PORTS = [80, 443];
 
@@ -24,7 +24,7 @@ export async function checkFirewall(): Promise<Finding> {
       ? `only some clients may use ${portsText(restricted)}`
       : `none found that closes ${portsText(PORTS)}`;
   const found = firewall ? `${firewall} closes ${portsText(closed)}` : open;
-  return finding(
+  return checkResult(
     "firewall",
     "rules",
     !firewall,
@@ -37,7 +37,8 @@ export async function checkFirewall(): Promise<Finding> {
 /** Checks whether the local firewall forwards container traffic. */
 export function checkForwarding(): Promise<Finding[]> {
   return forwardingProblem().then(
-    (problem) => (problem ? [finding("firewall", "forwarding", false, "dropped", "missing", problem)] : []),
+    (problem) =>
+      problem ? [checkResult("firewall", "forwarding", false, "dropped", "missing", problem)] : [],
     (error: Error) => [unknown(error.message)],
   );
 }
@@ -45,6 +46,6 @@ export function checkForwarding(): Promise<Finding[]> {
 /** Checks the ports of existing routes from other nodes and from this computer. */
 export async function checkRoutes(client: Client): Promise<Finding[]> {
   return (await exposureProblems(client)).map((problem) =>
-    finding("firewall", "routes", false, problem, "poor", ""),
+    checkResult("firewall", "routes", false, problem, "poor", ""),
   );
 }

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { release } from "node:os";
 import { gunzipSync } from "node:zlib";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 interface Feature {
   name: string;
@@ -135,10 +135,11 @@ export interface Kernel {
 /** Checks the kernel by its configuration, loaded modules and files in /proc. */
 export function checkKernel(kernel: Kernel = readKernel(), exists = existsSync): Finding[] {
   const [major = 0, minor = 0] = kernel.version.split(/[.-]/).map(Number);
-  const isSupported = major > MIN_KERNEL_VERSION[0] || (major === MIN_KERNEL_VERSION[0] && minor >= MIN_KERNEL_VERSION[1]);
+  const isSupported =
+    major > MIN_KERNEL_VERSION[0] || (major === MIN_KERNEL_VERSION[0] && minor >= MIN_KERNEL_VERSION[1]);
   const missing = NAMESPACES.filter((name) => !exists(`/proc/self/ns/${name}`));
   return [
-    finding(
+    checkResult(
       "kernel",
       "version",
       isSupported,
@@ -146,7 +147,7 @@ export function checkKernel(kernel: Kernel = readKernel(), exists = existsSync):
       "missing",
       `creel-engine requires Linux ${MIN_KERNEL_VERSION.join(".")} or newer`,
     ),
-    finding(
+    checkResult(
       "kernel",
       "namespaces",
       missing.length === 0,
@@ -164,13 +165,13 @@ function checkFeature(feature: Feature, kernel: Kernel, exists: (path: string) =
   const status = isNeeded ? "missing" : "poor";
   const loaded = feature.modules.find((module) => kernel.modules.has(module));
   if (feature.sign !== undefined && exists(feature.sign))
-    return finding("kernel", name, true, "yes", status, means);
+    return checkResult("kernel", name, true, "yes", status, means);
   if (name === "overlayfs" && kernel.filesystems.has("overlay"))
-    return finding("kernel", name, true, "yes", status, means);
-  if (loaded !== undefined) return finding("kernel", name, true, `module ${loaded}`, status, means);
+    return checkResult("kernel", name, true, "yes", status, means);
+  if (loaded !== undefined) return checkResult("kernel", name, true, `module ${loaded}`, status, means);
   if (kernel.options?.get(option) === "m") {
     const advice = `${means}: install the kernel's extra modules, or reboot if it was upgraded`;
-    return finding(
+    return checkResult(
       "kernel",
       name,
       false,
@@ -182,7 +183,7 @@ function checkFeature(feature: Feature, kernel: Kernel, exists: (path: string) =
   if (kernel.options !== undefined) {
     const value = kernel.options.get(option);
     const found = value === "y" ? "built in" : `CONFIG_${option} is not set`;
-    return finding("kernel", name, value !== undefined, found, status, means);
+    return checkResult("kernel", name, value !== undefined, found, status, means);
   }
   return {
     area: "kernel",
@@ -196,7 +197,7 @@ function checkFeature(feature: Feature, kernel: Kernel, exists: (path: string) =
 function checkIpForwarding(): Finding {
   const path = "/proc/sys/net/ipv4/ip_forward";
   const on = existsSync(path) && readFileSync(path, "utf8").trim() !== "0";
-  return finding(
+  return checkResult(
     "kernel",
     "IPv4 forwarding",
     on,

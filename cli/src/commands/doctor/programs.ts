@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { dirname } from "node:path";
 import { findProgram } from "@creel/shared/local-files";
 import { RESTIC_MINORS, resticMinor, resticProblem } from "@creel/shared/repository";
-import { type Finding, finding } from "./finding.ts";
+import { checkResult, type Finding } from "./finding.ts";
 
 const PURPOSES = { restic: "backed up or restored", rsync: "moved" };
 
@@ -13,7 +13,7 @@ export function checkPrograms(path = process.env.PATH ?? "", bundled = dirname(p
     const found = findProgram(name, `${bundled}:${path}`);
     if (name === "restic" && found) return checkRestic(found);
     const means = `on this machine, volumes cannot be ${purpose}: install the package ${name}`;
-    return finding("programs", name, found !== undefined, found ?? "not installed", "poor", means);
+    return checkResult("programs", name, found !== undefined, found ?? "not installed", "poor", means);
   });
 }
 
@@ -23,7 +23,7 @@ function checkRestic(path: string): Finding {
   const means = problem
     ? `on this machine, volumes cannot be ${PURPOSES.restic}: ${problem}`
     : `Creel is tested with restic up to 0.${RESTIC_MINORS.newest}: check your backups with creel backup verify`;
-  return finding(
+  return checkResult(
     "programs",
     "restic",
     !problem && resticMinor(version) <= RESTIC_MINORS.newest,

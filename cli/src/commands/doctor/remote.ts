@@ -9,23 +9,25 @@ const GREETING = "creel doctor 1";
 const TIMEOUT_MS = 60_000;
 
 /** A placeholder result for a machine that could not be checked. */
-export function unexamined(status: Finding["status"], found: string, means: string): Finding {
+export function uncheckedMachineResult(status: Finding["status"], found: string, means: string): Finding {
   return { area: "nodes", name: "machine", status, found: `not checked: ${found}`, means };
 }
 
 /** Runs the checks through the API. A timeout or server error fails doctor; an older daemon or a denied request does not. */
-export function examineByApi(client: Client): Promise<Finding[]> {
+export function checkViaApi(client: Client): Promise<Finding[]> {
   return client.call("GET /creel/doctor").then(
     ({ Findings }) => Findings,
     (error: Error) => {
       const advice = "run creel doctor on the node itself";
-      return [unexamined(isRefusedOrUnsupported(error) ? "unknown" : "missing", error.message, advice)];
+      return [
+        uncheckedMachineResult(isRefusedOrUnsupported(error) ? "unknown" : "missing", error.message, advice),
+      ];
     },
   );
 }
 
 /** Runs the checks over SSH, for a machine whose creeld is not responding. Returns undefined if that fails too. */
-export async function examineBySsh(target: SshTarget): Promise<Finding[] | undefined> {
+export async function checkViaSsh(target: SshTarget): Promise<Finding[] | undefined> {
   const socket = `unix://${target.socketPath ?? NODE_SOCKET}`;
   const ssh = new SshProcess(target, `echo ${GREETING}; creel -H ${socket} doctor --json`);
   const timer = setTimeout(() => ssh.close(), TIMEOUT_MS);

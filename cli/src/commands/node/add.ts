@@ -12,7 +12,7 @@ import {
   parseSubnet,
   probe,
 } from "../../machines/addresses.ts";
-import { checkUp } from "../../machines/checkup.ts";
+import { checkJoinedMachines } from "../../machines/checkup.ts";
 import { firewallCommands } from "../../machines/firewalls.ts";
 import { betterAddress, encryptByDefault, moveNode } from "../../machines/first-node.ts";
 import {
@@ -73,11 +73,11 @@ async function addNodes(
   refuseForeignNodes(all, nodes);
   const soleNode = nodes.length === 1 && !all.some(isMember) ? nodes[0] : undefined;
   const newManagerAddress = soleNode && (await betterAddress(client, soleNode, all));
-  await onAll(all, (each) => chooseAddress(each, newManagerAddress ? [newManagerAddress] : managerAddresses(nodes), ports)).catch(
-    async (error: Error) => {
-      throw invalid(error.message + (await firewallCommands(all, nodes, ports)));
-    },
-  );
+  await onAll(all, (each) =>
+    chooseAddress(each, newManagerAddress ? [newManagerAddress] : managerAddresses(nodes), ports),
+  ).catch(async (error: Error) => {
+    throw invalid(error.message + (await firewallCommands(all, nodes, ports)));
+  });
   let warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
   refuseForeignNodes(all, nodes);
@@ -104,8 +104,10 @@ async function addNodes(
     warnings.push(
       "the cluster cannot tolerate a manager failure: increase to three managers with creel node add --role manager",
     );
-  if (soleNode && newManagerAddress) warn(`${soleNode.Description.Hostname} now advertises ${newManagerAddress} to other nodes.`);
-  for (const warning of [...warnings, ...(await checkUp(client, machines))]) warn(`Warning: ${warning}`);
+  if (soleNode && newManagerAddress)
+    warn(`${soleNode.Description.Hostname} now advertises ${newManagerAddress} to other nodes.`);
+  for (const warning of [...warnings, ...(await checkJoinedMachines(client, machines))])
+    warn(`Warning: ${warning}`);
 }
 
 async function chooseAddress(

@@ -1,15 +1,15 @@
 // Client-side node drain and retirement: the fallback while any manager still runs release 0.4.0.
 import type { Node } from "@creel/shared/api/nodes";
 import type { Context } from "../../context.ts";
-import { type BalancerOptions, balancerWaitMs, turnAwayBefore } from "../../machines/balancers.ts";
+import { type BalancerOptions, balancerWaitMs, drainBehindBalancer } from "../../machines/balancers.ts";
 import { tasksLeftOn, waitUntilEmpty } from "../../machines/draining.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeNode, STEP_MS, updateNode } from "../../machines/nodes.ts";
-import { waitUntilWell } from "../../machines/progress.ts";
-import { lostTasks, servicesOf } from "../../machines/services.ts";
+import { waitUntilNoProblem } from "../../machines/progress.ts";
+import { findRegression, servicesOf } from "../../machines/services.ts";
 import type { Client } from "../../rest/client.ts";
 import { moveVolumesOff } from "./move-volumes.ts";
-import type { Retirement } from "./retire-plan.ts";
+import type { RetirementPlan } from "./retire-plan.ts";
 
 /** `timeout` is in nanoseconds. */
 type Options = BalancerOptions & { moveVolumes?: boolean; wait?: boolean; timeout?: number };
@@ -18,14 +18,18 @@ type Options = BalancerOptions & { moveVolumes?: boolean; wait?: boolean; timeou
 export async function drainByClient(context: Context, node: Node, o: Options): Promise<void> {
   const { client, warn } = context;
   if (o.moveVolumes) await moveVolumesOff(context, node.ID);
-  await turnAwayBefore(client, node, node.Spec.Availability === "drain" ? 0 : balancerWaitMs(o), warn, () =>
-    updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })),
+  await drainBehindBalancer(
+    client,
+    node,
+    node.Spec.Availability === "drain" ? 0 : balancerWaitMs(o),
+    warn,
+    () => updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })),
   );
   if (o.wait) await waitUntilEmpty(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
 }
 
 /** `creel node retire` */
-export async function retireByClient(context: Context, plan: Retirement, o: Options): Promise<void> {
+export async function retireByClient(context: Context, plan: RetirementPlan, o: Options): Promise<void> {
   const { node, name, successor, otherManager: cluster = context.client } = plan;
   await moveVolumesOff(context, node.ID);
   await moveTasks(context, plan, o);
@@ -38,12 +42,12 @@ export async function retireByClient(context: Context, plan: Retirement, o: Opti
     if ((await cluster.call("GET /nodes")).some(({ ID }) => ID === node.ID))
       await cluster.call("DELETE /nodes/:id", { params: { id: node.ID }, query: { force: true } });
   };
-  await waitUntilWell(cluster, STEP_MS, remove, (problem) => `${name} cannot be removed: ${problem}`);
+  await waitUntilNoProblem(cluster, STEP_MS, remove, (problem) => `${name} cannot be removed: ${problem}`);
 }
 
-async function moveTasks(context: Context, { node, name }: Retirement, o: Options): Promise<void> {
+async function moveTasks(context: Context, { node, name }: RetirementPlan, o: Options): Promise<void> {
   const { client, print } = context;
-  await turnAwayBefore(client, node, balancerWaitMs(o), print, () => {
+  await drainBehindBalancer(client, node, balancerWaitMs(o), print, () => {
     print(`Moving the tasks off ${name}`);
     return drain(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
   });
@@ -54,20 +58,23 @@ async function moveTasks(context: Context, { node, name }: Retirement, o: Option
 async function drain(client: Client, node: Node, timeoutMs: number): Promise<void> {
   const before = await servicesOf(client);
   await changeNode(client, node.ID, { Availability: "drain" });
-  await waitUntilWell(
+  await waitUntilNoProblem(
     client,
     timeoutMs,
-    async () => (await tasksLeftOn(client, node)) ?? lostTasks(before, await servicesOf(client)),
+    async () => (await tasksLeftOn(client, node)) ?? findRegression(before, await servicesOf(client)),
     (problem) => `${node.Description.Hostname} is drained, and stays in the cluster, because ${problem}`,
   );
 }
 
-async function demote({ client, print }: Context, { node, name, otherManager }: Retirement): Promise<void> {
+async function demote(
+  { client, print }: Context,
+  { node, name, otherManager }: RetirementPlan,
+): Promise<void> {
   if (node.Spec.Role !== "manager" && !node.ManagerStatus) return;
   const [cluster, id] = [otherManager ?? client, node.ID];
   print(`Making ${name} a worker`);
   await changeNode(cluster, id, { Role: "worker" });
-  await waitUntilWell(
+  await waitUntilNoProblem(
     cluster,
     STEP_MS,
     async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),

@@ -8,7 +8,7 @@ import type { Client } from "../../rest/client.ts";
 import { fetchStackPaths } from "../../rest/stack-paths.ts";
 
 /** A host directory that a service mounts. */
-export interface NodeFolder {
+export interface NodeDirectory {
   service: string;
   path: string;
   /** The path as written in the compose file, if the stack's record of it pins the service to this node. */
@@ -19,14 +19,14 @@ export interface NodeFolder {
  * The stacks' recorded data directories on a node, and other writable bind mounts of its tasks. Skips caches and global
  * services, whose data is per node.
  */
-export async function foldersOn(client: Client, nodeId: string): Promise<NodeFolder[]> {
+export async function dataDirectoriesOn(client: Client, nodeId: string): Promise<NodeDirectory[]> {
   const filters = JSON.stringify({ node: [nodeId], "desired-state": ["running"] });
   const [services, tasks] = await Promise.all([
     client.call("GET /services"),
     client.call("GET /tasks", { query: { filters } }),
   ]);
   const records = new Map<string, RecordedPath[]>();
-  const found: NodeFolder[] = [];
+  const found: NodeDirectory[] = [];
   for (const { ID, Spec } of services) {
     const binds = (Spec.TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Type }) => Type === "bind");
     if (binds.length === 0 || Spec.Mode.Global || Spec.Mode.GlobalJob || policyOfSpec(Spec).data.isCache)
@@ -59,7 +59,7 @@ async function recordedPaths(client: Client, name: string): Promise<RecordedPath
 }
 
 /** Describes how draining the node affects the service that uses this directory. */
-export function folderText({ service, path, tiedBy }: NodeFolder, node: string): string {
+export function describeDrainImpact({ service, path, tiedBy }: NodeDirectory, node: string): string {
   return tiedBy
     ? `${service} cannot run while ${node} is drained, as its data is in ${path} on ${node}: to move it, drain that node, copy the data to another one, and run creel up --reset-path ${tiedBy}`
     : `${service} writes to ${path} on ${node}, and that data is not moved: on another node, it sees that node's files at this path`;

@@ -13,7 +13,7 @@ import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { type DrainOptions, drainNode } from "./drain.ts";
 import { findNode } from "./find.ts";
-import { foldersOn, folderText } from "./folders.ts";
+import { dataDirectoriesOn, describeDrainImpact } from "./folders.ts";
 import { warnOfStoppedServices } from "./move-volumes.ts";
 
 interface UpdateOptions extends BalancerOptions {
@@ -90,8 +90,9 @@ export function drain(command: Command, bind: Bind): void {
           const node = await findNode(context, name);
           const { ID, Description } = node;
           // Use a separate client: in a dry run, `context.client` records POST requests instead of sending them.
-          const folders = await foldersOn(new Client(context.client.host), ID);
-          for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
+          const folders = await dataDirectoriesOn(new Client(context.client.host), ID);
+          for (const each of folders)
+            context.warn(`WARNING: ${describeDrainImpact(each, Description.Hostname)}`);
           await drainNode(context, node, o);
           if (!context.planning) await warnOfStoppedServices(context, ID);
           return name;

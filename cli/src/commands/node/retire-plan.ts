@@ -3,18 +3,18 @@ import type { Node } from "@creel/shared/api/nodes";
 import { retryOutOfSequence } from "@creel/shared/backoff";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
+import { nodeReadinessProblem, sshTargetOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
 import { Client } from "../../rest/client.ts";
 import { findNode } from "./find.ts";
-import { foldersOn, folderText } from "./folders.ts";
+import { dataDirectoriesOn, describeDrainImpact } from "./folders.ts";
 import { volumesOn } from "./move-volumes.ts";
 
 const MAX_LISTED_HOSTS = 3;
 
 /** The plan that `creel node retire` shows and then executes. */
-export interface Retirement {
+export interface RetirementPlan {
   node: Node;
   name: string;
   /** The worker to promote in place of a retiring manager. */
@@ -29,7 +29,7 @@ export interface Retirement {
 }
 
 /** Plans a node's retirement. Throws if it would leave a service unable to run, or lose data. */
-export async function planRetirement(context: Context, given: string): Promise<Retirement> {
+export async function planRetirement(context: Context, given: string): Promise<RetirementPlan> {
   const nodes = await context.client.call("GET /nodes");
   // Also accept the SSH host name that the node was added with.
   const node = await findNode(context, given).catch((error: Error) => {
@@ -38,7 +38,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
     return found;
   });
   const name = node.Description.Hostname;
-  const others = nodes.filter((each) => each.ID !== node.ID && !troubleOf(each));
+  const others = nodes.filter((each) => each.ID !== node.ID && !nodeReadinessProblem(each));
   if (others.length === 0)
     throw invalid(`${name} cannot be retired because no other node is ready: add one with creel node add`);
   const { moving, staying } = await volumesOn(context, node.ID);
@@ -46,9 +46,9 @@ export async function planRetirement(context: Context, given: string): Promise<R
     throw invalid(
       `${name} is ${node.Status.State}, and has the data of ${namesOf(moving)}: start it, or restore the data elsewhere with creel backup restore`,
     );
-  const folders = await foldersOn(context.client, node.ID);
+  const folders = await dataDirectoriesOn(context.client, node.ID);
   const tied = folders.find(({ tiedBy }) => tiedBy);
-  if (tied) throw invalid(`${name} cannot be retired: ${folderText(tied, name)}`);
+  if (tied) throw invalid(`${name} cannot be retired: ${describeDrainImpact(tied, name)}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");
   // Promote a worker if an even number of managers would remain, which tolerates no more failures than one manager fewer.
@@ -61,7 +61,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
       ? (candidates.find(sshTargetOf) ?? candidates[0])
       : undefined;
   const notes = [
-    ...folders.map((each) => `WARNING: ${folderText(each, name)}.`),
+    ...folders.map((each) => `WARNING: ${describeDrainImpact(each, name)}.`),
     ...(await trafficWarnings(context.client, node)),
     ...(staying.length > 0
       ? [`These volumes are specific to the machine and are not moved: ${namesOf(staying)}.`]
@@ -109,22 +109,24 @@ async function planTasks({ client }: Context, node: Node, moving: ClusterVolume[
   });
   // Skip services whose volumes will move: the simulated drain does not move volumes, so it shows them as unschedulable.
   const movingServices = moving.flatMap(({ Services }) => Services);
-  return plan.Services.filter(({ Name }) => !movingServices.includes(Name)).flatMap(({ Name, Counts, Tasks }) => {
-    const reason = Tasks.find(({ Action }) => Action === "wait")?.Reason;
-    if (!plan.Fits && Counts.wait)
-      throw invalid(
-        `${node.Description.Hostname} cannot be retired because ${Name} could not run elsewhere (${reason}): change or remove that service, or add a node`,
+  return plan.Services.filter(({ Name }) => !movingServices.includes(Name)).flatMap(
+    ({ Name, Counts, Tasks }) => {
+      const reason = Tasks.find(({ Action }) => Action === "wait")?.Reason;
+      if (!plan.Fits && Counts.wait)
+        throw invalid(
+          `${node.Description.Hostname} cannot be retired because ${Name} could not run elsewhere (${reason}): change or remove that service, or add a node`,
+        );
+      const targets = new Set(
+        Tasks.flatMap(({ Action, Node }) => (Action === "move" && Node ? [Node.Hostname] : [])),
       );
-    const targets = new Set(
-      Tasks.flatMap(({ Action, Node }) => (Action === "move" && Node ? [Node.Hostname] : [])),
-    );
-    return [
-      ...(Counts.move
-        ? [`move ${plural(Counts.move, "task")} of ${Name} to ${[...targets].join(", ")}`]
-        : []),
-      ...(Counts.stop ? [`stop ${plural(Counts.stop, "task")} of ${Name}`] : []),
-    ];
-  });
+      return [
+        ...(Counts.move
+          ? [`move ${plural(Counts.move, "task")} of ${Name} to ${[...targets].join(", ")}`]
+          : []),
+        ...(Counts.stop ? [`stop ${plural(Counts.stop, "task")} of ${Name}`] : []),
+      ];
+    },
+  );
 }
 
 async function findOtherManager(client: Client, node: Node, managers: Node[]): Promise<Client | undefined> {

@@ -14,7 +14,7 @@ import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { confirm } from "../prune.ts";
 import { startDrain } from "./drain.ts";
 import { retireByClient } from "./drain-by-client.ts";
-import { planRetirement, type Retirement } from "./retire-plan.ts";
+import { planRetirement, type RetirementPlan } from "./retire-plan.ts";
 
 interface RetireOptions extends BalancerOptions, DnsWaitOptions, DryRunOptions {
   yes?: boolean;
@@ -56,7 +56,7 @@ export function retire(command: Command, bind: Bind): void {
   examples(command, "creel node retire node2", "creel node retire --dry-run node2");
 }
 
-function planLines({ node, name, moving, taskLines, successor }: Retirement): string[] {
+function planLines({ node, name, moving, taskLines, successor }: RetirementPlan): string[] {
   const stops = (services: string[]) =>
     services.length > 0 ? `, which stops ${services.join(", ")} briefly` : "";
   return [
@@ -69,7 +69,7 @@ function planLines({ node, name, moving, taskLines, successor }: Retirement): st
 }
 
 /** Runs the retirement on the leader. The client updates its own context, and uses its SSH access to make the machine leave. */
-async function executeRetirement(context: Context, plan: Retirement, o: RetireOptions): Promise<void> {
+async function executeRetirement(context: Context, plan: RetirementPlan, o: RetireOptions): Promise<void> {
   const { client, globalOptions, print, warn } = context;
   const { node, name, successor, otherManager } = plan;
   const [retiringTarget, successorTarget] = [sshTargetOf(node), successor && sshTargetOf(successor)];
@@ -82,14 +82,20 @@ async function executeRetirement(context: Context, plan: Retirement, o: RetireOp
   };
   const started = await startDrain(client, node.ID, body);
   // Add the successor immediately, so that the context has a manager even if this command is interrupted.
-  if (successorTarget) changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(successorTarget)])]);
+  if (successorTarget)
+    changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(successorTarget)])]);
   if (started) requireSuccess(await followProcedure(context, started, { other: otherManager }));
   else await retireByClient(context, plan, o);
-  if (retiringTarget) changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(retiringTarget)));
-  const machine = otherManager ? client : retiringTarget && node.Status.State === "ready" && new Client({ ssh: retiringTarget });
+  if (retiringTarget)
+    changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(retiringTarget)));
+  const machine = otherManager
+    ? client
+    : retiringTarget && node.Status.State === "ready" && new Client({ ssh: retiringTarget });
   const leaveFailure = machine ? await leave(machine, node.ID) : "it cannot be reached from here";
   if (leaveFailure)
-    warn(`Warning: before ${name} can join a cluster again, run creel swarm leave --force there (${leaveFailure})`);
+    warn(
+      `Warning: before ${name} can join a cluster again, run creel swarm leave --force there (${leaveFailure})`,
+    );
   print(`${name} is retired. Creel is still installed on it.`);
 }
 

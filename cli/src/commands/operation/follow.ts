@@ -41,9 +41,11 @@ export async function followOperations(
     let lastMessage = "";
     const operation = await follow(context, {
       afterwards: "the operation continues: see creel operation ls.",
-      states: (signal) => polled(fetchOperation, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
+      states: (signal) =>
+        polled(fetchOperation, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(current) {
-        if (!current.EndedAt && process.stdout.isTTY && !o.json) lines.show(`${nameOf(current)}: ${current.Message}`, []);
+        if (!current.EndedAt && process.stdout.isTTY && !o.json)
+          lines.show(`${nameOf(current)}: ${current.Message}`, []);
         else if (current.WaitsForMember && current.Message !== lastMessage) {
           lastMessage = current.Message;
           print(`${nameOf(current)}: ${lastMessage}`);

@@ -68,9 +68,12 @@ export function cancel(command: Command, bind: Bind): void {
   command.argument("<number...>").action(
     bind((context: Context, ids: string[]) =>
       forEachName(context, ids, async (id) => {
-        await context.client.call(`POST /creel/${isVolumeOperationId(id) ? "operations" : "procedures"}/:id/cancel`, {
-          params: { id },
-        });
+        await context.client.call(
+          `POST /creel/${isVolumeOperationId(id) ? "operations" : "procedures"}/:id/cancel`,
+          {
+            params: { id },
+          },
+        );
         return id;
       }),
     ),

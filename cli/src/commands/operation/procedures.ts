@@ -30,7 +30,8 @@ export async function followProcedure(
   let printed = before;
   return await follow<Procedure>(context, {
     afterwards: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
-    states: (signal) => polled(fetchProcedure, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
+    states: (signal) =>
+      polled(fetchProcedure, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
     show(procedure) {
       const { Subject, State, Notes, Message } = procedure;
       const isDone = State !== "running" || (until?.(procedure) ?? false);

@@ -77,12 +77,6 @@ export function planOnly(define: DefineCommand): DefineCommand {
   };
 }
 
-/** Hides the options that do not affect a plan, and adds `--json`. */
-export function planOptions(command: Command): void {
-  for (const option of command.options) if (HIDDEN_OPTIONS.has(option.long ?? "")) option.hideHelp();
-  command.option("--json", "print the plan as JSON");
-}
-
 /** Shows what the requests of `action` would do. */
 async function planRequests(
   context: Context,

@@ -33,7 +33,7 @@ const view: ListView<Preview> = {
 };
 
 /** Switches to the cluster that runs the project's previews, unless the command line selects a cluster or environment. */
-export function atPreviews(context: Context): Context {
+export function previewClusterContext(context: Context): Context {
   const { host, context: chosen } = context.globalOptions;
   const previews =
     context.environment || host !== undefined || chosen !== undefined
@@ -50,8 +50,10 @@ export function ls(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, o: ListOptions & { all?: boolean; json?: boolean }) => {
         const projectPrefix = o.all ? undefined : allPreviews(process.cwd())?.stack;
-        const all = await atPreviews(context).client.call("GET /creel/previews");
-        const found = all.filter(({ Prefix }) => projectPrefix === undefined || projectPrefix === `${Prefix}-`);
+        const all = await previewClusterContext(context).client.call("GET /creel/previews");
+        const found = all.filter(
+          ({ Prefix }) => projectPrefix === undefined || projectPrefix === `${Prefix}-`,
+        );
         for (const line of o.json ? [JSON.stringify(found)] : await formatList(found, view, o))
           context.print(line);
       }),
@@ -66,11 +68,13 @@ export function rm(command: Command, bind: Bind): void {
     .option("-d, --detach", "do not wait for the removal to finish")
     .action(
       bind(async (given: Context, stacks: string[], o: { detach?: boolean }) => {
-        const context = atPreviews(given);
+        const context = previewClusterContext(given);
         const all = await context.client.call("GET /creel/previews");
         await forEachName(context, stacks, async (name) => {
           // Read creel.yaml only for a preview name; a stack name does not need it.
-          const projectPrefix = all.some(({ Name }) => Name === name) ? allPreviews(process.cwd())?.stack : undefined;
+          const projectPrefix = all.some(({ Name }) => Name === name)
+            ? allPreviews(process.cwd())?.stack
+            : undefined;
           if ((await removePreview(context, stackOf(all, projectPrefix, name), o)) !== "absent") return name;
           throw invalid(`no such preview: ${name}; see creel preview ls`);
         });

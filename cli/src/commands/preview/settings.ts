@@ -6,7 +6,7 @@ import type { Context } from "../../context.ts";
 import { collect, parseCpus, parseDuration, parseSize, parseWholeNumber } from "../../options/values.ts";
 import { binarySize, humanDuration } from "../../output/format.ts";
 import { type JsonOptions, jsonOption, printReport } from "../../output/report.ts";
-import { atPreviews } from "./previews.ts";
+import { previewClusterContext } from "./previews.ts";
 
 interface UpdateOptions extends JsonOptions {
   maxPreviews?: number;
@@ -57,7 +57,7 @@ export function settings(command: Command, bind: Bind): void {
           AllowCopies: o.allowCopy?.map(parseCopyRule),
           DenyCopies: o.denyCopy?.map(parseCopyRule),
         };
-        const { client } = atPreviews(context);
+        const { client } = previewClusterContext(context);
         const current = Object.values(body).some((value) => value !== undefined)
           ? await client.call("POST /creel/preview-settings", { body })
           : await client.call("GET /creel/preview-settings");

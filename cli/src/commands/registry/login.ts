@@ -65,7 +65,8 @@ async function promptCredentials(server: string, o: LoginOptions, stored?: AuthC
     if (o.username === undefined) throw invalid("Must provide --username with --password-stdin");
     return { username: o.username, password: (await readText(process.stdin)).replace(/\r?\n$/, "") };
   }
-  const username = o.username ?? stored?.username ?? (await promptOnTerminal(`Username for ${displayName(server)}: `));
+  const username =
+    o.username ?? stored?.username ?? (await promptOnTerminal(`Username for ${displayName(server)}: `));
   const password = o.password ?? (await promptOnTerminal("Password: ", true));
   if (username === "" || password === "") throw invalid("username and password are required");
   return { username, password };

@@ -58,7 +58,8 @@ async function waitForRotation(
   const statusLines = new StatusLines(o.quiet ?? false);
   const fullName = `${kind} ${started.Name}`;
   const isComplete = ({ To, State }: Rotation) => To !== started.To || State === "completed";
-  const fetchRotation = () => context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
+  const fetchRotation = () =>
+    context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
   const last = await follow(context, {
     afterwards: "the rotation continues.",
     async *states(signal) {

@@ -1,7 +1,7 @@
 import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
-import { goesOnText } from "@creel/shared/policy";
+import { manualScaleWarning } from "@creel/shared/policy";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -150,7 +150,7 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
     // Warn here, because the managers cannot distinguish scaling to the current count from an unrelated update.
     const activeRule =
       replicas && replicas === service.Spec.Mode.Replicated?.Replicas && policyOfSpec(spec).wantedScaling;
-    if (activeRule && !rule) context.warn(goesOnText(name, replicas, activeRule));
+    if (activeRule && !rule) context.warn(manualScaleWarning(name, replicas, activeRule));
     const stack = spec.Labels?.["com.docker.stack.namespace"];
     if (rule && stack !== undefined)
       context.warn(

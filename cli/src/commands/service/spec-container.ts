@@ -13,7 +13,7 @@ import { fromFlags } from "./option-flags.ts";
 import type { SpecOptions } from "./spec-options.ts";
 
 /** Applies the options to a container spec. */
-export function container(before: ContainerSpec, o: SpecOptions): ContainerSpec {
+export function applyContainerOptions(before: ContainerSpec, o: SpecOptions): ContainerSpec {
   const result = { ...before };
   const dns = before.DNSConfig;
   const env = changedEnv(

@@ -11,7 +11,7 @@ import { keyValues } from "../../options/key-values.ts";
 import { addressFields, type PublishedPort } from "../../options/ports.ts";
 import { changedByKey, changedList, changedMap, merge, merged } from "./changes.ts";
 import { changedReferences } from "./references.ts";
-import { container } from "./spec-container.ts";
+import { applyContainerOptions } from "./spec-container.ts";
 import type { SpecOptions } from "./spec-options.ts";
 
 /** Finds the id of an object by its name. */
@@ -22,7 +22,7 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
   const task: ServiceSpec["TaskTemplate"] = {
     ...spec.TaskTemplate,
     ContainerSpec: {
-      ...container(spec.TaskTemplate.ContainerSpec, o),
+      ...applyContainerOptions(spec.TaskTemplate.ContainerSpec, o),
       ...(await referencesOf(spec.TaskTemplate.ContainerSpec, o, idOf)),
     },
   };
@@ -143,7 +143,9 @@ function genericResourcesOf(resources: TaskSpec["Resources"], o: SpecOptions): G
     removed,
     ({ DiscreteResourceSpec: discrete, NamedResourceSpec: named }) =>
       discrete?.Kind ??
-      (named && isDeviceKind(named.Kind) && named.Value === ALL_DEVICES ? named.Kind : `${named?.Kind}=${named?.Value}`),
+      (named && isDeviceKind(named.Kind) && named.Value === ALL_DEVICES
+        ? named.Kind
+        : `${named?.Kind}=${named?.Value}`),
   );
 }
 

@@ -3,13 +3,13 @@ import type { Service } from "@creel/shared/api/services";
 import { messageOf } from "@creel/shared/errors";
 import { Values } from "../../compose/convert/places.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { placePaths } from "../../compose/paths/places.ts";
+import { resolveBindPaths } from "../../compose/paths/places.ts";
 import type { Context } from "../../context.ts";
 import type { FileOptions } from "./files.ts";
 import { fetchObjects, shortName } from "./objects.ts";
 import { filesInUse } from "./run-spec.ts";
 import { clusterPaths } from "./up/cluster-paths.ts";
-import { askForPaths } from "./up/inspect.ts";
+import { queryNodePaths } from "./up/inspect.ts";
 
 /**
  * Warns about bind-mounted files that changed since their upload: unlike in Compose, a restart does not pick them up. Never
@@ -63,10 +63,10 @@ async function localChunkIds(
   keys: string[],
 ): Promise<Map<string, string[]>> {
   const [paths, { services }] = await Promise.all([
-    askForPaths(context, stack, files),
+    queryNodePaths(context, stack, files),
     fetchObjects(context.client, stack),
   ]);
-  const places = [...placePaths(stack, files, clusterPaths(stack, paths, services), { keys }).values()];
+  const places = [...resolveBindPaths(stack, files, clusterPaths(stack, paths, services), { keys }).values()];
   const values = new Values(stack);
   return new Map(
     places

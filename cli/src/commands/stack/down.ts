@@ -11,7 +11,7 @@ import { fetchStackPaths } from "../../rest/stack-paths.ts";
 import { confirm } from "../prune.ts";
 import { toDocker } from "./docker/migrate.ts";
 import { type MigrationOptions, migrationOptions, refuseMigrationOptions } from "./docker/options.ts";
-import { type Removed, removedWith, showRemoval } from "./dry-run.ts";
+import { objectsToRemove, type RemovalEntry, showRemoval } from "./dry-run.ts";
 import {
   type FileOptions,
   loadFiles,
@@ -20,11 +20,11 @@ import {
   stackName,
   targetOf,
 } from "./files.ts";
-import { volumesOfNeighbours } from "./neighbours.ts";
+import { volumesOfOtherEnvironments } from "./neighbours.ts";
 import { previewDown, refuseAlias } from "./preview.ts";
 import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices, servicesToRemove } from "./remove-services.ts";
-import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
+import { confirmOnTerminal, projectMismatchWarning, sourceOf } from "./summary.ts";
 
 type DownOptions = FileOptions &
   MigrationOptions &
@@ -106,7 +106,11 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     AllVolumes: o.allVolumes,
   };
   if (o.dryRun)
-    return showRemoval(context, await removedWith(context, name, await planRemoval(context, name, body)), o);
+    return showRemoval(
+      context,
+      await objectsToRemove(context, name, await planRemoval(context, name, body)),
+      o,
+    );
   if (o.volumes) {
     const { Volumes, Orphans = [], Warnings } = await planRemoval(context, name, body);
     body.KeptVolumes = [...(body.KeptVolumes ?? []), ...Orphans];
@@ -123,12 +127,16 @@ async function planPreviewDown(context: Context, stack: string, o: DryRunOptions
     await refuseAlias(context);
     return showRemoval(context, [], o);
   }
-  const preview: Removed = { Kind: "preview", Name: found.Name, Stack: stack };
-  showRemoval(context, [preview, ...(await removedWith(context, stack))], o);
+  const preview: RemovalEntry = { Kind: "preview", Name: found.Name, Stack: stack };
+  showRemoval(context, [preview, ...(await objectsToRemove(context, stack))], o);
 }
 
 /** Lists the volumes that the compose files declare or need to retain, to supplement the managers' records. */
-function volumeRemovalFields(context: Context, stack: string, files: LoadedStack | undefined): RemoveStackBody {
+function volumeRemovalFields(
+  context: Context,
+  stack: string,
+  files: LoadedStack | undefined,
+): RemoveStackBody {
   const volumes = Object.entries(files?.model.volumes ?? {});
   return {
     Volumes: true,
@@ -136,7 +144,7 @@ function volumeRemovalFields(context: Context, stack: string, files: LoadedStack
       files && volumes.flatMap(([key, { name, external }]) => (external ? [] : (name ?? `${stack}_${key}`))),
     KeptVolumes: [
       ...volumes.flatMap(([key, { name, external }]) => (external ? (name ?? key) : [])),
-      ...volumesOfNeighbours(context).keys(),
+      ...volumesOfOtherEnvironments(context).keys(),
     ],
   };
 }
@@ -149,8 +157,8 @@ async function checkProject(
   o: DryRunOptions,
 ): Promise<void> {
   const found = await fetchStackPaths(client, name);
-  const difference = otherProject(name, found.Memory.Source, sourceOf(files));
+  const difference = projectMismatchWarning(name, found.Memory.Source, sourceOf(files));
   if (!difference) return;
   warn(`WARNING: ${difference}`);
-  if (!o.dryRun) await askOnTerminal(`This removes services of stack ${name}.`);
+  if (!o.dryRun) await confirmOnTerminal(`This removes services of stack ${name}.`);
 }

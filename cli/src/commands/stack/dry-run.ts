@@ -8,7 +8,7 @@ import { plannedLine } from "./changes.ts";
 import { fetchStackObjects } from "./objects.ts";
 
 /** An object that a command would remove. */
-export interface Removed {
+export interface RemovalEntry {
   Kind: "service" | "network" | "secret" | "config" | "volume" | "preview";
   Name: string;
   Stack: string;
@@ -16,10 +16,18 @@ export interface Removed {
 }
 
 /** Lists the objects that would be removed with a stack, including the volumes in `plan`. */
-export async function removedWith(context: Context, Stack: string, plan?: RemovalPlan): Promise<Removed[]> {
+export async function objectsToRemove(
+  context: Context,
+  Stack: string,
+  plan?: RemovalPlan,
+): Promise<RemovalEntry[]> {
   const { services, networks, secrets, configs } = await fetchStackObjects(context.client, Stack);
   for (const warning of plan?.Warnings ?? []) context.warn(warning);
-  const entry = (Kind: Removed["Kind"], { Name }: { Name: string }): Removed => ({ Kind, Name, Stack });
+  const entry = (Kind: RemovalEntry["Kind"], { Name }: { Name: string }): RemovalEntry => ({
+    Kind,
+    Name,
+    Stack,
+  });
   return [
     ...services.map(({ Spec }) => entry("service", Spec)),
     ...networks.map((network) => entry("network", network)),
@@ -30,7 +38,7 @@ export async function removedWith(context: Context, Stack: string, plan?: Remova
 }
 
 /** Prints what a command would remove. */
-export function showRemoval(context: Context, Remove: Removed[], o: JsonOptions): void {
+export function showRemoval(context: Context, Remove: RemovalEntry[], o: JsonOptions): void {
   const lines = Remove.map(({ Kind, Name, Node }) => {
     const detail = Kind === "preview" ? ", including its volumes and images" : Node ? ` on ${Node}` : "";
     return `Would remove ${Kind} ${Name}${detail}`;

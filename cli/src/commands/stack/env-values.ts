@@ -20,7 +20,8 @@ export async function loadWithEnv(
 ): Promise<LoadedStack> {
   // Suppress warnings here: a deployment resolves the name again and prints them then.
   const projectName = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
-  const fetchVariables = async (stack: string) => await context.client.call("GET /creel/env", { query: { stack } });
+  const fetchVariables = async (stack: string) =>
+    await context.client.call("GET /creel/env", { query: { stack } });
   const requests = Promise.all(stacksWithValues(context, projectName).map(fetchVariables));
   onName?.(projectName);
   const [found = []] = await Promise.all([
@@ -43,7 +44,11 @@ export async function loadWithEnv(
 /**
  * Like shell variables, cluster variables do not override a service's `env_file`, so services can end up with different values.
  */
-function warnOfShadowedVariables({ warn }: Context, { model }: LoadedStack, names: ReadonlySet<string>): void {
+function warnOfShadowedVariables(
+  { warn }: Context,
+  { model }: LoadedStack,
+  names: ReadonlySet<string>,
+): void {
   for (const name of names) {
     const others = Object.entries(model.services).flatMap(([key, { environment }]) => {
       const value = environment?.[name];

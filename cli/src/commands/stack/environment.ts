@@ -51,13 +51,20 @@ function resolveContext(context: Context, command: Command): Context {
   const { host, context: chosen } = context.globalOptions;
   const environment = selectedEnvironment(command, context.globalOptions);
   const subject = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
-  const usesComposeFiles = command.options.some(({ long }) => long === "--project" || long === "--compose-file");
+  const usesComposeFiles = command.options.some(
+    ({ long }) => long === "--project" || long === "--compose-file",
+  );
   const [, replaced] =
-    Object.entries(CONFLICTING_OPTIONS).find(([key]) => own[key as keyof typeof CONFLICTING_OPTIONS] !== undefined) ?? [];
-  if (usesComposeFiles && replaced) throw invalid(`${subject} defines its own stack and files: omit ${replaced}`);
+    Object.entries(CONFLICTING_OPTIONS).find(
+      ([key]) => own[key as keyof typeof CONFLICTING_OPTIONS] !== undefined,
+    ) ?? [];
+  if (usesComposeFiles && replaced)
+    throw invalid(`${subject} defines its own stack and files: omit ${replaced}`);
   const wanted = environment.context;
   if (wanted !== undefined && (host !== undefined || (chosen ?? wanted) !== wanted))
-    throw invalid(`${subject} uses the context ${wanted}: omit ${host === undefined ? "--context" : "--host"}`);
+    throw invalid(
+      `${subject} uses the context ${wanted}: omit ${host === undefined ? "--context" : "--host"}`,
+    );
   return contextOf(environment, context);
 }
 
@@ -73,7 +80,8 @@ function selectedEnvironment(command: Command, before: GlobalOptions): StackEnvi
   if (preview !== undefined && name !== undefined)
     throw invalid(`previews have their own section in ${ENVIRONMENTS_FILE}: omit --environment ${name}`);
   if (preview !== undefined) return previewNamed(preview, folder);
-  const selectsAllPreviews = name === ALL_PREVIEWS && ["env", "preview"].includes(command.parent?.name() ?? "");
+  const selectsAllPreviews =
+    name === ALL_PREVIEWS && ["env", "preview"].includes(command.parent?.name() ?? "");
   return (selectsAllPreviews ? allPreviews(folder) : undefined) ?? environmentNamed(name ?? "", folder);
 }
 

@@ -10,7 +10,7 @@ import type { Environment } from "../../compose/environment.ts";
 import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { loadEnvironment, refuseToGuess } from "../../environments/load.ts";
+import { loadEnvironment, throwIfEnvironmentsDefined } from "../../environments/load.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { UnnamedEnvironment } from "../../error.ts";
 import { readFileOrStdin } from "../../options/files.ts";
@@ -62,7 +62,7 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
     if (!more.namesOnly) for (const warning of stack.warnings) context.warn(warning);
     return stack;
   }
-  if (!o.file) refuseToGuess(o.projectDirectory);
+  if (!o.file) throwIfEnvironmentsDefined(o.projectDirectory);
   const { paths, folder, envFiles, ownEnvFile, warnings } = findFiles(o, {
     env: process.env,
     folder: process.cwd(),
@@ -131,7 +131,7 @@ export async function stackName(
   given: string | undefined,
 ): Promise<string> {
   if (environment) return environment.stack;
-  if (given === undefined) refuseToGuess(stack.folder);
+  if (given === undefined) throwIfEnvironmentsDefined(stack.folder);
   const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
   const [defaultName, envFileName] = [projectName(stack), stack.nameInEnvFile];
   if (chosen !== undefined || envFileName === undefined || envFileName === defaultName || defaultName === "")

@@ -137,7 +137,9 @@ async function waitForRollback(context: Context, deployment: Deployment, o: Repo
   const latest = await pollWhile(context, deployment, (each) =>
     failure ? each.Steps.some(({ MayReturn }) => MayReturn) : each.SitesAfterRollback === "checking",
   );
-  const rolledForward = latest.Steps.filter(({ Service, State }) => names.includes(Service) && State !== "undone");
+  const rolledForward = latest.Steps.filter(
+    ({ Service, State }) => names.includes(Service) && State !== "undone",
+  );
   if (rolledForward.length > 0) {
     if (o.outcome) o.outcome.deployment = latest;
     for (const line of notesOf({ ...latest, Steps: rolledForward })) context.warn(line);

@@ -41,7 +41,7 @@ export interface ImageOptions {
  * The result of resolving a tag. `taggedAt` is when a node tagged the image, in Unix seconds, or 0 if none did. `identical`
  * lists other digests of the same image.
  */
-export type Resolved =
+export type ImageResolution =
   | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number; identical: string[] }
   | { error: string };
 
@@ -50,7 +50,7 @@ export class ImageLookups {
   readonly #context: Context;
   readonly #options: ImageOptions;
   readonly #deployedServices: StackObjects["services"];
-  readonly #cache = new Map<string, Promise<Resolved>>();
+  readonly #cache = new Map<string, Promise<ImageResolution>>();
   /** Messages that describe where each pinned image came from. */
   readonly #sources = new Map<string, string>();
   readonly #volumes = new Map<string, string[]>();
@@ -72,15 +72,16 @@ export class ImageLookups {
 
   /** Whether the service is deployed with this image reference, resolved to a digest. */
   isPinned(service: string, image: string): boolean {
-    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
-      .Image;
+    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate
+      .ContainerSpec.Image;
     return this.isDeployed(service, image) && current?.includes("@") === true;
   }
 
   /** The service's current pinned image, if it was resolved from this tag. */
   deployedImage(service: string, tag: string): string | undefined {
     const image =
-      this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
+      this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
+        .Image ?? "";
     return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
   }
 
@@ -137,7 +138,7 @@ export class ImageLookups {
     return "pinned" in found ? found.pinned : withDefaultTag(image);
   }
 
-  resolve(image: string, pullPolicy?: string): Promise<Resolved> {
+  resolve(image: string, pullPolicy?: string): Promise<ImageResolution> {
     const policy = this.#policyOf(pullPolicy);
     const resolved = this.#cache.get(`${policy} ${image}`) ?? this.#fetch(image, policy);
     this.#cache.set(`${policy} ${image}`, resolved);
@@ -210,7 +211,7 @@ export class ImageLookups {
     this.#sources.set(pinned, "");
   }
 
-  async #fetch(name: string, pull: PullPolicy): Promise<Resolved> {
+  async #fetch(name: string, pull: PullPolicy): Promise<ImageResolution> {
     const context = this.#context;
     const client = this.#options.withRegistryAuth ? clientWithAuth(context, name) : context.client;
     try {

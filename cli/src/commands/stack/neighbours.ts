@@ -5,16 +5,16 @@ import { invalid } from "@creel/shared/errors";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { StackObjects } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import type { Place } from "../../compose/paths/places.ts";
+import type { ResolvedPath } from "../../compose/paths/places.ts";
 import type { Context } from "../../context.ts";
-import { ENVIRONMENTS_FILE, findEnvironments, mayMeet } from "../../environments/file.ts";
+import { ENVIRONMENTS_FILE, findEnvironments, mayShareCluster } from "../../environments/file.ts";
 import {
   commonSecretFiles,
+  declaredUses,
   overlap,
-  type Use,
-  type UsingSpec,
+  type ResourceReferences,
+  type ResourceUse,
   usesOf,
-  writtenUses,
 } from "../../environments/overlap.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { stackFilter } from "./objects.ts";
@@ -26,22 +26,26 @@ function otherEnvironments({ stack }: StackEnvironment): StackEnvironment[] {
 }
 
 /** Rejects a deployment that would start sharing a resource with another environment. Existing sharing only causes a warning. */
-export async function checkNeighbours(
+export async function checkEnvironmentIsolation(
   { environment, client, warn }: Context,
   { folder, model }: LoadedStack,
-  { services, places, objects }: { services: DeployedService[]; places: Place[]; objects: StackObjects },
+  {
+    services,
+    places,
+    objects,
+  }: { services: DeployedService[]; places: ResolvedPath[]; objects: StackObjects },
 ): Promise<void> {
   if (!environment) return;
   const networks = new Map(objects.networks.map(({ Id, Name }) => [Id, Name]));
-  const usedBy = (all: { Spec: unknown }[]): Use[] =>
+  const usedBy = (all: { Spec: unknown }[]): ResourceUse[] =>
     usesOf(
-      all.map(({ Spec }) => Spec as UsingSpec),
+      all.map(({ Spec }) => Spec as ResourceReferences),
       networks,
     );
   // If the client runs on a node, an uploaded directory may be one that another environment writes to.
   const sent = places
     .filter(({ kind }) => kind === "sent")
-    .map(({ shown }): Use => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
+    .map(({ shown }): ResourceUse => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
   // A preview's other resources are either private to it or were allowed by an admin.
   const wanted = [...usedBy(services), ...sent].filter(({ kind }) => !environment.preview || kind === "path");
   const present = usedBy(objects.services);
@@ -56,7 +60,9 @@ export async function checkNeighbours(
   for (const { other, running } of neighbours) {
     const theirs = [
       ...usedBy(running),
-      ...(!environment.preview && mayMeet(environment, other) ? writtenUses(other, process.cwd()) : []),
+      ...(!environment.preview && mayShareCluster(environment, other)
+        ? declaredUses(other, process.cwd())
+        : []),
     ];
     const shared = [...environment.shared, ...other.shared];
     for (const file of commonSecretFiles(model.secrets, other, process.cwd()))
@@ -74,11 +80,13 @@ export async function checkNeighbours(
 }
 
 /** Maps volume names to the other environments that declare them and may run on the same cluster. */
-export function volumesOfNeighbours({ environment }: Context): Map<string, string> {
-  const others = environment ? otherEnvironments(environment).filter((each) => mayMeet(environment, each)) : [];
+export function volumesOfOtherEnvironments({ environment }: Context): Map<string, string> {
+  const others = environment
+    ? otherEnvironments(environment).filter((each) => mayShareCluster(environment, each))
+    : [];
   return new Map(
     others.flatMap((other) =>
-      writtenUses(other, process.cwd())
+      declaredUses(other, process.cwd())
         .filter(({ kind }) => kind === "volume")
         .map(({ name }): [string, string] => [name, other.name]),
     ),

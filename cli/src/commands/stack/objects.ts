@@ -6,7 +6,7 @@ import { NAMESPACE } from "../../compose/convert/specs.ts";
 import type { StackObjects } from "../../compose/existing.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Client } from "../../rest/client.ts";
-import { keepAwake, refuseSleeper } from "../../sleep/wake.ts";
+import { keepAwake, throwIfAsleep } from "../../sleep/wake.ts";
 import { firstStarted } from "../container/locate.ts";
 
 /** The API's filter for a stack's objects. */
@@ -98,7 +98,7 @@ export async function runningTask(
   const task = firstStarted(await client.call("GET /tasks", { query: { filters } }), slot);
   if (!task) {
     const service = services[0]?.Spec.Name ?? key;
-    await refuseSleeper(client, service);
+    await throwIfAsleep(client, service);
     throw invalid(`${name} has no running task: see creel why service ${service}`);
   }
   return { client: client.ofTask(task.ID), container: task.Status.ContainerStatus!.ContainerID };

@@ -48,7 +48,10 @@ export async function waitForTasks(context: Context, name: string, serviceIds?: 
       .filter(({ ServiceID }) => serviceIds?.includes(ServiceID) ?? true)
       .filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
   };
-  const remaining = await until(polled(count, { everyMs: POLL_MS }), (remaining) => remaining === 0 || Date.now() > deadline);
+  const remaining = await until(
+    polled(count, { everyMs: POLL_MS }),
+    (remaining) => remaining === 0 || Date.now() > deadline,
+  );
   if (remaining === 0) return;
   context.warn(
     `${remaining} tasks of stack ${name} are still running after ${STOP_TIMEOUT_MS / 1000} s: see creel stack ps`,

@@ -8,7 +8,7 @@ import { environmentOption } from "../../environments/option.ts";
 import { unlessOlderDaemon } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
-import { removedWith, showRemoval } from "./dry-run.ts";
+import { objectsToRemove, showRemoval } from "./dry-run.ts";
 import { targetOf } from "./files.ts";
 import { planByClient, removeByClient } from "./remove-by-client.ts";
 
@@ -27,7 +27,9 @@ export function rm(command: Command, bind: Bind): void {
         if (o.dryRun) {
           const plans = stacks
             .map(validStackName)
-            .map(async (name) => removedWith(context, name, await planRemoval(context, name, bodyOf(name))));
+            .map(async (name) =>
+              objectsToRemove(context, name, await planRemoval(context, name, bodyOf(name))),
+            );
           return showRemoval(context, (await Promise.all(plans)).flat(), o);
         }
         for (const name of stacks.map(validStackName))

@@ -6,14 +6,14 @@ import { relative, sep } from "node:path";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { mountsOf } from "../../compose/convert/mounts.ts";
-import { usePlaces, Values } from "../../compose/convert/places.ts";
+import { applyResolvedPaths, Values } from "../../compose/convert/places.ts";
 import type { MountSpec, StackServiceSpec } from "../../compose/convert/specs.ts";
 import { stackNames } from "../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Mount } from "../../compose/model.ts";
 import type { ClusterPaths } from "../../compose/paths/known.ts";
-import type { Mounting } from "../../compose/paths/mounted.ts";
-import { type Place, placePaths } from "../../compose/paths/places.ts";
+import type { StackMounts } from "../../compose/paths/mounted.ts";
+import { type ResolvedPath, resolveBindPaths } from "../../compose/paths/places.ts";
 import { Problems } from "../../compose/problems.ts";
 import { parseShortForm } from "../../compose/read/mounts.ts";
 import { Scope } from "../../compose/read/schema.ts";
@@ -21,7 +21,7 @@ import type { Context } from "../../context.ts";
 import { mountedVolume } from "../../scope/mounted-volume.ts";
 import { fetchObjects } from "./objects.ts";
 import { clusterPaths } from "./up/cluster-paths.ts";
-import { askForPaths } from "./up/inspect.ts";
+import { queryNodePaths } from "./up/inspect.ts";
 import { sendValues } from "./up/values.ts";
 
 /** Adds the `given` mounts to a spec, replacing mounts with the same target. `files` is the loaded project, if available. */
@@ -34,7 +34,7 @@ export async function withMounts(
   const project = parseMounts(key, given, files?.folder);
   const volumes = { ...files?.model.volumes };
   const mounts = project.model.services[key]?.volumes ?? [];
-  const paths = await askForPaths(context, stack, project);
+  const paths = await queryNodePaths(context, stack, project);
   for (const { type, source } of mounts) {
     if (type !== "volume" || !source || Object.hasOwn(volumes, source)) continue;
     const own = `${stack}_${source}`;
@@ -70,12 +70,13 @@ export async function withMounts(
     },
   } as StackServiceSpec;
   const values = new Values(stack);
-  usePlaces(added, places, values);
+  applyResolvedPaths(added, places, values);
   await sendValues(context, values, 0);
 
   const { Mounts = [], SentFiles = [] } = added.TaskTemplate.ContainerSpec;
   const targets = [...Mounts, ...SentFiles].map(({ Target }) => trimTrailingSlash(Target));
-  const isNotReplaced = ({ Target }: { Target?: string | null }) => !targets.includes(trimTrailingSlash(Target ?? ""));
+  const isNotReplaced = ({ Target }: { Target?: string | null }) =>
+    !targets.includes(trimTrailingSlash(Target ?? ""));
   const sent = [...(container.SentFiles ?? []).filter(isNotReplaced), ...SentFiles];
   return {
     ...spec,
@@ -100,7 +101,7 @@ const READ_ONLY_NOTE =
 const trimTrailingSlash = (target: string): string => target.replace(/(?<=.)\/$/, "");
 
 /** Parses `-v` values into a model with one service. Relative paths are resolved against the working directory. */
-function parseMounts(key: string, given: string[], folder = process.cwd()): Mounting {
+function parseMounts(key: string, given: string[], folder = process.cwd()): StackMounts {
   const localPaths = new Map<string, string>();
   const home = process.env.HOME ?? process.env.USERPROFILE;
   const scope = new Scope(new Problems(), { folder: process.cwd(), home, localPaths });
@@ -117,7 +118,12 @@ function parseMounts(key: string, given: string[], folder = process.cwd()): Moun
 }
 
 /** Locates each bind mount. Existing data is mounted unchanged. No volume is created, because no stack would track it. */
-function placesOf(stack: string, project: Mounting, key: string, cluster: ClusterPaths): Map<string, Place> {
+function placesOf(
+  stack: string,
+  project: StackMounts,
+  key: string,
+  cluster: ClusterPaths,
+): Map<string, ResolvedPath> {
   const isOnNode = (path: string) => cluster.Nodes.some(({ Paths }) => Paths?.includes(path));
   const volumes = (project.model.services[key]?.volumes ?? []).map((mount) => {
     const { type, source = "" } = mount;
@@ -126,7 +132,11 @@ function placesOf(stack: string, project: Mounting, key: string, cluster: Cluste
     // A read-only path is uploaded as a copy, unless the stack already stores it as data.
     return { ...mount, read_only: true };
   });
-  const places = placePaths(stack, { ...project, model: { services: { [key]: { volumes } } } }, cluster);
+  const places = resolveBindPaths(
+    stack,
+    { ...project, model: { services: { [key]: { volumes } } } },
+    cluster,
+  );
   for (const [path, place] of places) {
     const { Volume } = place.record;
     if (!Volume) continue;

@@ -8,7 +8,7 @@ import { withoutDigest } from "@creel/shared/image-reference";
 import { factsIn } from "@creel/shared/service-facts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
-import { keepAsText } from "../../compose/convert/text.ts";
+import { escapeUnlessTemplate } from "../../compose/convert/text.ts";
 import { withDependencies } from "../../compose/dependencies.ts";
 import { withIds } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
@@ -20,12 +20,12 @@ import { type FileOptions, projectOf, targetOf } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
-import type { Prepared } from "./prepared.ts";
+import type { PreparedDeployment } from "./prepared.ts";
 import { openPreview, previewBody } from "./preview.ts";
-import { announce, describeCluster, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
+import { confirmSummary, describeCluster, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
 import { resolveImages } from "./up/build.ts";
 import { convert } from "./up/convert.ts";
-import { askForPaths, inspectServices } from "./up/inspect.ts";
+import { inspectServices, queryNodePaths } from "./up/inspect.ts";
 import { sendValues } from "./up/values.ts";
 
 /** The options that choose the spec. */
@@ -77,7 +77,7 @@ function warnOfVariables({ warn }: Context, { Name, TaskTemplate }: ServiceSpec,
     ([name, value]) =>
       value !== null &&
       placeholdersIn(value).length === 0 &&
-      !TaskTemplate.ContainerSpec.Env?.includes(keepAsText(`${name}=${value}`)),
+      !TaskTemplate.ContainerSpec.Env?.includes(escapeUnlessTemplate(`${name}=${value}`)),
   );
   if (differing.length > 0)
     warn(
@@ -93,7 +93,7 @@ async function specOfFiles(
   o: RunSpecOptions,
 ): Promise<ServiceSpec> {
   const files = await loadWithEnv(context, o, { services: [key] });
-  const paths = await askForPaths(context, stack, files);
+  const paths = await queryNodePaths(context, stack, files);
   const missing = [...(o.deps === false ? [] : withDependencies([key], files.model.services))].filter(
     (each) => each !== key && !existing.includes(clusterName(stack, each)),
   );
@@ -120,7 +120,7 @@ async function deployMissing(
   context: Context,
   stack: string,
   own: string,
-  prepared: Prepared,
+  prepared: PreparedDeployment,
   source: StackSource,
 ): Promise<void> {
   const { body, objects, values } = prepared;
@@ -143,7 +143,7 @@ async function deployMissing(
     missing.Services.some((each) => each.Spec === Spec),
   );
   const summary = summaryOf(stack, { ...prepared, services, body: { ...body, Partial: true } }, source, []);
-  await announce(context, headingOf(stack, await describeCluster(context.client), source), summary, {});
+  await confirmSummary(context, headingOf(stack, await describeCluster(context.client), source), summary, {});
   const { Deployment, Warnings } = await context.client.call("POST /creel/stacks/:name/deploy", {
     params: { name: stack },
     body: {

@@ -8,13 +8,13 @@ import { labelsFor } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { keepAsText } from "../../compose/convert/text.ts";
+import { escapeUnlessTemplate } from "../../compose/convert/text.ts";
 import { parseEnvFile } from "../../compose/env-file.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { type Polling, polled } from "../../live/follow.ts";
+import { type PollOptions, polled } from "../../live/follow.ts";
 import { readTextFile } from "../../options/files.ts";
 import { environment } from "../../options/key-values.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
@@ -116,9 +116,9 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
   let staysRunning = false;
   try {
     process.once("SIGINT", stop);
-    const task = await waitForTask(context, ID, ["starting", ...TERMINAL_STATES], { signal: interrupt.signal }).finally(
-      () => process.off("SIGINT", stop),
-    );
+    const task = await waitForTask(context, ID, ["starting", ...TERMINAL_STATES], {
+      signal: interrupt.signal,
+    }).finally(() => process.off("SIGINT", stop));
     if (task.Status.State !== "starting")
       exitForFailure(context, new Error(task.Status.Err ?? task.Status.Message));
     if (o.detach) {
@@ -127,7 +127,9 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
         .ofTask(task.ID)
         .call("POST /containers/:id/start", { params })
         .catch((error: unknown) => exitForFailure(context, error));
-      await waitForTask(context, ID, ["running", ...TERMINAL_STATES], { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
+      await waitForTask(context, ID, ["running", ...TERMINAL_STATES], {
+        signal: AbortSignal.timeout(STATUS_TIMEOUT_MS),
+      });
       staysRunning = true;
       return context.print(spec.Name);
     }
@@ -196,7 +198,7 @@ function oneOffSpec(
         Hostname: "",
         Command,
         Args: words.length > 0 || o.entrypoint !== undefined ? words : container.Args,
-        Env: [...(container.Env ?? []), ...(environment(o.env) ?? []).map(keepAsText)],
+        Env: [...(container.Env ?? []), ...(environment(o.env) ?? []).map(escapeUnlessTemplate)],
         User: o.user ?? container.User,
         Dir: o.workdir ?? container.Dir,
         TTY: !o.detach && hasTerminal(o),
@@ -225,7 +227,8 @@ async function waitForExit(context: Context, service: string, output: Promise<vo
   const seen = waitForTask(context, service, TERMINAL_STATES, polling).catch(() => undefined);
   await output.finally(() => reading.abort());
   return (
-    (await seen) ?? (await waitForTask(context, service, TERMINAL_STATES, { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) }))
+    (await seen) ??
+    (await waitForTask(context, service, TERMINAL_STATES, { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) }))
   );
 }
 
@@ -233,10 +236,11 @@ async function waitForTask(
   { client }: Context,
   service: string,
   states: string[],
-  polling: Polling,
+  polling: PollOptions,
 ): Promise<Task> {
   const start = Date.now();
-  const fetchTasks = () => client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
+  const fetchTasks = () =>
+    client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
   for await (const tasks of polled(fetchTasks, { everyMs: POLL_MS, ...polling })) {
     const task = tasks.find(({ Status }) => states.includes(Status.State));
     if (task) return task;

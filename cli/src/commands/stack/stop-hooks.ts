@@ -7,7 +7,11 @@ import { stackFilter } from "./objects.ts";
 const EVENTS_TIMEOUT_MS = 10_000;
 
 /** The IDs of the stack's running tasks that have a `pre_stop` hook, optionally limited to `serviceIds`. */
-export async function tasksWithHooks({ client }: Context, stack: string, serviceIds?: string[]): Promise<string[]> {
+export async function tasksWithHooks(
+  { client }: Context,
+  stack: string,
+  serviceIds?: string[],
+): Promise<string[]> {
   const tasks = await client.call("GET /tasks", { query: stackFilter(stack) });
   return tasks
     .filter(({ ServiceID }) => serviceIds?.includes(ServiceID) ?? true)

@@ -17,7 +17,7 @@ import { addressOf } from "../../rest/address.ts";
 import type { Client } from "../../rest/client.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { confirm } from "../prune.ts";
-import type { Prepared } from "./prepared.ts";
+import type { PreparedDeployment } from "./prepared.ts";
 
 /** Effects of a deployment that the user may not expect. */
 export interface Summary {
@@ -74,7 +74,7 @@ export async function describeCluster(client: Client): Promise<string> {
  * Returns a warning if the stack may have been last deployed from another project. Checkouts of one repository count as one
  * project.
  */
-export function otherProject(
+export function projectMismatchWarning(
   stack: string,
   last: StackSource | undefined,
   own: StackSource,
@@ -92,7 +92,7 @@ export function otherProject(
  */
 export function summaryOf(
   stack: string,
-  prepared: Prepared,
+  prepared: PreparedDeployment,
   source: StackSource,
   removed: string[],
   warnings: string[] = [],
@@ -106,7 +106,7 @@ export function summaryOf(
   const isUnrelated =
     !last && !prepared.body.Partial && current.length > 0 && untouched.length === current.length;
   const Differences = [
-    otherProject(stack, last, source),
+    projectMismatchWarning(stack, last, source),
     isUnrelated &&
       `stack ${stack} has none of these services, but ${current.map(({ Name }) => Name).join(", ")}: if this is another project, give it its own stack with --project NAME`,
     last &&
@@ -117,7 +117,11 @@ export function summaryOf(
   const Ports = openedPorts(current, desired);
   const Data = [
     ...prepared.places.flatMap(({ notices }) => notices),
-    ...unmountedData(current, [...desired, ...untouched.filter(({ Name }) => !removed.includes(Name))], prepared),
+    ...unmountedData(
+      current,
+      [...desired, ...untouched.filter(({ Name }) => !removed.includes(Name))],
+      prepared,
+    ),
   ];
   const isHardToUndo =
     Data.some(({ Kind }) => Kind !== "not sent") || (current.length > 0 && Ports.length > 0);
@@ -139,7 +143,7 @@ export function openedPorts(current: Spec[], desired: Spec[]): string[] {
 }
 
 /** Finds the volumes and data directories that are in use now, but that no service will mount after the deployment. */
-function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepared): DataNotice[] {
+function unmountedData(current: Spec[], after: Spec[], { memory, places }: PreparedDeployment): DataNotice[] {
   const mountsOf = ({ TaskTemplate }: Spec) => TaskTemplate.ContainerSpec.Mounts ?? [];
   const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
   const isMounted = (source: string) =>
@@ -164,7 +168,7 @@ function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepa
 
 /** The fields that a deployment adds to its stack's record. */
 export function recordOf(
-  { places }: Prepared,
+  { places }: PreparedDeployment,
   Source: StackSource,
   ResetEnvironment?: boolean,
 ): DeployBody["Record"] {
@@ -187,7 +191,7 @@ export function summaryLines({ Differences, Ports, Data }: Summary): string[] {
  * Prints the summary and asks for confirmation if needed. `heading` is set if it was suppressed earlier; the summary is then
  * also suppressed, unless it needs confirmation or concerns data.
  */
-export async function announce(
+export async function confirmSummary(
   { warn }: Context,
   heading: string | undefined,
   summary: Summary,
@@ -195,10 +199,10 @@ export async function announce(
 ): Promise<void> {
   if (heading !== undefined && !summary.NeedsConsent && summary.Data.length === 0) return;
   for (const line of [...(heading === undefined ? [] : [heading]), ...summaryLines(summary)]) warn(line);
-  if (summary.NeedsConsent && !yes) await askOnTerminal("Nothing has changed yet.");
+  if (summary.NeedsConsent && !yes) await confirmOnTerminal("Nothing has changed yet.");
 }
 
 /** Asks for confirmation and exits with code 1 if the user declines. Does nothing without a terminal. */
-export async function askOnTerminal(question: string): Promise<void> {
+export async function confirmOnTerminal(question: string): Promise<void> {
   if (process.stdin.isTTY && process.stderr.isTTY && !(await confirm(question, "--yes"))) throw new Exit(1);
 }

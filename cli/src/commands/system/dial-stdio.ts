@@ -19,7 +19,8 @@ export function dialStdio(command: Command, bind: Bind): void {
 async function relay({ globalOptions: global }: Context): Promise<void> {
   const { stdin, stdout } = process;
   // Over SSH, connect to this machine's daemon regardless of the login user's current context.
-  const usesLocalDaemon = process.env.SSH_CONNECTION && global.host === undefined && global.context === undefined;
+  const usesLocalDaemon =
+    process.env.SSH_CONNECTION && global.host === undefined && global.context === undefined;
   const host = resolveHost(usesLocalDaemon ? { ...global, context: DEFAULT } : global);
   try {
     if (await readGreeting()) return await serveTunnel(stdin, stdout, () => dial(host));

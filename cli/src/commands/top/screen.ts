@@ -20,10 +20,9 @@ export function screenLines(model: Model, width: number, height: number): string
   const head = headLines(model, width);
   if (!Number.isFinite(height)) return [...head, ...tableLines(model, width, height)];
   const availableLines = Math.max(0, height - head.length - 1);
-  const body = (model.pane ? paneLines(model.pane, width, availableLines) : tableLines(model, width, availableLines)).slice(
-    0,
-    availableLines,
-  );
+  const body = (
+    model.pane ? paneLines(model.pane, width, availableLines) : tableLines(model, width, availableLines)
+  ).slice(0, availableLines);
   const blank = Array<string>(availableLines - body.length).fill("");
   return [...head, ...body, ...blank, footLine(model, width)].slice(0, height);
 }

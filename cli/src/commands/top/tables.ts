@@ -26,7 +26,15 @@ export const HEADINGS: Record<Kind, [name: string, ...details: [string, string]]
   task: ["TASK", "NODE", "RESTARTS"],
 };
 
-const HEALTHY_STATES = new Set(["ready", "running", "completed", "complete", "stopped", "asleep", "scheduled"]);
+const HEALTHY_STATES = new Set([
+  "ready",
+  "running",
+  "completed",
+  "complete",
+  "stopped",
+  "asleep",
+  "scheduled",
+]);
 const FAILING_STATES = new Set(["down", "failed", "rejected", "unhealthy", "degraded"]);
 
 function severityOf(state: string): number {
@@ -90,7 +98,9 @@ const collator = new Intl.Collator("en", { numeric: true });
 
 export function sortRows(rows: Row[], key: SortKey): Row[] {
   const value: (row: Row) => number = SORTS[key][1];
-  return rows.sort((a, b) => value(b) - value(a) || collator.compare(a.name, b.name) || (a.id < b.id ? -1 : 1));
+  return rows.sort(
+    (a, b) => value(b) - value(a) || collator.compare(a.name, b.name) || (a.id < b.id ? -1 : 1),
+  );
 }
 
 export const USAGE_HEADINGS = ["CPU", "MEMORY", "NET/s", "DISK/s"];

@@ -9,7 +9,7 @@ const MAX_ADDRESSES = 10;
  * The manager addresses for a user's context when the managers are on a private network: their public SSH addresses first, then
  * the advertised ones. Undefined if no such public address exists.
  */
-export async function outsideAddresses(client: Client): Promise<string[] | undefined> {
+export async function externalManagerAddresses(client: Client): Promise<string[] | undefined> {
   if (!client.host.ssh) return undefined;
   const [external, advertised]: [string[], string[]] = [[], []];
   for (const node of await client.call("GET /nodes")) {

@@ -106,7 +106,10 @@ function describe({ Name, Role, Stacks, Grants: granted, ExpiresAt }: User): str
     ["Role", [`${Role}: ${ROLE_RIGHTS[Role]}`]],
     ["Expires", [ExpiresAt.slice(0, 10)]],
     ["Stacks", Stacks],
-    ["Own images", ownImages.length > 0 ? [...ownImages, "and other unused names that start with a stack name"] : []],
+    [
+      "Own images",
+      ownImages.length > 0 ? [...ownImages, "and other unused names that start with a stack name"] : [],
+    ],
     ...Object.entries<string[]>({ ...granted }),
   ];
   return rows

@@ -13,7 +13,7 @@ import { fileErrorText } from "../../error.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { ago, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
-import { outsideAddresses } from "./addresses.ts";
+import { externalManagerAddresses } from "./addresses.ts";
 import { type GrantOptions, grantOptions, grantsOf } from "./grants.ts";
 
 interface AddOptions extends GrantOptions {
@@ -71,7 +71,7 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
       Grants: grantsOf(o),
       PublicKey: publicKey,
       LifetimeSeconds: o.expires,
-      Addresses: o.address ?? (await outsideAddresses(client)),
+      Addresses: o.address ?? (await externalManagerAddresses(client)),
       Replace: o.replace,
     },
   });

@@ -37,7 +37,11 @@ async function copy(
   const volume = remote.container;
   if (volume === undefined || (from.container !== undefined && to.container !== undefined))
     throw invalid("specify one local path and one VOLUME:PATH");
-  const { NodeID, Activity, Sent = UPLOAD_VOLUME_NAME.test(volume) } = await findVolume(context, volume, o.node);
+  const {
+    NodeID,
+    Activity,
+    Sent = UPLOAD_VOLUME_NAME.test(volume),
+  } = await findVolume(context, volume, o.node);
   if (remote === to && Activity !== "")
     throw invalid(`volume ${volume} is busy (${Activity}): try again when that has finished`);
   const root = Sent ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
@@ -47,15 +51,16 @@ async function copy(
   // The volume's root has no name, so a directory's contents are copied. The root can also be a single file.
   const isFolder = isRoot && (await statInContainer(volumeContext.client, { container, path: root })).folder;
   const inside = { container, path: root + (isRoot ? (isFolder ? "/." : "") : remote.path) };
-  const copied = await (remote === to ? copyIn(volumeContext, from, inside, o) : copyOut(volumeContext, inside, to, o)).catch(
-    (error: Error) => {
-      error.message = error.message
-        .replaceAll(`container ${container}`, `volume ${volume}`)
-        .replaceAll(`${container}:`, `${volume}:`)
-        .replaceAll(`${root}/`, "/");
-      throw error;
-    },
-  );
+  const copied = await (remote === to
+    ? copyIn(volumeContext, from, inside, o)
+    : copyOut(volumeContext, inside, to, o)
+  ).catch((error: Error) => {
+    error.message = error.message
+      .replaceAll(`container ${container}`, `volume ${volume}`)
+      .replaceAll(`${container}:`, `${volume}:`)
+      .replaceAll(`${root}/`, "/");
+    throw error;
+  });
   if (copied !== undefined && !o.quiet) context.warn(`Successfully copied ${humanSize(copied)} to ${target}`);
 }
 

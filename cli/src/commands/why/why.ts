@@ -20,7 +20,10 @@ export const task = (command: Command, bind: Bind) =>
 export const node = (command: Command, bind: Bind) =>
   defineWhyCommand(command, bind, "node", ["creel why node node2", "creel why node self"]);
 export const route = (command: Command, bind: Bind) =>
-  defineWhyCommand(command, bind, "route", ["creel why route shop.example", "creel why route --json shop.example"]);
+  defineWhyCommand(command, bind, "route", [
+    "creel why route shop.example",
+    "creel why route --json shop.example",
+  ]);
 export const endpoint = (command: Command, bind: Bind) =>
   defineWhyCommand(command, bind, "endpoint", ["creel why endpoint web", "creel why endpoint 10.0.1.5"]);
 

@@ -5,7 +5,7 @@ import { networkName } from "./names.ts";
 import type { StackServiceSpec, StackSpecs } from "./specs.ts";
 
 /** Makes `ipv4_address` or `ipv6_address` the service's virtual IP, and reserves it in the spec of the stack's network. */
-export function useFixedAddresses(
+export function applyFixedAddresses(
   spec: StackServiceSpec,
   key: string,
   model: Model,

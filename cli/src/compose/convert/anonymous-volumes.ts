@@ -1,7 +1,7 @@
 // Gives anonymous volumes a stable name per replica, so that a replacement task inherits its predecessor's data.
 
 import { posix } from "node:path";
-import { ANONYMOUS_LABEL, NOT_HANDED_ON } from "@creel/shared/volume-mounts";
+import { ANONYMOUS_LABEL, EPHEMERAL_PATH } from "@creel/shared/volume-mounts";
 import { policyOfSpec } from "../../policy.ts";
 import { type DeployedMount, volumeName } from "../paths/known.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
@@ -14,7 +14,7 @@ export function sharedVolumeKey(service: string, target: string): string {
 }
 
 /** The name of the first replica's volume, if an earlier deployment named the anonymous volume at `target`. */
-export function handedOnVolume(deployed: DeployedMount[], target: string): string | undefined {
+export function deployedAnonymousVolume(deployed: DeployedMount[], target: string): string | undefined {
   const mount = deployed.find(
     ({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === posix.resolve(target),
   );
@@ -25,7 +25,7 @@ export function handedOnVolume(deployed: DeployedMount[], target: string): strin
  * Names the anonymous volumes of a service and its image. `imageVolumes` are the image's VOLUME paths; if they are unknown
  * (undefined), the deployed anonymous volumes are retained. `deployed` are the service's current mounts.
  */
-export function handOnVolumes(
+export function nameAnonymousVolumes(
   spec: StackServiceSpec,
   { stack, key }: { stack: string; key: string },
   imageVolumes: string[] | undefined,
@@ -37,12 +37,12 @@ export function handOnVolumes(
   const targets = [...mounts, ...(container.SentFiles ?? [])].map(({ Target }) => posix.resolve(Target));
   const earlier = deployed.flatMap(({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? []);
   const added = [...new Set((imageVolumes ?? earlier).map((path) => posix.resolve("/", path)))]
-    .filter((path) => !targets.includes(path) && !NOT_HANDED_ON.test(path))
+    .filter((path) => !targets.includes(path) && !EPHEMERAL_PATH.test(path))
     .sort()
     .map((Target): MountSpec => ({ Type: "volume", Target }));
   const named = [...mounts, ...added].map((mount) => {
     const Target = posix.resolve(mount.Target);
-    if (mount.Type !== "volume" || mount.Source || NOT_HANDED_ON.test(Target)) return mount;
+    if (mount.Type !== "volume" || mount.Source || EPHEMERAL_PATH.test(Target)) return mount;
     const isSameVolume = ({ Source, VolumeOptions }: DeployedMount) =>
       VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === Target ||
       Source === `${stack}_${sharedVolumeKey(key, mount.Target)}`;

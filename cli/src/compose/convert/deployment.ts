@@ -7,15 +7,15 @@ import { policyOfService } from "../../policy.ts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Service } from "../model.ts";
-import type { Place } from "../paths/places.ts";
+import type { ResolvedPath } from "../paths/places.ts";
 import { originOf } from "../problems.ts";
-import { useFixedAddresses } from "./addresses.ts";
+import { applyFixedAddresses } from "./addresses.ts";
 import { applyComposeOnlyKeys } from "./compose-only.ts";
 import { reservedDevices } from "./devices.ts";
-import { useInterfaces } from "./interfaces.ts";
-import { CONDITIONS, roleOf, useJobMode } from "./jobs.ts";
+import { applyInterfaceOptions } from "./interfaces.ts";
+import { applyJobMode, CONDITIONS, roleOf } from "./jobs.ts";
 import { clusterName } from "./names.ts";
-import { usePlaces, type Values } from "./places.ts";
+import { applyResolvedPaths, type Values } from "./places.ts";
 import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
 
 /** A service of a deployment, with its key in the compose file. */
@@ -29,7 +29,7 @@ export function deployedServices(
   specs: StackSpecs,
   { model, positions, ignored }: LoadedStack,
   keys: string[],
-  places: ReadonlyMap<string, Place>,
+  places: ReadonlyMap<string, ResolvedPath>,
   values: Values,
   foreign: ReadonlyMap<string, string> = new Map(),
   nameVolumes: (spec: StackServiceSpec, key: string) => void = () => {},
@@ -37,13 +37,13 @@ export function deployedServices(
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
     applyComposeOnlyKeys(Spec, key, model, specs.name, foreign);
-    useInterfaces(Spec, key, model, specs.name);
-    useFixedAddresses(Spec, key, model, specs);
+    applyInterfaceOptions(Spec, key, model, specs.name);
+    applyFixedAddresses(Spec, key, model, specs);
     const service = model.services[key]!;
     const role = roleOf(key, model);
     const isJob = role.kind === "job";
-    if (isJob) useJobMode(Spec, key, model);
-    usePlaces(Spec, places, values);
+    if (isJob) applyJobMode(Spec, key, model);
+    applyResolvedPaths(Spec, places, values);
     nameVolumes(Spec, key);
     if (!isJob && mayOverlap(Spec, service, role)) {
       Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };

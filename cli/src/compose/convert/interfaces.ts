@@ -6,7 +6,12 @@ import { networkName } from "./names.ts";
 import type { StackServiceSpec } from "./specs.ts";
 
 /** Adds the names and addresses of the interfaces to the spec of the service `key`. */
-export function useInterfaces(spec: StackServiceSpec, key: string, model: Model, stack: string): void {
+export function applyInterfaceOptions(
+  spec: StackServiceSpec,
+  key: string,
+  model: Model,
+  stack: string,
+): void {
   const service = model.services[key]!;
   const uses = Object.entries(service.networks ?? {});
   if (uses.length === 0) uses.push(["default", {}]);

@@ -32,7 +32,7 @@ export function roleOf(key: string, { services }: Model): Role {
 }
 
 /** Converts the spec to a job, unless the compose file already sets a job mode. */
-export function useJobMode(spec: StackServiceSpec, key: string, model: Model): void {
+export function applyJobMode(spec: StackServiceSpec, key: string, model: Model): void {
   const { deploy, scale } = model.services[key] ?? {};
   if (deploy?.mode?.endsWith("-job")) return;
   const count = deploy?.replicas ?? scale ?? 1;

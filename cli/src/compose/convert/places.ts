@@ -5,7 +5,7 @@ import { isSystemPath } from "@creel/shared/data-files";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { chunksOf } from "../paths/chunks.ts";
 import { pathWithin } from "../paths/local.ts";
-import type { Place } from "../paths/places.ts";
+import type { ResolvedPath } from "../paths/places.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 
 /** The content-addressed blobs (secrets, configs, file chunks) that are uploaded with a deployment, by id. */
@@ -31,7 +31,11 @@ export class Values extends Map<string, Buffer> {
 }
 
 /** Rewrites a service's bind mounts to their resolved sources: node paths with constraints, volumes, or uploaded files. */
-export function usePlaces(spec: StackServiceSpec, resolvedPaths: ReadonlyMap<string, Place>, values: Values): void {
+export function applyResolvedPaths(
+  spec: StackServiceSpec,
+  resolvedPaths: ReadonlyMap<string, ResolvedPath>,
+  values: Values,
+): void {
   const { ContainerSpec: container, Placement: placement = {} } = spec.TaskTemplate;
   if (!container.Mounts) return;
   const all = withNestedMounts(container.Mounts, resolvedPaths);
@@ -68,14 +72,20 @@ export function usePlaces(spec: StackServiceSpec, resolvedPaths: ReadonlyMap<str
   if (sent.length > 0) container.SentFiles = sent;
 }
 
-function resolvedPathOf({ Type, Source = "" }: MountSpec, resolvedPaths: ReadonlyMap<string, Place>): Place | undefined {
+function resolvedPathOf(
+  { Type, Source = "" }: MountSpec,
+  resolvedPaths: ReadonlyMap<string, ResolvedPath>,
+): ResolvedPath | undefined {
   return Type === "bind" ? resolvedPaths.get(Source) : undefined;
 }
 
 /**
  * Adds mounts for data paths that are nested in a mounted directory but stored separately, so that the service still sees them.
  */
-function withNestedMounts(mounts: MountSpec[], resolvedPaths: ReadonlyMap<string, Place>): MountSpec[] {
+function withNestedMounts(
+  mounts: MountSpec[],
+  resolvedPaths: ReadonlyMap<string, ResolvedPath>,
+): MountSpec[] {
   const all = mounts.map((mount) =>
     (resolvedPathOf(mount, resolvedPaths)?.kind ?? "nodes") === "nodes"
       ? mount
@@ -88,7 +98,8 @@ function withNestedMounts(mounts: MountSpec[], resolvedPaths: ReadonlyMap<string
       const subpath = pathWithin(outer.Source ?? "", path);
       const isStoredSeparately = root === record.Path && record.Kind !== "configuration";
       if (!subpath || !isStoredSeparately || shown.startsWith("/") !== folder.shown.startsWith("/")) continue;
-      const isAlreadyVisible = folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, subpath);
+      const isAlreadyVisible =
+        folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, subpath);
       const Target = posix.join(outer.Target, subpath);
       if (!isAlreadyVisible && !all.some((other) => posix.resolve(other.Target) === Target))
         all.push({ ...outer, Source: path, Target });

@@ -6,7 +6,7 @@ import type { Model, PreStartHook } from "../model.ts";
 import type { DeployedService } from "./deployment.ts";
 import { clusterName } from "./names.ts";
 import { IMAGE, NAMESPACE, type StackServiceSpec } from "./specs.ts";
-import { keepAsText } from "./text.ts";
+import { escapeUnlessTemplate } from "./text.ts";
 
 /** `ownImage` is set if the hook overrides the service's image. */
 export type PreStartJob = DeployedService & { ownImage: string | undefined };
@@ -31,7 +31,9 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
   const { NoNetwork, NetworkOf, Links, ApiSocket } = container.RunOptions ?? {};
   const stackLabels = Object.entries(service.Labels).filter(([name]) => [NAMESPACE, IMAGE].includes(name));
   const hookVariables = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
-  const inherited = container.Env?.filter((line) => !hookVariables.some(([name]) => line.split("=")[0] === name));
+  const inherited = container.Env?.filter(
+    (line) => !hookVariables.some(([name]) => line.split("=")[0] === name),
+  );
   const isPerNode = "Global" in service.Mode || "GlobalJob" in service.Mode;
   return {
     Name,
@@ -47,7 +49,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
         ...{ Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig },
         Labels: { [NAMESPACE]: service.Labels[NAMESPACE] ?? "" },
         Args: hook.command,
-        Env: [...(inherited ?? []), ...hookVariables.map((pair) => keepAsText(pair.join("=")))],
+        Env: [...(inherited ?? []), ...hookVariables.map((pair) => escapeUnlessTemplate(pair.join("=")))],
         User: hook.user ?? (hook.image ? undefined : container.User),
         Dir: hook.working_dir ?? container.Dir,
         Privileged: hook.privileged,

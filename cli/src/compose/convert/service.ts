@@ -9,7 +9,7 @@ import { reservedDevices } from "./devices.ts";
 import { mountsOf } from "./mounts.ts";
 import { clusterName, imageName, networkName, type StackNames } from "./names.ts";
 import { type FileReference, IMAGE, type StackServiceSpec } from "./specs.ts";
-import { keepAsText } from "./text.ts";
+import { escapeUnlessTemplate } from "./text.ts";
 
 /** In microseconds. */
 const DEFAULT_CPU_PERIOD = 100_000;
@@ -85,7 +85,7 @@ function containerSpec(
     Env:
       service.environment &&
       Object.entries(service.environment)
-        .map(([name, value]) => keepAsText(value === null ? name : `${name}=${value}`))
+        .map(([name, value]) => escapeUnlessTemplate(value === null ? name : `${name}=${value}`))
         .sort(),
     Labels: names.labels(service.labels),
     Dir: service.working_dir,
@@ -185,7 +185,9 @@ function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_lim
     memory: mem_limit === "-1" ? undefined : mem_limit,
     pids: pids_limit === -1 ? MAX_PIDS : pids_limit || undefined,
   });
-  return Object.keys(composeLimits).length > 0 ? { ...composeLimits, ...deploy?.resources?.limits } : deploy?.resources?.limits;
+  return Object.keys(composeLimits).length > 0
+    ? { ...composeLimits, ...deploy?.resources?.limits }
+    : deploy?.resources?.limits;
 }
 
 function resourcesOf(service: Service): object | undefined {

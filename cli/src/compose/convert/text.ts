@@ -8,7 +8,7 @@ const SAMPLE_CONTEXT = {
 } as TemplateContext;
 
 /** Escapes `{{` in a value unless it is a valid task template, so that nodes treat it as literal text. */
-export function keepAsText(value: string): string {
+export function escapeUnlessTemplate(value: string): string {
   try {
     expandTemplate(value, SAMPLE_CONTEXT, "");
     return value;

@@ -5,26 +5,26 @@ import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { trackedFiles } from "./git.ts";
-import { type Holders, holdersOf } from "./holders.ts";
+import { type DataNodes, findDataNodes } from "./holders.ts";
 import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
-import type { MountedPath, Mounting } from "./mounted.ts";
+import type { MountedPath, StackMounts } from "./mounted.ts";
 
 /** The kind and location that were chosen for a path. */
-export interface Decision {
+export interface PathDecision {
   mounted: MountedPath;
   record: RecordedPath;
   /** The cluster has no data for this path yet. */
   isNew: boolean;
   /** The enclosing data directory whose storage this path shares. */
-  outer?: Decision;
+  outer?: PathDecision;
   /** A warning, if it is uncertain which node has the data. */
   doubt?: string | undefined;
 }
 
-export interface Facts {
+export interface PathDecisionContext {
   name: string;
-  stack: Mounting;
+  stack: StackMounts;
   cluster: ClusterPaths;
   known: KnownData;
   /** The `--reset-path` paths, in `shown` form. Their recorded location is ignored. */
@@ -32,7 +32,11 @@ export interface Facts {
 }
 
 /** Classifies a path. `earlier` must include its ancestors. Returns undefined if the path is not mounted and has no data. */
-export function decide(context: Facts, mounted: MountedPath, earlier: Decision[]): Decision | undefined {
+export function decidePath(
+  context: PathDecisionContext,
+  mounted: MountedPath,
+  earlier: PathDecision[],
+): PathDecision | undefined {
   const isReset = context.reset.includes(mounted.shown);
   const known = isReset ? undefined : context.known.find(mounted);
   const outer = earlier.findLast(
@@ -44,7 +48,12 @@ export function decide(context: Facts, mounted: MountedPath, earlier: Decision[]
   const root = outer?.outer ?? outer;
   if (known && !isFileInPlaceOfFolder(mounted, known)) {
     const isPart = known.Volume && known.Volume === root?.record.Volume;
-    return { mounted, record: withDeclaredKind(mounted, known), isNew: false, ...(isPart && { outer: root }) };
+    return {
+      mounted,
+      record: withDeclaredKind(mounted, known),
+      isNew: false,
+      ...(isPart && { outer: root }),
+    };
   }
   if (mounted.uses.length === 0) return undefined;
   // A path that was uploaded as configuration is not absorbed into an enclosing data directory.
@@ -70,7 +79,7 @@ export function decide(context: Facts, mounted: MountedPath, earlier: Decision[]
  * running replicas to one node. A one-off task's file is also a copy: its path is not recorded, so its volume would later be
  * mistaken for data.
  */
-function kindOf({ cluster, reset }: Facts, mounted: MountedPath): RecordedPath["Kind"] {
+function kindOf({ cluster, reset }: PathDecisionContext, mounted: MountedPath): RecordedPath["Kind"] {
   const kind = mounted.guess();
   if (kind !== "mixed" || !mounted.isLocalFile) return kind;
   const isCopy = cluster.isSentWritable?.(mounted.shown) && !reset.includes(mounted.shown);
@@ -104,7 +113,11 @@ function withDeclaredKind({ declared, shown }: MountedPath, known: RecordedPath)
 }
 
 /** The location of a path inside the storage of an enclosing data directory; undefined if it needs separate storage. */
-function locateInParent(context: Facts, outer: Decision, mounted: MountedPath): RecordedPath | undefined {
+function locateInParent(
+  context: PathDecisionContext,
+  outer: PathDecision,
+  mounted: MountedPath,
+): RecordedPath | undefined {
   const { Kind, Volume, Subpath, NodePath, NodeIDs } = outer.record;
   if (mounted.declared === "configuration") return undefined;
   if (isConfigurationFile(mounted)) {
@@ -122,7 +135,11 @@ function locateInParent(context: Facts, outer: Decision, mounted: MountedPath): 
 }
 
 /** Chooses the kind and location of a path without known data. The first matching rule wins; existing node paths come first. */
-function locateNewPath(context: Facts, mounted: MountedPath, isReset: boolean): Omit<RecordedPath, "Path"> {
+function locateNewPath(
+  context: PathDecisionContext,
+  mounted: MountedPath,
+  isReset: boolean,
+): Omit<RecordedPath, "Path"> {
   const { name, stack, cluster, known } = context;
   const { path, shown, uses, isLocal } = mounted;
   const respondingNodes = cluster.Nodes.filter(({ Paths }) => Paths);
@@ -134,17 +151,22 @@ function locateNewPath(context: Facts, mounted: MountedPath, isReset: boolean): 
     NodePath,
     NodeIDs: ids.length === cluster.Nodes.length ? [] : ids,
   });
-  const mayExist = nodesWithPath.length > 0 || respondingNodes.length < cluster.Nodes.length || cluster.Limited;
+  const mayExist =
+    nodesWithPath.length > 0 || respondingNodes.length < cluster.Nodes.length || cluster.Limited;
   const isBound = cluster.mountsOf().some(({ Type, Source }) => Type === "bind" && Source === path);
   if (isBound && mayExist && !(isReset && isLocal && nodesWithPath.length === 0))
-    return onNodes(path, [...nodesWithPath, ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID)]);
+    return onNodes(path, [
+      ...nodesWithPath,
+      ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID),
+    ]);
 
   const otherCheckoutPath = isReset ? undefined : known.ofOtherCopy(mounted);
   const hasNoFiles = !mounted.hasContent && !cluster.partsOf(shown);
   if (otherCheckoutPath && (hasNoFiles || isDataOnNodes(mounted)))
     return onNodes(otherCheckoutPath, known.recordOf(mounted)?.NodeIDs ?? []);
   const isEverywhere =
-    nodesWithPath.length === respondingNodes.length && !(isLocal && cluster.partsOf(shown) && !mounted.hasContent);
+    nodesWithPath.length === respondingNodes.length &&
+    !(isLocal && cluster.partsOf(shown) && !mounted.hasContent);
   if (isEverywhere || /\.sock$|^\/(dev|proc|sys)\//.test(path) || (cluster.Limited && !isLocal))
     return onNodes(path, nodesWithPath);
   if (nodesWithPath.length > 0 && (isDataOnNodes(mounted) || hasNoFiles)) return onNodes(path, nodesWithPath);
@@ -188,16 +210,16 @@ function isDataOnNodes(mounted: MountedPath): boolean {
  * on a reset, which is how a user moves off those nodes.
  */
 function chooseDataNodes(
-  { stack, cluster, known }: Facts,
+  { stack, cluster, known }: PathDecisionContext,
   mounted: MountedPath,
   { NodePath }: RecordedPath,
   isReset: boolean,
-): Partial<Holders> {
+): Partial<DataNodes> {
   const nodes = cluster.Nodes.filter(({ Paths }) => Paths?.includes(mounted.path));
   const isDeployed = cluster.mountsOf().some(({ Source }) => Source === mounted.path);
   const recorded = known.recordOf(mounted)?.NodeIDs ?? [];
   const wasChosen = recorded.length > 0 && nodes.some(({ ID }) => !recorded.includes(ID));
   if (isReset || NodePath !== mounted.path || (isDeployed && !wasChosen)) return {};
-  const { ids, doubt } = holdersOf(mounted, stack, nodes);
+  const { ids, doubt } = findDataNodes(mounted, stack, nodes);
   return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && { doubt }) };
 }

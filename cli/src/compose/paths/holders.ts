@@ -4,20 +4,20 @@
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { isSystemPath } from "@creel/shared/data-files";
 import { policyOfService } from "../../policy.ts";
-import type { MountedPath, Mounting } from "./mounted.ts";
+import type { MountedPath, StackMounts } from "./mounted.ts";
 
 /** The eligible nodes, and a warning (`doubt`) if the choice is ambiguous. */
-export interface Holders {
+export interface DataNodes {
   ids: string[];
   doubt?: string;
 }
 
 /** Of the `nodes` that have the path, drops those where it is empty, unless the services control their own placement. */
-export function holdersOf(
+export function findDataNodes(
   { path, shown, uses, isLocal, isWritten }: MountedPath,
-  { model }: Mounting,
+  { model }: StackMounts,
   nodes: StackPaths["Nodes"],
-): Holders {
+): DataNodes {
   const ids = nodes.map(({ ID }) => ID);
   const services = uses.map(({ service }) => model.services[service]).filter((each) => each !== undefined);
   const constraints = services.flatMap(({ deploy }) => deploy?.placement?.constraints ?? []);

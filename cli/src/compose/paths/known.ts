@@ -9,7 +9,7 @@ import { isPlaceholder, isWithin } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { pathWithin } from "./local.ts";
-import { MountedPath, type Mounting } from "./mounted.ts";
+import { MountedPath, type StackMounts } from "./mounted.ts";
 import { lastFolder } from "./moved.ts";
 
 /** A mount of a service that is deployed. */
@@ -47,13 +47,13 @@ export function volumeName(stack: string, shown: string, isSent = false): string
 
 export class KnownData {
   readonly #name: string;
-  readonly #stack: Mounting;
+  readonly #stack: StackMounts;
   readonly #cluster: ClusterPaths;
   readonly #records: RecordedPath[];
   /** The records of data by their paths on this machine, if the last deployment's compose file was in another folder. */
   readonly #moved: Map<string, RecordedPath>;
 
-  constructor(name: string, stack: Mounting, cluster: ClusterPaths) {
+  constructor(name: string, stack: StackMounts, cluster: ClusterPaths) {
     this.#name = name;
     this.#stack = stack;
     this.#cluster = cluster;

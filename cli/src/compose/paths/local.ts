@@ -22,12 +22,12 @@ import { MAX_SENT_BYTES, MAX_SENT_FILES } from "@creel/shared/stack";
 export type LocalKind = "nothing" | "file" | "empty file" | "folder" | "empty folder" | "other";
 
 /** The remaining upload quota of a stack. */
-export interface Budget {
+export interface UploadBudget {
   bytes: number;
   files: number;
 }
 
-export const newBudget = (): Budget => ({ bytes: MAX_SENT_BYTES, files: MAX_SENT_FILES });
+export const newBudget = (): UploadBudget => ({ bytes: MAX_SENT_BYTES, files: MAX_SENT_FILES });
 
 /** The type of a local path, following symlinks. */
 export function localKind(path: string): LocalKind {
@@ -101,7 +101,11 @@ export function findData(
  * Reads a file or folder, without `.git` and the paths that are skipped. The result depends only on names, contents and the modes
  * that matter, so it is the same for every copy of the project.
  */
-export function readTree(root: string, isSkipped: (name: string) => boolean, budget: Budget): TreeEntry[] {
+export function readTree(
+  root: string,
+  isSkipped: (name: string) => boolean,
+  budget: UploadBudget,
+): TreeEntry[] {
   const entries: TreeEntry[] = [];
   const remaining = { ...budget };
   walk(root, (name, path, stats) => {

@@ -10,20 +10,20 @@ export const KIND_KEY = "x-creel-kind";
 export const SEND_KEY = "x-creel-send";
 
 /** The part of a loaded stack that is needed to resolve bind mounts. */
-export interface Mounting extends Pick<LoadedStack, "folder" | "localPaths" | "positions"> {
+export interface StackMounts extends Pick<LoadedStack, "folder" | "localPaths" | "positions"> {
   model: Pick<Model, "services">;
 }
 
 /** A mount of a service, with its key in the file. */
-export interface Use {
+export interface MountUse {
   service: string;
   mount: Mount;
   key: string;
 }
 
 /** The paths that the stack's services mount, with the uses of each. */
-export function boundPaths({ model }: Mounting): Map<string, Use[]> {
-  const found = new Map<string, Use[]>();
+export function boundPaths({ model }: StackMounts): Map<string, MountUse[]> {
+  const found = new Map<string, MountUse[]>();
   for (const [service, { volumes = [] }] of Object.entries(model.services))
     for (const [i, mount] of volumes.entries())
       if (mount.type === "bind" && mount.source !== undefined && !mount.source.includes("{{"))
@@ -40,16 +40,16 @@ export class MountedPath {
   readonly path: string;
   /** The portable form, such as `./data`, which is the same on every client. Used in records and messages. */
   readonly shown: string;
-  readonly uses: Use[];
+  readonly uses: MountUse[];
   /** Whether the path is project- or home-relative. Only such paths refer to the client's files. */
   readonly isLocal: boolean;
   /** Whether the compose file writes it as an absolute path. */
   readonly isAbsolute: boolean;
   readonly isWritten: boolean;
-  readonly #stack: Mounting;
+  readonly #stack: StackMounts;
   #local: LocalKind | undefined;
 
-  constructor(stack: Mounting, path: string, uses: Use[], shown?: string) {
+  constructor(stack: StackMounts, path: string, uses: MountUse[], shown?: string) {
     const inProject = pathWithin(stack.folder, path);
     const written = stack.localPaths.get(path);
     const isInProject = inProject !== undefined && (written !== undefined || stack.folder !== "/");
@@ -121,7 +121,7 @@ export class MountedPath {
 
   /** Whether every service that mounts this path shadows the subpath `name` with another mount. */
   isCovered(name: string): boolean {
-    const covers = ({ service, mount }: Use) =>
+    const covers = ({ service, mount }: MountUse) =>
       this.#stack.model.services[service]?.volumes?.some(
         ({ target }) => posix.relative(mount.target, target) === name,
       );

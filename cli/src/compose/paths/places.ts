@@ -5,16 +5,16 @@ import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { invalid } from "@creel/shared/errors";
 import { fileErrorText } from "../../error.ts";
 import { didYouMean, Problems, positionOf } from "../problems.ts";
-import { type Decision, decide } from "./decide.ts";
+import { decidePath, type PathDecision } from "./decide.ts";
 import { type ClusterPaths, KnownData } from "./known.ts";
 import { newBudget } from "./local.ts";
-import { boundPaths, MountedPath, type Mounting, SEND_KEY } from "./mounted.ts";
-import { type DataNotice, type Sending, type SendOptions, sendingOf, WouldDestroy } from "./send.ts";
+import { boundPaths, MountedPath, SEND_KEY, type StackMounts } from "./mounted.ts";
+import { type DataNotice, type PathUpload, planUpload, type SendOptions, WouldDestroy } from "./send.ts";
 
 const CANNOT_SEND = `put it into the image, or onto the nodes; if it is data, give its mount ${SEND_KEY}: false`;
 
 /** How tasks get a bind-mounted path, or a data path nested in one. */
-export interface Place extends Sending {
+export interface ResolvedPath extends PathUpload {
   /** The portable form of the path, the same on every client. */
   shown: string;
   record: RecordedPath;
@@ -33,19 +33,19 @@ export interface Place extends Sending {
 }
 
 /** `--overwrite`, `--reset-path`, and the keys of the services to deploy (default: all). */
-export interface PlaceOptions {
+export interface ResolvePathsOptions {
   overwrite?: string[] | undefined;
   resetPath?: string[] | undefined;
   keys?: string[];
 }
 
 /** Resolves the paths, keyed by absolute local path, and reads the files to upload. Throws one error with all problems. */
-export function placePaths(
+export function resolveBindPaths(
   name: string,
-  stack: Mounting,
+  stack: StackMounts,
   cluster: ClusterPaths,
-  { keys = Object.keys(stack.model.services), ...o }: PlaceOptions = {},
-): Map<string, Place> {
+  { keys = Object.keys(stack.model.services), ...o }: ResolvePathsOptions = {},
+): Map<string, ResolvedPath> {
   const problems = new Problems();
   const isDeployed = ({ uses }: MountedPath) => uses.some(({ service }) => keys.includes(service));
   const report = ({ shown, uses }: MountedPath, error: unknown, hint = "") => {
@@ -62,10 +62,10 @@ export function placePaths(
     given.map((text) => pathNamed(text, stack, all)),
   );
 
-  const decisions: Decision[] = [];
+  const decisions: PathDecision[] = [];
   for (const each of all) {
     try {
-      const decision = decide({ name, stack, cluster, known, reset }, each, decisions);
+      const decision = decidePath({ name, stack, cluster, known, reset }, each, decisions);
       if (decision) decisions.push(decision);
     } catch (error) {
       if (isDeployed(each)) report(each, error, (error as NodeJS.ErrnoException).code ? CANNOT_SEND : "");
@@ -74,20 +74,24 @@ export function placePaths(
 
   const options: SendOptions = { cluster, budget: newBudget(), decisions, overwrite };
   const needed = neededBy(decisions, isDeployed);
-  const uploads = new Map<Decision, Sending>();
+  const uploads = new Map<PathDecision, PathUpload>();
   for (const root of decisions.filter((each) => needed.has(each) && !each.outer && !each.record.NodePath)) {
     try {
-      uploads.set(root, sendingOf(root, options));
+      uploads.set(root, planUpload(root, options));
     } catch (error) {
       const nodesWithPath = cluster.Nodes.filter(({ Paths }) => Paths?.includes(root.mounted.path));
       // If configuration cannot be uploaded, fall back to the nodes that have the path.
       if (!root.record.Volume && nodesWithPath.length > 0)
-        root.record = { ...root.record, NodePath: root.mounted.path, NodeIDs: nodesWithPath.map(({ ID }) => ID) };
+        root.record = {
+          ...root.record,
+          NodePath: root.mounted.path,
+          NodeIDs: nodesWithPath.map(({ ID }) => ID),
+        };
       else report(root.mounted, error, error instanceof WouldDestroy ? "" : CANNOT_SEND);
     }
   }
   problems.throwIfAny();
-  const isReset = ({ mounted: each, isNew }: Decision) =>
+  const isReset = ({ mounted: each, isNew }: PathDecision) =>
     reset.includes(each.shown) ||
     (isNew && (known.recordOf(each)?.Kind ?? "configuration") !== "configuration");
   return new Map(
@@ -99,7 +103,10 @@ export function placePaths(
 }
 
 /** The paths that the deployed services mount, their enclosing data directories, and data paths nested in them. */
-function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => boolean): Set<Decision> {
+function neededBy(
+  decisions: PathDecision[],
+  isDeployed: (mounted: MountedPath) => boolean,
+): Set<PathDecision> {
   const used = decisions.filter(({ mounted }) => isDeployed(mounted));
   const inner = decisions.filter(
     ({ mounted, record, outer }) =>
@@ -111,7 +118,7 @@ function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => b
 }
 
 /** Resolves an option's value to a mounted path. It may be relative to the project or to the working directory. */
-function pathNamed(text: string, { folder }: Mounting, all: MountedPath[]): string {
+function pathNamed(text: string, { folder }: StackMounts, all: MountedPath[]): string {
   const at = (path: string) => all.find((each) => each.path === path);
   const found = all.find(({ shown }) => shown === text) ?? at(resolve(folder, text)) ?? at(resolve(text));
   if (found) return found.shown;
@@ -123,10 +130,10 @@ function pathNamed(text: string, { folder }: Mounting, all: MountedPath[]): stri
 }
 
 function toResolvedPath(
-  decision: Decision,
-  uploads: Map<Decision, Sending>,
+  decision: PathDecision,
+  uploads: Map<PathDecision, PathUpload>,
   cluster: ClusterPaths,
-): Omit<Place, "isReset"> {
+): Omit<ResolvedPath, "isReset"> {
   const { mounted, record, outer } = decision;
   const base = {
     shown: mounted.shown,
@@ -137,7 +144,8 @@ function toResolvedPath(
     isCreated: outer !== undefined && !(mounted.hasContent && mounted.isLocalFile),
   };
   const upload = uploads.get(outer ?? decision);
-  if (!upload) return { ...base, kind: "nodes", files: [], ...resolveNodePath(decision, cluster, base.isCreated) };
+  if (!upload)
+    return { ...base, kind: "nodes", files: [], ...resolveNodePath(decision, cluster, base.isCreated) };
   const kind = record.Volume && !(outer ?? decision).record.Subpath ? "created" : "sent";
   const part = outer && {
     note: `is a part of ${outer.mounted.shown}, in volume ${record.Volume}`,
@@ -147,10 +155,10 @@ function toResolvedPath(
 }
 
 function resolveNodePath(
-  { mounted, record, doubt }: Decision,
+  { mounted, record, doubt }: PathDecision,
   cluster: ClusterPaths,
   isPart: boolean,
-): Pick<Place, "note" | "notices" | "constraints" | "isCreated"> {
+): Pick<ResolvedPath, "note" | "notices" | "constraints" | "isCreated"> {
   const { Nodes, Memory } = cluster;
   const ids = record.NodeIDs ?? [];
   const isSamePath = record.NodePath === mounted.path;
@@ -172,7 +180,8 @@ function resolveNodePath(
         ? `is created on ${names || "its task's node"}, and the task stays there`
         : "does not exist on any node: its tasks cannot start until it does"
       : `is mounted from ${where}${isSamePath ? "" : `, as ${record.NodePath}`}${isData && ids.length === 0 ? ", and a task is pinned to the node where it starts" : ""}`;
-  const isUnsent = !isSamePath && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
+  const isUnsent =
+    !isSamePath && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
   const notices: DataNotice[] = isUnsent
     ? [{ Kind: "not sent", Text: `${mounted.shown} ${note}: the files of this machine are not sent` }]
     : [];

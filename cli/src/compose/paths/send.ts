@@ -8,10 +8,10 @@ import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_opti
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { plural } from "../../output/format.ts";
 import { isInFixedChunks } from "./chunks.ts";
-import type { Decision } from "./decide.ts";
+import type { PathDecision } from "./decide.ts";
 import { ignoredFiles, trackedFiles } from "./git.ts";
 import type { ClusterPaths } from "./known.ts";
-import { type Budget, findData, pathWithin, readTree } from "./local.ts";
+import { findData, pathWithin, readTree, type UploadBudget } from "./local.ts";
 import { renamedFiles } from "./renames.ts";
 
 const MAX_LISTED_PATHS = 5;
@@ -24,7 +24,7 @@ export interface DataNotice {
   Text: string;
 }
 
-export interface Sending {
+export interface PathUpload {
   /** A newly encoded file tree, or the chunk ids of the deployed one. */
   files: Buffer | string[];
   /** A description for the user, printed after the path. */
@@ -37,27 +37,27 @@ export class WouldDestroy extends Error {}
 
 export interface SendOptions {
   cluster: ClusterPaths;
-  budget: Budget;
+  budget: UploadBudget;
   /** All paths of the stack. */
-  decisions: Decision[];
+  decisions: PathDecision[];
   /** The `--overwrite` paths, in `shown` form: local files may replace their files in the cluster. */
   overwrite: string[];
 }
 
 /** Plans the upload of a path that is neither a node path nor stored inside another path. */
-export function sendingOf(decision: Decision, o: SendOptions): Sending {
+export function planUpload(decision: PathDecision, o: SendOptions): PathUpload {
   return new UploadPlanner(decision, o).send();
 }
 
 class UploadPlanner {
-  readonly #decision: Decision;
+  readonly #decision: PathDecision;
   readonly #options: SendOptions;
   readonly #shown: string;
   readonly #listing: SentListing | undefined;
   readonly #deployed: string[];
   readonly #overwrites: boolean;
 
-  constructor(decision: Decision, o: SendOptions) {
+  constructor(decision: PathDecision, o: SendOptions) {
     const { mounted, record, isNew } = decision;
     this.#decision = decision;
     this.#options = o;
@@ -71,7 +71,7 @@ class UploadPlanner {
     this.#deployed = this.#listing?.Parts ?? (continues ? o.cluster.partsOf(record.Path) : undefined) ?? [];
   }
 
-  send(): Sending {
+  send(): PathUpload {
     const { Kind, Volume } = this.#decision.record;
     if (Kind === "data" && this.#overwrites)
       throw new WouldDestroy(
@@ -82,7 +82,7 @@ class UploadPlanner {
   }
 
   /** Configuration: each task gets its own copy. */
-  #planConfiguration(): Sending {
+  #planConfiguration(): PathUpload {
     const { mounted } = this.#decision;
     const hadFiles = this.#listing?.Entries.some(
       ({ Path, Digest }) => Digest !== "folder" && !isPlaceholder(Path),
@@ -100,7 +100,7 @@ class UploadPlanner {
     return { files, note: sentText(entries) + lost, notices: [] };
   }
 
-  #planData(): Sending {
+  #planData(): PathUpload {
     const { mounted, record, isNew } = this.#decision;
     const { Volume, Subpath } = record;
     const exists = this.#options.cluster.Volumes.includes(Volume ?? "");
@@ -127,7 +127,7 @@ class UploadPlanner {
   }
 
   /** A mixed path: stored in a volume, where uploaded files are synced from the client and data that tasks write is retained. */
-  #planMixed(): Sending {
+  #planMixed(): PathUpload {
     const { mounted, record } = this.#decision;
     const { Volumes } = this.#options.cluster;
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && !this.#overwrites))
@@ -165,7 +165,10 @@ class UploadPlanner {
     const { remove, left, notices } = this.#removals(gone, entries);
     if (!isFirst && found.length > 0)
       notices.push(
-        this.#notice("not sent", `has data that is not sent (creel volume cp does that): ${formatPaths(found)}`),
+        this.#notice(
+          "not sent",
+          `has data that is not sent (creel volume cp does that): ${formatPaths(found)}`,
+        ),
       );
     const note = `${sentText(entries)}, into volume ${record.Volume}, which keeps what tasks write and ties them to its node (:ro avoids that)`;
     const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
@@ -176,7 +179,9 @@ class UploadPlanner {
       .filter((path) => /^(\.env(\..*)?|secrets?|\.ssh)$/.test(path));
     const notable = [...secrets, ...found];
     if (isFirst)
-      notices.push(this.#notice("sent", note + (notable.length > 0 ? `; among them ${formatPaths(notable)}` : "")));
+      notices.push(
+        this.#notice("sent", note + (notable.length > 0 ? `; among them ${formatPaths(notable)}` : "")),
+      );
     if (this.#overwrites)
       notices.push(
         this.#notice("dropped", "loses what tasks have changed in files that you have changed too"),
@@ -219,7 +224,7 @@ class UploadPlanner {
     return { remove, left, notices: [notice] };
   }
 
-  #unchanged(): Sending {
+  #unchanged(): PathUpload {
     const { Volume } = this.#decision.record;
     const state = this.#decision.mounted.local === "nothing" ? "is not" : "is empty";
     const note = `${state} on this machine, and stays as it ${Volume ? `is in volume ${Volume}` : "was sent"}`;
@@ -235,7 +240,7 @@ class UploadPlanner {
   }
 
   /** The stack's paths within this one. */
-  #nestedPaths(): { name: string; each: Decision }[] {
+  #nestedPaths(): { name: string; each: PathDecision }[] {
     return this.#options.decisions.flatMap((each) => {
       const name = pathWithin(this.#decision.mounted.path, each.mounted.path);
       return name ? { name, each } : [];
@@ -249,7 +254,7 @@ class UploadPlanner {
     const { mounted } = this.#decision;
     const inner = this.#nestedPaths();
     const parts = inner.filter(({ each }) => each.outer === this.#decision && each.mounted.uses.length > 0);
-    const hasOwnPlace = ({ outer, record }: Decision) =>
+    const hasOwnPlace = ({ outer, record }: PathDecision) =>
       outer !== this.#decision && record.Kind !== "configuration";
     if (inner.some((other) => isWithin(other.name, name) && hasOwnPlace(other.each))) return true;
     if (parts.some((part) => isWithin(part.name, name) || isWithin(name, part.name))) return false;
@@ -259,7 +264,11 @@ class UploadPlanner {
   }
 
   #read(isSkipped: (name: string) => boolean): TreeEntry[] {
-    return readTree(this.#decision.mounted.path, (name) => name !== "" && isSkipped(name), this.#options.budget);
+    return readTree(
+      this.#decision.mounted.path,
+      (name) => name !== "" && isSkipped(name),
+      this.#options.budget,
+    );
   }
 
   #tree(tree: Partial<FileTree>): Buffer {

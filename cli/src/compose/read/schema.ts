@@ -6,7 +6,7 @@ import { variablesIn } from "../variables.ts";
 import { type Dict, type Node, type Scalar, toPlain } from "../yaml/node.ts";
 
 /** Per-file settings of a {@link Scope}. */
-export interface BasePath {
+export interface ScopeOptions {
   folder: string;
   /** The value of `~`. */
   home?: string | undefined;
@@ -23,10 +23,15 @@ export class Scope {
   readonly problems: Problems;
   /** The node's key: services.web.ports[0]. */
   readonly path: string;
-  readonly #base: BasePath;
+  readonly #base: ScopeOptions;
   /** The position of each key, for checks after reading. */
   readonly positions: Map<string, SourcePosition>;
-  constructor(problems: Problems, base: BasePath, positions = new Map<string, SourcePosition>(), path = "") {
+  constructor(
+    problems: Problems,
+    base: ScopeOptions,
+    positions = new Map<string, SourcePosition>(),
+    path = "",
+  ) {
     this.problems = problems;
     this.#base = base;
     this.positions = positions;

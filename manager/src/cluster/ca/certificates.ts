@@ -110,7 +110,12 @@ interface CertificateFields {
 }
 
 /** Signs a leaf (non-CA) certificate and returns it as PEM. */
-export function signLeaf(ca: RootKeys, leaf: CertificateFields, now: Millis, random: Random): Promise<string> {
+export function signLeaf(
+  ca: RootKeys,
+  leaf: CertificateFields,
+  now: Millis,
+  random: Random,
+): Promise<string> {
   const extensions = [
     new x509.BasicConstraintsExtension(false, undefined, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),

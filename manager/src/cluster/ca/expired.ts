@@ -29,7 +29,7 @@ export function recertifyRequest(
  * Authenticates the request, ignoring the certificate's validity period. Throws `unauthenticated` unless one of `roots` issued
  * it.
  */
-export function requester(
+export function authenticateRecertify(
   { certificate, csr, signature }: RecertifyRequest,
   roots: string,
 ): PeerIdentity & { certificate: X509Certificate } {
@@ -48,7 +48,11 @@ export function requester(
  * Throws `certificate_expired` unless the certificate may be renewed without a join token. It must be the node's latest:
  * otherwise any key from an old copy of the node's disk would work forever.
  */
-export function checkLatest({ validFrom, validTo }: X509Certificate, node: Node, now: Millis): void {
+export function checkLatestCertificate(
+  { validFrom, validTo }: X509Certificate,
+  node: Node,
+  now: Millis,
+): void {
   const expiredError = (reason: string) =>
     new CreelError("certificate_expired", { at: new Date(validTo).toISOString(), reason });
   const latest = node.description?.tls?.validFrom ?? 0;

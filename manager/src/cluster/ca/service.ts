@@ -25,7 +25,7 @@ import type { Replica } from "../../state/replica/replica.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { DEFAULT_CERT_LIFE_MS, type issueCertificate, newCertificateRequest } from "./certificates.ts";
-import { checkLatest, requester } from "./expired.ts";
+import { authenticateRecertify, checkLatestCertificate } from "./expired.ts";
 import { identityFrom } from "./join.ts";
 import { signerOf, trustedRoots } from "./root-rotation.ts";
 import { sameToken } from "./tokens.ts";
@@ -77,13 +77,16 @@ export class CertificateAuthority {
 
   async #recertify(request: RecertifyRequest): Promise<IssueReply> {
     const { replica, clock, logger } = this.#options;
-    const { nodeId, clusterId, certificate } = requester(request, trustedRoots(this.#root()).toString());
+    const { nodeId, clusterId, certificate } = authenticateRecertify(
+      request,
+      trustedRoots(this.#root()).toString(),
+    );
     const view = await replica.linearizableView();
     if (clusterId !== view.cluster().id) throw new CreelError("unauthenticated");
     const node = view.node(nodeId);
     if (!node) throw new CreelError("node_removed", { id: nodeId });
     const role = effectiveRole(node);
-    if (request.token === "") checkLatest(certificate, node, clock.now());
+    if (request.token === "") checkLatestCertificate(certificate, node, clock.now());
     else if (roleForToken(request.token, this.#root(), clock.now()) !== role)
       throw invalid(
         `node ${nodeId} is a ${roleName(role)}: use the token of creel swarm join-token ${roleName(role)}`,

@@ -40,7 +40,12 @@ export function actingRole(
 }
 
 /** Whether a node with a manager's certificate may send Raft messages as the member `raftId`. */
-export function maySpeakFor(nodeId: string, raftId: number, view: StoreView, status: RaftStatus): boolean {
+export function maySendAsMember(
+  nodeId: string,
+  raftId: number,
+  view: StoreView,
+  status: RaftStatus,
+): boolean {
   const owner = view.nodeOfMember(raftId);
   if (owner) return owner.id === nodeId;
   const node = view.node(nodeId);

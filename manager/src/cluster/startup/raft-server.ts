@@ -5,7 +5,7 @@ import { RaftClient, RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import { connect } from "@creel/shared/tls";
 import { type GrpcTransport, grpcTransport, openRaft, type RaftServer } from "node-raft-server";
 import type { Store } from "../../state/store/mod.ts";
-import { maySpeakFor } from "../membership/roles.ts";
+import { maySendAsMember } from "../membership/roles.ts";
 import { dependenciesOf } from "./dependencies.ts";
 import type { ManagerOptions } from "./options.ts";
 import type { RaftMember } from "./raft-member.ts";
@@ -28,7 +28,7 @@ export async function openRaftServer(
     guard(call, from) {
       const { nodeId } = server.identityOf(call, RaftService.exchange.path);
       return () => {
-        if (maySpeakFor(nodeId, from, store.view(), raft.status())) return;
+        if (maySendAsMember(nodeId, from, store.view(), raft.status())) return;
         throw new CreelError("permission_denied", {
           role: `node ${nodeId}`,
           method: `Raft as member ${from}`,

@@ -6,7 +6,7 @@ import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIG_ID, OPERATIONS, RECOVERIES } from "@creel/shared/kinds/backups";
 import { HTTP_SETTINGS } from "@creel/shared/kinds/routes";
 import type { Identity } from "@creel/shared/tls";
-import { ended, isActive } from "../../state/locations/mod.ts";
+import { asFinishedOperation, isActive } from "../../state/locations/mod.ts";
 import { Store } from "../../state/store/mod.ts";
 import { DEFAULT_CERT_LIFE_MS, issueCertificate, newCertificateRequest } from "../ca/certificates.ts";
 import { signerOf, trustedRoots } from "../ca/root-rotation.ts";
@@ -119,7 +119,7 @@ function forRehearsal(object: StoredObject): StoredObject[] {
 function failActiveOperation(object: StoredObject): StoredObject {
   const operation = object.kind === OPERATIONS.name ? OPERATIONS.decode(object.value) : undefined;
   if (!operation || !isActive(operation)) return object;
-  const failed = ended(
+  const failed = asFinishedOperation(
     operation,
     false,
     "the cluster was restored from a backup of that time",

@@ -7,7 +7,7 @@ import { newCause } from "./format.ts";
 import { shortList } from "./placement.ts";
 
 /** An image that a service's tasks cannot get. */
-export interface LackingImage {
+export interface UnavailableImage {
   name: string;
   /** Names the unreachable nodes that may have the image; absent if all nodes are ready. */
   cause?: WhyCause;
@@ -16,7 +16,7 @@ export interface LackingImage {
 }
 
 /** Returns undefined unless a task is being retried because its image was not found. */
-export function lackingImage(view: StoreView, service: Service): LackingImage | undefined {
+export function findUnavailableImage(view: StoreView, service: Service): UnavailableImage | undefined {
   const tasks = view.recordsOfService(service.id);
   // a rejected task is wanted until its restart delay is over
   const retries = tasks.filter(

@@ -3,10 +3,10 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   acceptsTraffic,
   conditionText,
+  findPortFailures,
   isReady,
   mayServePort,
-  type PortFault,
-  portFaults,
+  type PortFailure,
   type StoreView,
   type TaskRecord,
   targetPorts,
@@ -14,13 +14,13 @@ import {
 import { newCause, taskName } from "./format.ts";
 
 /** The running tasks of a service that do not serve a port. */
-export function currentPortFaults(view: StoreView, service: Service): PortFault[] {
-  return portFaults(service, observedTasks(view, service));
+export function currentPortFailures(view: StoreView, service: Service): PortFailure[] {
+  return findPortFailures(service, observedTasks(view, service));
 }
 
 /** A cause for each running task that has a port failure or does not listen on a published port. */
 export function portCauses(view: StoreView, service: Service): WhyCause[] {
-  const failures = new Map(currentPortFaults(view, service).map(({ task, port }) => [task, port]));
+  const failures = new Map(currentPortFailures(view, service).map(({ task, port }) => [task, port]));
   const targets = [...targetPorts(service.spec).values()];
   return observedTasks(view, service).flatMap((task) => {
     const isCurrent = task.specVersion === service.specVersion;

@@ -1,7 +1,7 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
-import { endedByItself, endedWithin, STARTUP_PERIOD } from "../../orchestration/loops/restart-policy.ts";
+import { endedWithin, exitedOnItsOwn, STARTUP_PERIOD } from "../../orchestration/loops/restart-policy.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
 import { expectedReplicas, sleepOf } from "../../state/feature-state/mod.ts";
 import {
@@ -34,7 +34,7 @@ export interface MissingReplica {
   lostNodeId: string;
 }
 
-export interface Replicas {
+export interface ReplicaStatus {
   /** For a job, the number of completions. */
   desired: number;
   /** Running, healthy, and on a node that is ready. */
@@ -48,8 +48,15 @@ export interface Replicas {
   tasks: TaskRecord[];
 }
 
-export function replicasOf(view: StoreView, service: Service, now: Millis): Replicas {
-  const replicas: Replicas = { desired: 0, running: 0, completed: 0, missing: [], failures: [], tasks: [] };
+export function replicaStatusOf(view: StoreView, service: Service, now: Millis): ReplicaStatus {
+  const replicas: ReplicaStatus = {
+    desired: 0,
+    running: 0,
+    completed: 0,
+    missing: [],
+    failures: [],
+    tasks: [],
+  };
   for (const all of slotsOf(view, service).values()) {
     const slot = isJob(service) ? all.filter((task) => isOfCurrentRun(service, task)) : all;
     const task = slot.findLast(isWanted) ?? slot.at(-1);
@@ -94,14 +101,15 @@ function isRunningHealthy(view: StoreView, task: TaskRecord): boolean {
 
 /** Whether the task exited on its own and the restart policy leaves its slot empty. */
 function hasExitedPermanently(view: StoreView, service: Service, task: TaskRecord): boolean {
-  if (task.desiredState === TaskState.TASK_STATE_REMOVE || !endedByItself(task)) return false;
+  if (task.desiredState === TaskState.TASK_STATE_REMOVE || !exitedOnItsOwn(task)) return false;
   return isJob(service) || !isPerNode(service) || !isUnavailable(view.node(task.nodeId));
 }
 
 /** Also true while the next task waits out its restart delay: a service may exit with code 0 in order to run periodically. */
 function hasCompleted(service: Service, { state, desiredState, madeBy }: TaskRecord): boolean {
   if (state === TaskState.TASK_STATE_COMPLETE) return true;
-  const isBetweenRuns = madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "" && madeBy.backoff > 0;
+  const isBetweenRuns =
+    madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "" && madeBy.backoff > 0;
   return isBetweenRuns && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
 }
 
@@ -119,10 +127,12 @@ function failureOf(
     (each) =>
       each.specVersion === task.specVersion &&
       each.updatedAt >= now - CRASH_WINDOW_MS &&
-      (hasFailed(each) || (endedByItself(each) && endedWithin(each, STARTUP_PERIOD))),
+      (hasFailed(each) || (exitedOnItsOwn(each) && endedWithin(each, STARTUP_PERIOD))),
   );
   // the backoff also counts tasks that the history no longer has
-  return crashes.length >= CRASH_LOOP_THRESHOLD || task.madeBy.backoff > CRASH_LOOP_THRESHOLD ? (crashes[0] ?? task) : undefined;
+  return crashes.length >= CRASH_LOOP_THRESHOLD || task.madeBy.backoff > CRASH_LOOP_THRESHOLD
+    ? (crashes[0] ?? task)
+    : undefined;
 }
 
 function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord): MissingReplica {

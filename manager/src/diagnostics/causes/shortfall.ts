@@ -1,9 +1,9 @@
 import { type Millis, minOf } from "@creel/shared";
 import type { TaskRecord } from "../../state/store/mod.ts";
-import type { Replicas } from "./replicas.ts";
+import type { ReplicaStatus } from "./replicas.ts";
 
 /** How long a first start, including the image pull and health check, may take before it is reported as a problem. */
-export const START_MS = 120_000;
+export const START_GRACE_MS = 120_000;
 
 /** Why a service has fewer running replicas than desired, whether or not it may still converge. */
 export type Shortfall =
@@ -14,12 +14,12 @@ export type Shortfall =
   /** Replicas are starting after a change by the user. */
   | { code: "starting"; since: Millis };
 
-export function shortfallOf({ failures, missing }: Replicas, now: Millis): Shortfall | undefined {
+export function shortfallOf({ failures, missing }: ReplicaStatus, now: Millis): Shortfall | undefined {
   const [task] = failures;
   if (task) return { code: "failing", since: minOf(failures.map(({ updatedAt }) => updatedAt)), task };
   if (missing.length === 0) return undefined;
   const since = minOf(missing.map((each) => each.since));
-  const overdue = missing.filter((each) => !each.isStarting || now - each.since >= START_MS);
+  const overdue = missing.filter((each) => !each.isStarting || now - each.since >= START_GRACE_MS);
   const [first] = overdue;
   if (!first) return { code: "starting", since };
   return {

@@ -17,7 +17,7 @@ import {
   type TaskRecord,
   withRequestedPorts,
 } from "../../state/store/mod.ts";
-import { endCode, type VerdictCause } from "./cause.ts";
+import { terminationCode, type VerdictCause } from "./cause.ts";
 import { failureText } from "./format.ts";
 
 /** A task that stays unscheduled for this long is unlikely to get a node. */
@@ -44,7 +44,9 @@ export function stuckCause(
   only?: { tasks: TaskRecord[]; since: Millis },
 ): VerdictCause | undefined {
   const port =
-    only || now - (service.meta?.updatedAt ?? 0) < PORT_RELEASE_GRACE_MS ? "" : awaitedPortText(view, service);
+    only || now - (service.meta?.updatedAt ?? 0) < PORT_RELEASE_GRACE_MS
+      ? ""
+      : awaitedPortText(view, service);
   let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
@@ -105,7 +107,7 @@ function finalFailure(tasks: TaskRecord[]): VerdictCause | undefined {
   const task = tasks.at(-1);
   if (!task || !hasFailed(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return undefined;
   return {
-    code: endCode(task),
+    code: terminationCode(task),
     text: `${failureText(task.err)}; its restart policy prevents a restart`,
     task,
   };
@@ -120,7 +122,7 @@ function repeatedFailure(
   if (madeBy?.kind !== CauseKind.CAUSE_RESTART) return undefined;
   const task = tasks.findLast(hasFailed);
   if (!task) return undefined;
-  const code = endCode(task);
+  const code = terminationCode(task);
   const isRepeated =
     code === "rejected"
       ? madeBy.count >= maxRejections()

@@ -1,7 +1,7 @@
 import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasFailed, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
-import { endCode, type VerdictCause } from "./cause.ts";
+import { terminationCode, type VerdictCause } from "./cause.ts";
 import { failureText } from "./format.ts";
 import { Progress } from "./progress.ts";
 import { stuckCause } from "./stuck.ts";
@@ -29,7 +29,7 @@ export function verdictOfTasks(
   const failed = progress.tasks.filter((task) => hasFailed(task) && task.updatedAt >= since);
   const [task] = failed;
   if (task && failed.length >= maxFailures)
-    return { isReady: false, stuck: { code: endCode(task), text: failureText(task.err), task } };
+    return { isReady: false, stuck: { code: terminationCode(task), text: failureText(task.err), task } };
   const allRun = progress.readyFor(0) >= progress.wanted;
   return { isReady: false, stuck: allRun ? undefined : stuckCause(view, service, now, { tasks, since }) };
 }

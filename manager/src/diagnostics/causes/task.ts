@@ -10,9 +10,17 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { creationText, endText, failureText, newCause, nodeName, stopText, taskName } from "./format.ts";
+import {
+  creationText,
+  failureText,
+  newCause,
+  nodeName,
+  stopText,
+  taskName,
+  terminationText,
+} from "./format.ts";
 import { unavailableText, unplacedText } from "./placement.ts";
-import { currentPortFaults } from "./ports.ts";
+import { currentPortFailures } from "./ports.ts";
 
 /** Earlier tasks of the slot that are explained too. */
 const MAX_PREDECESSORS = 20;
@@ -21,7 +29,7 @@ const MAX_PREDECESSORS = 20;
 export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   const service = view.service(task.serviceId);
   const causes = [...presentCauses(view, task, now)];
-  const portFailure = service && currentPortFaults(view, service).find((each) => each.task.id === task.id);
+  const portFailure = service && currentPortFailures(view, service).find((each) => each.task.id === task.id);
   if (portFailure) causes.unshift(newCause("not-listening", task.statusAt, conditionText(portFailure)));
   append(causes, pastCauses(view, task));
   for (const before of predecessors(view, service, task)) {
@@ -110,10 +118,10 @@ function terminationCauses(view: StoreView, task: TaskRecord): WhyCause[] {
   if (!isFinished(task)) return [];
   if (hasFailed(task)) {
     const code = task.state === TaskState.TASK_STATE_REJECTED ? "rejected" : "failed";
-    return [newCause(code, task.statusAt, endText(view, task), crashLogOf(task))];
+    return [newCause(code, task.statusAt, terminationText(view, task), crashLogOf(task))];
   }
   const code = task.state === TaskState.TASK_STATE_COMPLETE ? "completed" : "stopped";
-  return [newCause(code, task.statusAt, endText(view, task))];
+  return [newCause(code, task.statusAt, terminationText(view, task))];
 }
 
 /** Why a task was stopped, and why it was created. */
@@ -159,7 +167,7 @@ function predecessors(view: StoreView, service: Service | undefined, task: TaskR
 
 function stateText(view: StoreView, task: TaskRecord): string {
   const on = task.nodeId === "" ? "" : ` on ${nodeName(view, task.nodeId)}`;
-  if (isFinished(task)) return endText(view, task);
+  if (isFinished(task)) return terminationText(view, task);
   if (!isWanted(task)) return `is being stopped${on}`;
   if (task.state === TaskState.TASK_STATE_RUNNING) return `runs${on}`;
   if (task.state <= TaskState.TASK_STATE_PENDING) return "is pending: it has no node yet";

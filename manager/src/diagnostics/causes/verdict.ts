@@ -1,8 +1,8 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
-import { endedByItself, isRecycled, mayRestart } from "../../orchestration/loops/restart-policy.ts";
+import { exitedOnItsOwn, isRecycled, mayRestart } from "../../orchestration/loops/restart-policy.ts";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
 import { failedWake, hasUntriedVersion } from "../../state/feature-state/mod.ts";
 import {
@@ -14,15 +14,15 @@ import {
   isUpdating,
   type StoreView,
 } from "../../state/store/mod.ts";
-import { endCause, endCode, type VerdictCause } from "./cause.ts";
+import { terminationCause, terminationCode, type VerdictCause } from "./cause.ts";
 import { lastProgress, progressTimeoutOf } from "./deadline.ts";
-import { endText, taskName } from "./format.ts";
+import { taskName, terminationText } from "./format.ts";
 import { lacksAddress } from "./members.ts";
 import { Progress } from "./progress.ts";
-import { type Replicas, replicasOf } from "./replicas.ts";
+import { type ReplicaStatus, replicaStatusOf } from "./replicas.ts";
 import { type Shortfall, shortfallOf } from "./shortfall.ts";
 import { stuckCause } from "./stuck.ts";
-import { endBefore, waitingCause } from "./waiting.ts";
+import { previousFailureSuffix, waitingCause } from "./waiting.ts";
 
 /** How long new tasks have to be ready before their service has converged. */
 const STEADY_MS = 1_000;
@@ -58,7 +58,7 @@ export interface Verdict {
   /** Whether no task of an earlier spec is left to be replaced. */
   isReplaced: boolean;
   /** Replica counts across all spec versions. Computed lazily, as is `shortfall`. */
-  readonly replicas: Replicas;
+  readonly replicas: ReplicaStatus;
   readonly shortfall: Shortfall | undefined;
   /** When the change times out, unless it makes progress before. */
   deadline: Millis;
@@ -79,9 +79,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
   const isReplaced =
     progress.outdated.length === 0 && !isUpdating(service) && !hasUntriedVersion(view, service);
-  let replicas: Replicas | undefined;
+  let replicas: ReplicaStatus | undefined;
   const lazyReplicas = () => {
-    replicas ??= replicasOf(view, service, now);
+    replicas ??= replicaStatusOf(view, service, now);
     return replicas;
   };
   const verdict = (state: VerdictState, cause?: VerdictCause): Verdict => ({
@@ -97,7 +97,7 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
       return shortfallOf(lazyReplicas(), now);
     },
   });
-  if (expected && (hasSchedule(service.spec) || isResting(service))) return verdict("converged");
+  if (expected && (hasSchedule(service.spec) || isDormantJob(service))) return verdict("converged");
 
   const update = failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));
@@ -176,13 +176,13 @@ function failedUpdateState({ updateStatus }: Service, expected?: Expectation): V
 /** Why an update was paused or rolled back. */
 function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
   const task = status && view.record(failedTaskIdOf(status));
-  if (task && status.failure && !endedByItself(task)) {
+  if (task && status.failure && !exitedOnItsOwn(task)) {
     // the task was abandoned while running: it never became ready, its route could not reach it, or it returned errors
     const code =
       task.runningSince === 0 || status.portTrial?.taskId === task.id ? "unreachable" : "bad-answers";
     return { code, text: `${taskName(view, task)} ${status.failure}`, task };
   }
-  return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
+  return task ? terminationCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
 }
 
 /** Detects a job task that failed permanently or too often, and a service whose tasks keep exiting with code 0. */
@@ -211,7 +211,7 @@ function repeatedExitCause(
     if (!task || slot.some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)) continue;
     const isFinal = task === slot.at(-1) && !mayRestart(service, slot, task, now);
     if (isFinal || (task.madeBy?.count ?? 0) + 1 >= MAX_JOB_FAILURES)
-      return { code: endCode(task), text: endText(view, task), task };
+      return { code: terminationCode(task), text: terminationText(view, task), task };
   }
   return undefined;
 }
@@ -221,7 +221,7 @@ function timeoutCause(view: StoreView, { tasks }: Progress, waiting: VerdictCaus
   const hasLog = task !== undefined && task.state >= TaskState.TASK_STATE_STARTING;
   const what =
     task && waiting.code === "starting"
-      ? `${taskName(view, task)} has not become healthy${endBefore(task)}`
+      ? `${taskName(view, task)} has not become healthy${previousFailureSuffix(task)}`
       : waiting.text;
   return {
     code: waiting.code,

@@ -60,11 +60,11 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
 
 function taskWaitCause(view: StoreView, task: TaskRecord): VerdictCause {
   const [code, text] = describeWait(view, task);
-  return { code, text: `${taskName(view, task)} ${text}${endBefore(task)}`, task };
+  return { code, text: `${taskName(view, task)} ${text}${previousFailureSuffix(task)}`, task };
 }
 
 /** A message suffix with the previous task's failure; empty if there was none, or if this task has its own error. */
-export function endBefore({ err, madeBy }: TaskRecord): string {
+export function previousFailureSuffix({ err, madeBy }: TaskRecord): string {
   return err === "" && madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail !== ""
     ? `; the previous container exited: ${failureText(madeBy.detail)}`
     : "";

@@ -66,7 +66,9 @@ export class ProxyActivity {
 function aggregateActivity(id: string, samples: Sample<ActivityReport>[]): Activity | undefined {
   const counts = samples.flatMap(({ at, value, before }) => {
     const now = value?.services[id];
-    return now ? [{ ...now, mean: meanInFlight(now, before?.value?.services[id], at - (before?.at ?? at)) }] : [];
+    return now
+      ? [{ ...now, mean: meanInFlight(now, before?.value?.services[id], at - (before?.at ?? at)) }]
+      : [];
   });
   const [first] = counts;
   if (!first) return undefined;

@@ -18,7 +18,7 @@ import {
   NodeActivityService,
 } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
-import { canAskTasks } from "../../state/store/mod.ts";
+import { canProbeTasks } from "../../state/store/mod.ts";
 import type { Counter } from "./sampler.ts";
 
 /** A proxy's problems, and its cumulative metrics by route id. */
@@ -55,7 +55,7 @@ export const activityCounter = (serviceIds: string[]): Counter<NodeActivityServe
 export const VISIT_COUNTER: Counter<NodeChecksServer, Record<string, Visits>> = {
   service: NodeChecksService,
   timeoutMs: 3_000,
-  isServedBy: canAskTasks,
+  isServedBy: canProbeTasks,
   read: async (calls) => (await calls.countVisits({})).tasks,
 };
 

@@ -35,7 +35,7 @@ export interface Sample<T> {
   before?: { at: Millis; value: T | undefined };
 }
 
-export interface SamplerIo {
+export interface SamplerDependencies {
   peers: NodeConnector;
   clock: Clock;
   logger: Logger;
@@ -44,7 +44,7 @@ export interface SamplerIo {
 
 /** Reads a counter on each of the nodes. Never rejects. */
 export function sampleProxies<Server, T>(
-  io: SamplerIo,
+  io: SamplerDependencies,
   counter: Counter<Server, T>,
   nodes: readonly Node[],
   previous: Sample<T>[] = [],
@@ -60,7 +60,7 @@ export function sampleProxies<Server, T>(
 }
 
 async function read<Server, T>(
-  { peers, logger, signal }: SamplerIo,
+  { peers, logger, signal }: SamplerDependencies,
   counter: Counter<Server, T>,
   node: Node,
 ): Promise<{ value: T } | { error: string }> {

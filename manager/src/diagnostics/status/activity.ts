@@ -14,8 +14,8 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { serviceSubject } from "../causes/finding.ts";
-import { endText, nodeName, taskName } from "../causes/format.ts";
+import { nodeName, taskName, terminationText } from "../causes/format.ts";
+import { serviceSubject } from "../causes/problem.ts";
 import { scaleCauseText, scaleChangeBetween } from "../causes/scaling.ts";
 import { nodeSubject } from "./nodes.ts";
 
@@ -65,7 +65,7 @@ export class ActivityLog {
       const task = group[0];
       const more = group.length > 1 ? ` (and ${plural(group.length - 1, "more task")})` : "";
       const isRunning = task.state === TaskState.TASK_STATE_RUNNING;
-      const what = isRunning ? `runs on ${nodeName(view, task.nodeId)}` : endText(view, task);
+      const what = isRunning ? `runs on ${nodeName(view, task.nodeId)}` : terminationText(view, task);
       const subject: Subject = { Kind: "service", ID: task.serviceId, Name: task.group.serviceName };
       const text =
         isRunning && more

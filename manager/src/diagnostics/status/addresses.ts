@@ -1,5 +1,5 @@
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { Finding } from "../causes/finding.ts";
+import type { DetectedProblem } from "../causes/problem.ts";
 import { nodeSubject } from "./nodes.ts";
 
 /** Long enough for a node that tracks its interface to adopt the new address. */
@@ -11,8 +11,8 @@ export function lostAddressId(nodeId: string): string {
 }
 
 /** Reports nodes whose machines no longer have the advertised address. */
-export function addressFindings(view: StoreView): Finding[] {
-  return view.nodes().flatMap((node): Finding[] => {
+export function lostAddressProblems(view: StoreView): DetectedProblem[] {
+  return view.nodes().flatMap((node): DetectedProblem[] => {
     const lost = node.description?.lostAddress;
     if (!lost || hasLeft(node) || !isReady(node)) return [];
     const Subject = nodeSubject(node);

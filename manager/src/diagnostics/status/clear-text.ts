@@ -1,17 +1,17 @@
 import { maxOf } from "@creel/shared";
 import { tunnelPort } from "@creel/shared/kinds/node-troubles";
-import { encryptionProbeFailure } from "@creel/shared/network-encryption";
+import { encryptionSupportProblem } from "@creel/shared/network-encryption";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPublic } from "@creel/shared/public-address";
 import { hasLeft, type StoreView } from "../../state/store/mod.ts";
-import type { Finding } from "../causes/finding.ts";
 import { shortList } from "../causes/placement.ts";
+import type { DetectedProblem } from "../causes/problem.ts";
 import { clusterSubject } from "./nodes.ts";
 
 const ALERT_DELAY_MS = 5 * 60_000;
 
 /** Overlay networks that are not encrypted although nodes use public addresses, unless the user has chosen that. */
-export function clearTextFindings(view: StoreView): Finding[] {
+export function clearTextProblems(view: StoreView): DetectedProblem[] {
   const setting = view.cluster().spec?.encryptTraffic;
   const nodes = view.nodes().filter((node) => !hasLeft(node));
   const exposed = nodes.filter(({ dataPathAddr }) => isPublic(dataPathAddr));
@@ -29,7 +29,7 @@ export function clearTextFindings(view: StoreView): Finding[] {
       since: maxOf(nodes.map(({ meta }) => meta?.createdAt ?? 0)),
       alertDelay: ALERT_DELAY_MS,
       causes: () => [
-        encryptionProbeFailure(view.nodes()) ??
+        encryptionSupportProblem(view.nodes()) ??
           `open ${port}/udp between the nodes, and run: creel swarm update --encrypt-traffic`,
         "if you trust that network, run: creel swarm update --encrypt-traffic=false",
       ],

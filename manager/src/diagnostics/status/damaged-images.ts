@@ -1,16 +1,16 @@
 import { hostnameOf } from "@creel/shared/node-name";
 import { isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { type Finding, serviceSubject } from "../causes/finding.ts";
+import { type DetectedProblem, serviceSubject } from "../causes/problem.ts";
 import type { ServiceHealth } from "./services.ts";
 
 /** Services with tasks that started before their node repaired the image. */
-export function damagedImageFindings(view: StoreView, services: ServiceHealth[]): Finding[] {
+export function damagedImageProblems(view: StoreView, services: ServiceHealth[]): DetectedProblem[] {
   const reported = view
     .nodes()
     .filter(isReady)
     .flatMap((node) => node.description?.damagedTasks?.taskIds.map((id) => ({ id, node })) ?? []);
   const byService = Map.groupBy(reported, ({ id }) => view.record(id)?.serviceId);
-  return services.flatMap(({ service }): Finding | [] => {
+  return services.flatMap(({ service }): DetectedProblem | [] => {
     const nodes = new Set(byService.get(service.id)?.map(({ node }) => hostnameOf(node)));
     if (nodes.size === 0) return [];
     const Subject = serviceSubject(service);

@@ -4,7 +4,7 @@ import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { EXPIRING_USERS_ID } from "@creel/shared/api/status";
 import { directoryOf } from "@creel/shared/kinds/users";
-import type { Facts, Finding } from "../causes/finding.ts";
+import type { DetectedProblem, DiagnosticContext } from "../causes/problem.ts";
 import { clusterSubject } from "./nodes.ts";
 
 const DAY_MS = 86_400_000;
@@ -14,12 +14,12 @@ const USER_NOTICE_MS = 21 * DAY_MS;
 const LONG_LIVED_USER_MS = 60 * DAY_MS;
 const MAX_USERS_NAMED = 4;
 
-type Expiry = Pick<Finding, "ID" | "Summary" | "since" | "causes">;
+type Expiry = Pick<DetectedProblem, "ID" | "Summary" | "since" | "causes">;
 
 const dateOf = (time: Millis): string => new Date(time).toISOString().slice(0, 10);
 
 /** Reports CA and user certificates that have expired or will within weeks. */
-export function expiryFindings(context: Facts): Finding[] {
+export function expiryProblems(context: DiagnosticContext): DetectedProblem[] {
   const { view, now } = context;
   const root = view.cluster().rootCa?.certificate;
   const directory = directoryOf(view);
@@ -48,7 +48,7 @@ function expiringCa(whose: string, pem: Buffer | string | undefined, now: Millis
   return [{ ID: `expiring/ca/${whose}`, Summary, since, causes: () => [advice] }];
 }
 
-function expiringUsers({ view, now }: Facts): Expiry[] {
+function expiringUsers({ view, now }: DiagnosticContext): Expiry[] {
   const users = (directoryOf(view)?.users ?? [])
     .filter(
       ({ createdAt, expiresAt }) =>

@@ -1,17 +1,17 @@
 import type { ClusterStatus, Severity } from "@creel/shared/api/status";
 import { hasLeft, isJob, isReady, isShuttingDown } from "../../state/store/mod.ts";
-import { type Finding, toProblem } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { addressFindings } from "./addresses.ts";
-import { clearTextFindings } from "./clear-text.ts";
+import { type DetectedProblem, toProblem } from "../causes/problem.ts";
+import { lostAddressProblems } from "./addresses.ts";
+import { clearTextProblems } from "./clear-text.ts";
 import { clusterName } from "./cluster-name.ts";
-import { damagedImageFindings } from "./damaged-images.ts";
-import { expiryFindings } from "./expiry.ts";
-import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
-import { oomFindings } from "./out-of-memory.ts";
+import { damagedImageProblems } from "./damaged-images.ts";
+import { expiryProblems } from "./expiry.ts";
+import { detectManagerProblems, detectNodeProblems, managerTally, type RaftHealth } from "./nodes.ts";
+import { oomProblems } from "./out-of-memory.ts";
 import { withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
-import { type ServiceHealth, type StatusFacts, serviceHealth } from "./services.ts";
+import { type ServiceHealth, type StatusContext, serviceHealth } from "./services.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
@@ -19,28 +19,28 @@ const SITE_OUTAGE_MS = 75_000;
 const RANKS: Record<Severity, number> = { critical: 0, warning: 1, pending: 2 };
 
 /** A snapshot of the cluster's health. */
-export interface Health extends StatusFacts {
-  raft: RaftFacts;
+export interface Health extends StatusContext {
+  raft: RaftHealth;
   services: ServiceHealth[];
   /** Causes before their consequences, and then the most severe first. */
-  findings: Finding[];
+  findings: DetectedProblem[];
 }
 
 /** Runs all checks. */
-export function healthOf(context: StatusFacts, raft: RaftFacts): Health {
+export function healthOf(context: StatusContext, raft: RaftHealth): Health {
   const { view, now, sources } = context;
   const onHold = new Map(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
   const services = view.services().map((service) => serviceHealth(context, service, onHold.get(service.id)));
   const findings = withCommonCauses(view, raft.leaderId, [
-    ...managerFindings(view, raft, now),
-    ...nodeFindings(context),
-    ...addressFindings(view),
-    ...clearTextFindings(view),
+    ...detectManagerProblems(view, raft, now),
+    ...detectNodeProblems(context),
+    ...lostAddressProblems(view),
+    ...clearTextProblems(view),
     ...sources.flatMap((source) => source.firstFindings?.(context, services) ?? []),
     ...services.flatMap((each) => each.findings),
-    ...oomFindings(view, services, now),
-    ...damagedImageFindings(view, services),
-    ...expiryFindings(context),
+    ...oomProblems(view, services, now),
+    ...damagedImageProblems(view, services),
+    ...expiryProblems(context),
     ...sources.flatMap((source) => source.findings?.(context, services) ?? []),
   ]);
   // the cause may be unreported, such as a node that was drained before it went down
@@ -57,7 +57,7 @@ export function healthOf(context: StatusFacts, raft: RaftFacts): Health {
         Severity: "critical",
         alertDelay: Math.max(0, node.since + SITE_OUTAGE_MS - now),
       });
-  const rank = ({ Severity, CausedBy }: Finding) =>
+  const rank = ({ Severity, CausedBy }: DetectedProblem) =>
     CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
   return { ...context, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
 }
@@ -66,7 +66,8 @@ export function statusOf({ view, sources, raft, services, findings }: Health): C
   const nodes = view.nodes().filter((node) => !hasLeft(node));
   const { Well, Total } = managerTally(view, raft);
   const longRunning = services.filter(({ service }) => !isJob(service));
-  const sum = (of: (each: ServiceHealth) => number) => longRunning.reduce((total, each) => total + of(each), 0);
+  const sum = (of: (each: ServiceHealth) => number) =>
+    longRunning.reduce((total, each) => total + of(each), 0);
   return {
     Healthy: findings.every(({ Severity }) => Severity === "pending"),
     Name: clusterName(view),

@@ -12,10 +12,16 @@ import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
 import { LiveUsage } from "../usage/live-usage.ts";
 import { ActivityLog } from "./activity.ts";
 import { type Health, healthOf, statusOf } from "./health.ts";
-import type { RaftFacts } from "./nodes.ts";
+import type { RaftHealth } from "./nodes.ts";
 import type { StatusSource } from "./services.ts";
-import { fullLogFinding, missingReports, namingSilent, silentManagers, withReports } from "./standstill.ts";
 import { summariesOf } from "./summaries.ts";
+import {
+  fullLogProblem,
+  missingReports,
+  unresponsiveManagers,
+  withReports,
+  withUnresponsiveManagers,
+} from "./unresponsive-managers.ts";
 import { followVerdicts, type VerdictRequest } from "./verdicts.ts";
 import { type Snapshot, watch } from "./watch.ts";
 
@@ -82,7 +88,7 @@ export class Monitor {
     return this.#activity.restarts;
   }
 
-  raftFacts(): RaftFacts {
+  raftFacts(): RaftHealth {
     const { replica } = this.#options;
     const view = replica.view();
     const { id, leader, progress } = replica.status();
@@ -164,7 +170,7 @@ export class Monitor {
     const { replica, peers, clock } = this.#options;
     const view = replica.view();
     this.#probing ??= Promise.all([
-      this.#leader === 0 ? silentManagers(view, this.raftFacts().selfId, peers) : [],
+      this.#leader === 0 ? unresponsiveManagers(view, this.raftFacts().selfId, peers) : [],
       this.#fullSince === undefined ? [] : missingReports(view, this.#usage, clock.now()),
     ]).then(([silent, reports]) => {
       this.#probeResults = { index: view.index, silent, reports };
@@ -181,8 +187,11 @@ export class Monitor {
     const view =
       probed.reports.length > 0 ? withReports(replica.fork(), probed.reports, now) : replica.view();
     const health = healthOf({ view, now, sources }, raft);
-    const full = this.#fullSince === undefined ? [] : [fullLogFinding(view, raft.selfId, this.#fullSince)];
-    const findings = [...full, ...health.findings.map((each) => namingSilent(each, view, probed.silent))];
+    const full = this.#fullSince === undefined ? [] : [fullLogProblem(view, raft.selfId, this.#fullSince)];
+    const findings = [
+      ...full,
+      ...health.findings.map((each) => withUnresponsiveManagers(each, view, probed.silent)),
+    ];
     return { ...health, findings };
   }
 

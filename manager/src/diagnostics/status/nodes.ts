@@ -10,8 +10,8 @@ import { tooOldError } from "@creel/shared/version";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { diskProblems } from "../../state/locations/places.ts";
 import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../../state/store/mod.ts";
-import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
+import { causeLines, type DetectedProblem, type DiagnosticContext } from "../causes/problem.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
@@ -26,7 +26,7 @@ const MANAGER_ALERT_DELAY_MS = 60_000;
 const LATE_DISK_MS = 30_000;
 
 /** A manager's local view of the Raft group. */
-export interface RaftFacts {
+export interface RaftHealth {
   /** The node id of this manager. */
   selfId: string;
   /** The leader's node id; empty while there is none. */
@@ -51,13 +51,13 @@ export function clusterSubject(view: StoreView): Subject {
 }
 
 /** Nodes that are down or too old, or whose disks are full or have failed. One that has left, or was drained, may be switched off. */
-export function nodeFindings(context: Facts): Finding[] {
+export function detectNodeProblems(context: DiagnosticContext): DetectedProblem[] {
   const { view, now } = context;
-  return view.nodes().flatMap((node): Finding[] => {
+  return view.nodes().flatMap((node): DetectedProblem[] => {
     const isSwitchedOff = isDrained(node) && !isReady(node) && unmanagedTasks(view, node.id).length === 0;
     if (hasLeft(node) || isSwitchedOff) return [];
     const Subject = nodeSubject(node);
-    const problems: Finding[] = [];
+    const problems: DetectedProblem[] = [];
     if (!isReady(node)) {
       const isExpected = isRebooting(node, now);
       problems.push({
@@ -100,13 +100,13 @@ export function nodeFindings(context: Facts): Finding[] {
   });
 }
 
-function detectDiskProblems(view: StoreView, node: Node): Finding[] {
+function detectDiskProblems(view: StoreView, node: Node): DetectedProblem[] {
   const { failed, full } = diskProblems(view, node);
   const name = hostnameOf(node);
   const common = { Subject: nodeSubject(node), ...(isDown(node) && { CausedBy: nodeDownId(node.id) }) };
   return [
     ...failed.map(
-      (place): Finding => ({
+      (place): DetectedProblem => ({
         ...common,
         ID: `disk-failed/${node.id}/${place.name}`,
         Kind: "disk-failed",
@@ -118,7 +118,7 @@ function detectDiskProblems(view: StoreView, node: Node): Finding[] {
       }),
     ),
     ...full.map(
-      (disk): Finding => ({
+      (disk): DetectedProblem => ({
         ...common,
         ID: `disk/${node.id}${disk === node.description?.fullDisk ? "" : disk.path}`,
         Kind: "disk-full",
@@ -133,17 +133,17 @@ function detectDiskProblems(view: StoreView, node: Node): Finding[] {
 }
 
 /** Counts all managers and the reachable ones. */
-export function managerTally(view: StoreView, raft: RaftFacts): Tally & { lost: Node[] } {
+export function managerTally(view: StoreView, raft: RaftHealth): Tally & { lost: Node[] } {
   const managers = view.nodes().filter((node) => node.manager);
   const lost = managers.filter((node) => !raft.isReachable(node.id));
   return { Well: managers.length - lost.length, Total: managers.length, lost };
 }
 
 /** Problems of the managers as a group. */
-export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): Finding[] {
+export function detectManagerProblems(view: StoreView, raft: RaftHealth, now: Millis): DetectedProblem[] {
   const Subject = clusterSubject(view);
   const problems = view.cluster().failingLoops.map(
-    (failure): Finding => ({
+    (failure): DetectedProblem => ({
       ID: `loop/${failure.loop}`,
       Kind: "loop-failed",
       Severity: "critical",
@@ -154,7 +154,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
       causes: () => [loopFailureText(failure)],
     }),
   );
-  if (raft.leaderId === "") return [noLeaderFinding(view, raft), ...problems];
+  if (raft.leaderId === "") return [noLeaderProblem(view, raft), ...problems];
   const { Well, Total, lost } = managerTally(view, raft);
   if (lost.length === 0 || Well > quorumOf(Total)) return problems;
   const down = lost.filter(isDown);
@@ -177,10 +177,10 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
   return problems;
 }
 
-export function noLeaderFinding(
+export function noLeaderProblem(
   view: StoreView,
-  { selfId, leaderlessSince, stalls = [] }: RaftFacts,
-): Finding {
+  { selfId, leaderlessSince, stalls = [] }: RaftHealth,
+): DetectedProblem {
   const total = view.nodes().filter((node) => node.manager).length;
   return {
     ID: "no-leader",

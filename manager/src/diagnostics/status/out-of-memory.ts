@@ -6,19 +6,19 @@ import type { OomKill, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/ob
 import { hostnameOf } from "@creel/shared/node-name";
 import { oomReason } from "@creel/shared/oom-reason";
 import { isLive, isReady, isRebooting, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { type Finding, serviceSubject } from "../causes/finding.ts";
+import { type DetectedProblem, serviceSubject } from "../causes/problem.ts";
 import type { ServiceHealth } from "./services.ts";
 
 const MAX_NODES_NAMED = 3;
 
 /** Reports services with a recent OOM kill in one of their tasks, whether or not the task survived. */
-export function oomFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
+export function oomProblems(view: StoreView, services: ServiceHealth[], now: Millis): DetectedProblem[] {
   const reported = view
     .nodes()
     .filter((node) => isReady(node) || isRebooting(node, now))
     .flatMap((node) => node.description?.oomKills?.kills.map((kill) => ({ ...kill, node })) ?? []);
   const byService = Map.groupBy(reported, ({ serviceId }) => serviceId);
-  return services.flatMap(({ service }): Finding | [] => {
+  return services.flatMap(({ service }): DetectedProblem | [] => {
     const kills = byService.get(service.id)?.filter((kill) => isOfCurrentVersion(view, service, kill));
     if (!kills?.length) return [];
     const Subject = serviceSubject(service);

@@ -2,11 +2,11 @@
 import { type Millis, minOf } from "@creel/shared";
 import type { ProblemKind } from "@creel/shared/api/status";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isDown, isLive, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { Finding } from "../causes/finding.ts";
 import { shortList } from "../causes/placement.ts";
+import type { DetectedProblem } from "../causes/problem.ts";
 import { lostAddressId } from "./addresses.ts";
 import { nodeDownId, nodeSubject } from "./nodes.ts";
 
@@ -26,7 +26,11 @@ const INDEPENDENT_KINDS: ReadonlySet<ProblemKind> = new Set([
 ]);
 
 /** Links each problem to its root cause through `CausedBy`, so that one failure raises one alert. */
-export function withCommonCauses(view: StoreView, leaderId: string, found: Finding[]): Finding[] {
+export function withCommonCauses(
+  view: StoreView,
+  leaderId: string,
+  found: DetectedProblem[],
+): DetectedProblem[] {
   for (const cause of found.filter(({ Kind }) => Kind === "node-down" || Kind === "node-unreachable"))
     for (const problem of dependents(view, cause, found)) problem.CausedBy = cause.CausedBy ?? cause.ID;
   const causes = new Set(found.map(({ CausedBy }) => CausedBy));
@@ -48,7 +52,7 @@ export function withCommonCauses(view: StoreView, leaderId: string, found: Findi
   ];
 }
 
-function leaderIsolatedProblem(leader: Node, lost: Node[]): Finding {
+function leaderIsolatedProblem(leader: Node, lost: Node[]): DetectedProblem {
   const name = hostnameOf(leader);
   const names = lost.map(hostnameOf).sort();
   return {
@@ -69,14 +73,15 @@ function leaderIsolatedProblem(leader: Node, lost: Node[]): Finding {
 }
 
 /** Problems that began around the time of the node's, in services that it made unreachable or that share a network with one. */
-function dependents(view: StoreView, cause: Finding, problems: Finding[]): Finding[] {
+function dependents(view: StoreView, cause: DetectedProblem, problems: DetectedProblem[]): DetectedProblem[] {
   const nodeId = cause.Subject.ID;
   const connectivity = view.of(NODE_TROUBLES).get(nodeId);
-  const serviceIds = connectivity?.symptoms.some(isOnOverlay)
+  const serviceIds = connectivity?.symptoms.some(isOverlaySymptom)
     ? view.recordsOnNode(nodeId).flatMap((task) => (isLive(task) ? task.serviceId : []))
     : problems.filter(({ CausedBy }) => CausedBy === cause.ID).map(({ Subject }) => Subject.ID);
   const networks = new Set(serviceIds.flatMap((id) => networksOf(view.service(id))));
-  const isInWindow = (since: Millis) => since >= cause.since - WINDOW_BEFORE_MS && since <= cause.since + WINDOW_AFTER_MS;
+  const isInWindow = (since: Millis) =>
+    since >= cause.since - WINDOW_BEFORE_MS && since <= cause.since + WINDOW_AFTER_MS;
   return problems.filter(({ Kind, Subject, CausedBy, since }) => {
     if (CausedBy || INDEPENDENT_KINDS.has(Kind) || !isInWindow(since)) return false;
     const service = view.service(Subject.ID);

@@ -4,24 +4,30 @@ import type { ServiceState } from "@creel/shared/api/overview";
 import type { Risk } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
-import { sleepsSoundly, updatePlanOf } from "../../state/feature-state/mod.ts";
+import { isStablyAsleep, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
   errorCodeOf,
   hasFailed,
   isUpdating,
   lacksImage,
-  type PortFault,
+  type PortFailure,
   type StoreView,
   stackOf,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
-import { endText, taskName } from "../causes/format.ts";
-import { lackingImage } from "../causes/lacking-image.ts";
-import { currentPortFaults } from "../causes/ports.ts";
-import type { Replicas } from "../causes/replicas.ts";
-import { START_MS } from "../causes/shortfall.ts";
+import { taskName, terminationText } from "../causes/format.ts";
+import { findUnavailableImage } from "../causes/lacking-image.ts";
+import { currentPortFailures } from "../causes/ports.ts";
+import {
+  type CauseSource,
+  causeLines,
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../causes/problem.ts";
+import type { ReplicaStatus } from "../causes/replicas.ts";
+import { START_GRACE_MS } from "../causes/shortfall.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
@@ -32,9 +38,9 @@ export const ALERT_DELAY_MS = 30_000;
 /** A service's replicas and problems, summarized by `state`. */
 export interface ServiceHealth {
   service: Service;
-  replicas: Replicas;
-  portFaults: PortFault[];
-  findings: Finding[];
+  replicas: ReplicaStatus;
+  portFaults: PortFailure[];
+  findings: DetectedProblem[];
   state: ServiceState;
   /** Its tasks may be stopped on purpose. */
   isOnHold: boolean;
@@ -46,31 +52,31 @@ export type ServiceHold = [serviceId: string, reason: string];
 /** Hooks by which a feature contributes to `creel status`, and thereby to alerts. */
 export interface StatusSource extends CauseSource {
   /** Problems that are listed before the services' problems, which they may have caused. */
-  firstFindings?(context: Facts, services: ServiceHealth[]): Finding[];
-  findings?(context: Facts, services: ServiceHealth[]): Finding[];
+  firstFindings?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
+  findings?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
   risks?(view: StoreView): Risk[];
   servicesOnHold?(view: StoreView): ServiceHold[];
   /** Overrides the default assessment, for a service whose health is not measured by running replicas. */
-  judge?(context: Facts, service: Service, verdict: Verdict): Judgement | undefined;
+  judge?(context: DiagnosticContext, service: Service, verdict: Verdict): HealthAssessment | undefined;
 }
 
 /** A feature's assessment of a service: its problem, if any, and the resulting state. */
-export interface Judgement {
-  finding: Finding | undefined;
-  state(service: Service, replicas: Replicas, finding?: Finding): ServiceState;
+export interface HealthAssessment {
+  finding: DetectedProblem | undefined;
+  state(service: Service, replicas: ReplicaStatus, finding?: DetectedProblem): ServiceState;
 }
 
-export interface StatusFacts extends Facts {
+export interface StatusContext extends DiagnosticContext {
   sources: readonly StatusSource[];
 }
 
 /** Assesses one service for `creel status`. */
-export function serviceHealth(context: StatusFacts, service: Service, holdReason?: string): ServiceHealth {
+export function serviceHealth(context: StatusContext, service: Service, holdReason?: string): ServiceHealth {
   const isOnHold = holdReason !== undefined;
   const verdict = verdictOf(context.view, service, context.now);
   const { replicas } = verdict;
   const [assessment] = context.sources.flatMap((source) => source.judge?.(context, service, verdict) ?? []);
-  const portFaults = currentPortFaults(context.view, service);
+  const portFaults = currentPortFailures(context.view, service);
   const mainProblem = assessment
     ? assessment.finding
     : (unschedulableProblem(context, service) ??
@@ -80,18 +86,21 @@ export function serviceHealth(context: StatusFacts, service: Service, holdReason
     mainProblem.Severity = "pending";
     mainProblem.Summary += ` while ${holdReason}`;
   }
-  const findings = [mainProblem, updateProblem(context, service, verdict, mainProblem)].filter((each) => each !== undefined);
+  const findings = [mainProblem, updateProblem(context, service, verdict, mainProblem)].filter(
+    (each) => each !== undefined,
+  );
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
   const state =
-    !assessment && sleepsSoundly(context.view, service)
+    !assessment && isStablyAsleep(context.view, service)
       ? "asleep"
       : (assessment?.state ?? stateOf)(service, replicas, mainProblem);
   return { service, replicas, portFaults, findings, state, isOnHold };
 }
 
-function stateOf(service: Service, { running }: Replicas, mainProblem?: Finding): ServiceState {
-  if (mainProblem && mainProblem.Severity !== "pending") return mainProblem.Severity === "critical" ? "down" : "degraded";
+function stateOf(service: Service, { running }: ReplicaStatus, mainProblem?: DetectedProblem): ServiceState {
+  if (mainProblem && mainProblem.Severity !== "pending")
+    return mainProblem.Severity === "critical" ? "down" : "degraded";
   if (isUpdating(service)) return "updating";
   if (mainProblem) return "starting";
   return running === 0 ? "stopped" : "running";
@@ -100,7 +109,10 @@ function stateOf(service: Service, { running }: Replicas, mainProblem?: Finding)
 const isUpdateCause = ({ code }: WhyCause) => code === "update" || code === "update-paused";
 
 /** A global service that no node can run. */
-function unschedulableProblem({ view, now }: Facts, service: Service): Finding | undefined {
+function unschedulableProblem(
+  { view, now }: DiagnosticContext,
+  service: Service,
+): DetectedProblem | undefined {
   const unfit = unfitOf(view, service);
   if (!unfit?.isFault) return undefined;
   const Subject = serviceSubject(service);
@@ -127,10 +139,10 @@ function isRejected(view: StoreView, { id }: Service, known: TaskRecord): boolea
 
 /** Missing replicas and a crash loop share one problem id, so that switching between them raises no new alert. */
 function replicaProblem(
-  context: Facts,
+  context: DiagnosticContext,
   service: Service,
   { replicas: { desired, running, missing }, shortfall }: Verdict,
-): Finding | undefined {
+): DetectedProblem | undefined {
   if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
   const count = `${running} of ${plural(desired, "task")} running`;
@@ -146,13 +158,15 @@ function replicaProblem(
     const failure = shortfall.task;
     const causes = () => {
       const lines = common.causes();
-      return lines.length > 0 ? lines : [`${taskName(context.view, failure)}: ${endText(context.view, failure)}`];
+      return lines.length > 0
+        ? lines
+        : [`${taskName(context.view, failure)}: ${terminationText(context.view, failure)}`];
     };
     const failing = { ...common, causes, Severity, alertDelay: 0 } as const;
     if (!isRejected(context.view, service, failure))
       return { ...failing, Kind: "crash-loop", Summary: `${Subject.Name} is in a crash loop: ${count}` };
     if (missing.length === 0) return undefined;
-    const image = lackingImage(context.view, service);
+    const image = findUnavailableImage(context.view, service);
     return {
       ...failing,
       Kind: "replicas-missing",
@@ -172,12 +186,16 @@ function replicaProblem(
 }
 
 /** Tasks that run, but do not serve a port. */
-function portProblem(context: Facts, service: Service, failures: PortFault[]): Finding | undefined {
+function portProblem(
+  context: DiagnosticContext,
+  service: Service,
+  failures: PortFailure[],
+): DetectedProblem | undefined {
   if (failures.length === 0) return undefined;
   const Subject = serviceSubject(service);
   const running = context.view.recordsOfService(service.id).filter(acceptsTraffic).length;
   const isStarting = failures.every(
-    ({ task, mayBeStarting }) => mayBeStarting && context.now - task.runningSince < START_MS,
+    ({ task, mayBeStarting }) => mayBeStarting && context.now - task.runningSince < START_GRACE_MS,
   );
   const severity = failures.length === running ? "critical" : "warning";
   return {
@@ -194,11 +212,11 @@ function portProblem(context: Facts, service: Service, failures: PortFault[]): F
 
 /** A failed update is a problem until the next update, and a stuck one until it resumes. `mainProblem` is the replicas' problem. */
 function updateProblem(
-  context: Facts,
+  context: DiagnosticContext,
   service: Service,
   { state }: Verdict,
-  mainProblem: Finding | undefined,
-): Finding | undefined {
+  mainProblem: DetectedProblem | undefined,
+): DetectedProblem | undefined {
   const status = service.updateStatus;
   if (!status) return undefined;
   const isPaused = state === "paused";

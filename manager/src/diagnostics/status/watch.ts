@@ -39,7 +39,11 @@ export async function* watch(sources: WatchSources, signal: AbortSignal): AsyncG
   try {
     while (!signal.aborted) {
       changed = new AbortController();
-      const [now, used, newActivity] = [sources.snapshot(), usage.tables(), activity.after(sentActivityCount)];
+      const [now, used, newActivity] = [
+        sources.snapshot(),
+        usage.tables(),
+        activity.after(sentActivityCount),
+      ];
       sentActivityCount = activity.count;
       yield {
         Now: new Date(clock.now()).toISOString(),

@@ -12,7 +12,7 @@ import {
   type Traffic,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { namesLoad, policyOf } from "@creel/shared/policy";
+import { hasLoadTarget, policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import { LOAD_NAMES, PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -94,7 +94,7 @@ export class ClusterUsage {
     const [id = "", ...others] = request.series;
     const service = others.length === 0 ? view.service(id) : undefined;
     const rule = service && policyOf(service.spec).scaling;
-    if (!rule || !namesLoad(rule)) return undefined;
+    if (!rule || !hasLoadTarget(rule)) return undefined;
     const managers = view.nodes().filter(({ manager }) => manager);
     const { answers } = await this.#load.askAll(managers, (calls) => calls.history(request));
     const names = (["requests", "cpu", "metric"] as const).flatMap((kind) =>

@@ -8,7 +8,7 @@ import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { hasLeft, isDown } from "../../state/store/mod.ts";
 
 /** The nodes' responses, and the nodes that did not respond. */
-export interface Answers<T> {
+export interface NodeResponses<T> {
   answers: { node: Node; answer: T }[];
   missing: MissingNode[];
 }
@@ -26,8 +26,8 @@ export class NodeCalls<S> {
   async askAll<T extends object>(
     nodes: Node[],
     call: (calls: PromiseClient<S>, node: Node) => Promise<T>,
-  ): Promise<Answers<T>> {
-    const all: Answers<T> = { answers: [], missing: [] };
+  ): Promise<NodeResponses<T>> {
+    const all: NodeResponses<T> = { answers: [], missing: [] };
     const members = nodes.filter((node) => !hasLeft(node));
     const results = await Promise.all(
       members.map(async (node) => ({ node, answer: await this.ask(node, (calls) => call(calls, node)) })),

@@ -12,14 +12,14 @@ import {
 } from "../../orchestration/scheduler/mod.ts";
 import { diskProblems } from "../../state/locations/places.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
-import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
+import type { DiagnosticContext } from "../causes/problem.ts";
 
 const TASKS_NAMED = 3;
 
 /** Explains a node: its state and availability, the tasks that left it or failed on it, its reserved resources. */
-export function whyNode({ view, now, sources }: Facts, node: Node): Why {
+export function whyNode({ view, now, sources }: DiagnosticContext, node: Node): Why {
   const tasks = view.recordsOnNode(node.id);
   const live = tasks.filter(isLive);
   const causes = [

@@ -1,11 +1,11 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { encryptionProbeFailure, isEncryptionRequested } from "@creel/shared/network-encryption";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
-import { sleepsSoundly } from "../../state/feature-state/mod.ts";
+import { isStablyAsleep } from "../../state/feature-state/mod.ts";
 import {
   failedTaskIdOf,
   hasFailed,
@@ -18,10 +18,10 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
-import { lackingImage } from "../causes/lacking-image.ts";
-import { currentPortFaults, portCauses } from "../causes/ports.ts";
+import { findUnavailableImage } from "../causes/lacking-image.ts";
+import { currentPortFailures, portCauses } from "../causes/ports.ts";
+import type { DiagnosticContext } from "../causes/problem.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
@@ -32,7 +32,7 @@ const MAX_CAUSES = 50;
 const RUNNING = TaskState.TASK_STATE_RUNNING;
 
 /** Explains a service: the state of its update, and the tasks that wait, failed, were restarted or moved. */
-export function whyService({ view, now, sources }: Facts, service: Service): Why {
+export function whyService({ view, now, sources }: DiagnosticContext, service: Service): Why {
   const tasks = view.recordsOfService(service.id);
   // a task that is rejected while it waits for its start stays until the restart delay has passed
   const current = tasks.filter((task) => isLive(task) || (isWanted(task) && hasFailed(task)));
@@ -45,7 +45,7 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
   );
   causes.push(
     ...mergeCauses(portCauses(view, service)),
-    ...(hasSchedule(service.spec) || isResting(service) ? [] : emptySlots(view, service, tasks)),
+    ...(hasSchedule(service.spec) || isDormantJob(service) ? [] : emptySlots(view, service, tasks)),
     ...updateCauses(view, service),
     ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
     ...takenPorts(view, service),
@@ -53,7 +53,7 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
   );
   const unfit = unfitOf(view, service);
   if (unfit) causes.push(newCause("no-place", service.meta?.updatedAt ?? 0, unfit.text));
-  const lostImage = lackingImage(view, service)?.cause;
+  const lostImage = findUnavailableImage(view, service)?.cause;
   if (lostImage) causes.unshift(lostImage);
   causes.sort((a, b) => b.at - a.at);
   return {
@@ -137,7 +137,7 @@ function takenPorts(view: StoreView, service: Service): WhyCause[] {
 /** Networks that are to be encrypted, and are not yet. */
 function unencryptedNetworks(view: StoreView, { spec }: Service): WhyCause[] {
   const networks = (spec?.task?.networks ?? []).flatMap(({ target }) => view.network(target) ?? []);
-  const failure = encryptionProbeFailure(view.nodes());
+  const failure = encryptionSupportProblem(view.nodes());
   return networks.flatMap((network) =>
     failure && isEncryptionRequested(network) && !network.encrypted
       ? newCause("not-encrypted", 0, `network ${network.spec.name} is not encrypted yet: ${failure}`)
@@ -161,8 +161,8 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   const name = service.spec?.name ?? service.id;
   const { desired: wanted, running, completed } = replicas;
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
-  if (sleepsSoundly(view, service)) return `${name}: asleep`;
-  const notServing = currentPortFaults(view, service).length;
+  if (isStablyAsleep(view, service)) return `${name}: asleep`;
+  const notServing = currentPortFailures(view, service).length;
   const text = `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;
   return view.service(service.id) ? text : `${text}; it was removed`;
 }

@@ -1,11 +1,11 @@
 import { CreelError, loopFailureText, type Why, type WhyCause } from "@creel/shared";
-import type { Facts } from "../causes/finding.ts";
+import type { DiagnosticContext } from "../causes/problem.ts";
 import { whyTask } from "../causes/task.ts";
 import { whyNode } from "./node.ts";
 import { whyService } from "./service.ts";
 
 /** Explains the state of a service, task or node from what the store holds. */
-export function why(context: Facts, kind: Why["kind"], id: string): Why {
+export function why(context: DiagnosticContext, kind: Why["kind"], id: string): Why {
   const explained = explain(context, kind, id);
   // any object may be waiting for a loop that fails
   const failures = context.view.cluster().failingLoops.map(
@@ -21,7 +21,7 @@ export function why(context: Facts, kind: Why["kind"], id: string): Why {
   return { ...explained, causes: [...failures, ...explained.causes] };
 }
 
-function explain(context: Facts, kind: Why["kind"], id: string): Why {
+function explain(context: DiagnosticContext, kind: Why["kind"], id: string): Why {
   const { view, now } = context;
   if (kind === "service") {
     const service = view.service(id);

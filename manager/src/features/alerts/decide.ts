@@ -1,8 +1,8 @@
 import { append, type Millis, minOf } from "@creel/shared";
 import type { AlertProblem, AlertRecord } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { ALERT_SILENCES, ALERTS, EVERYTHING, toStoredProblem } from "@creel/shared/kinds/alerts";
-import { type Finding, toProblem } from "../../diagnostics/causes/finding.ts";
+import { ALERT_SILENCES, ALERTS, ALL_SUBJECTS, toStoredProblem } from "@creel/shared/kinds/alerts";
+import { type DetectedProblem, toProblem } from "../../diagnostics/causes/problem.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
@@ -28,13 +28,17 @@ export interface Decision {
   dueAt: Millis;
 }
 
-export function isSilenced(view: StoreView, { Subject, silencedWith = [] }: Finding, now: Millis): boolean {
+export function isSilenced(
+  view: StoreView,
+  { Subject, silencedWith = [] }: DetectedProblem,
+  now: Millis,
+): boolean {
   const silences = view.of(ALERT_SILENCES);
-  return [EVERYTHING, Subject.Name, ...silencedWith].some((name) => (silences.get(name)?.until ?? 0) > now);
+  return [ALL_SUBJECTS, Subject.Name, ...silencedWith].some((name) => (silences.get(name)?.until ?? 0) > now);
 }
 
 /** Previews never alert, because branches are expected to break. */
-function isAboutPreview(view: StoreView, { Subject: { Kind, ID } }: Finding): boolean {
+function isAboutPreview(view: StoreView, { Subject: { Kind, ID } }: DetectedProblem): boolean {
   return isPreview(view, Kind === "stack" ? ID : stackOf(view.service(ID)));
 }
 
@@ -44,7 +48,7 @@ export class Decider {
   #beginAt = new Map<string, Millis>();
   #endAt = new Map<string, Millis>();
 
-  decide(view: StoreView, findings: Finding[], now: Millis): Decision {
+  decide(view: StoreView, findings: DetectedProblem[], now: Millis): Decision {
     const records = view.of(ALERTS);
     // a pending problem or a consequence begins no alert, but keeps one from ending
     const present = new Set(findings.map(({ ID }) => ID));
@@ -63,14 +67,16 @@ export class Decider {
         Math.min(this.#beginAt.get(ID) ?? Infinity, now + alertDelay),
       ]),
     );
-    this.#endAt = new Map(ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + resolveDelay(each)]));
+    this.#endAt = new Map(
+      ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + resolveDelay(each)]),
+    );
     const dueAt = minOf([...this.#beginAt.values(), ...this.#endAt.values()]);
     const isDue = (at: Millis | undefined) => dueAt <= now && at! <= now + BATCH_WINDOW_MS;
     const begun = beginning.filter(({ ID }) => isDue(this.#beginAt.get(ID))).slice(0, MAX_ALERTS);
     const ended = ending.filter(({ id }) => isDue(this.#endAt.get(id))).slice(0, MAX_ALERTS);
     const isOld = ({ endedAt }: AlertRecord) => endedAt !== 0 && now - endedAt >= RECURRENCE_WINDOW_MS;
     const expired = records.list().filter((each) => isOld(each) && !present.has(each.id));
-    const begin = (finding: Finding) => {
+    const begin = (finding: DetectedProblem) => {
       // deployers can read the record, and may not see the causes in other stacks
       const problem = withConsequences(finding, findings, 0);
       const before = records.get(problem.id);
@@ -88,7 +94,7 @@ export class Decider {
 }
 
 /** True if the problem has no active alert, or has escalated: a partly reachable node gets a second alert when it goes down. */
-function needsNewAlert({ Kind }: Finding, record: AlertRecord | undefined): boolean {
+function needsNewAlert({ Kind }: DetectedProblem, record: AlertRecord | undefined): boolean {
   return record?.endedAt !== 0 || (Kind === "node-down" && record.problem.kind !== Kind);
 }
 
@@ -96,7 +102,7 @@ function resolveDelay({ returns }: AlertRecord): Millis {
   return Math.min(RESOLVE_DELAY_MS * 4 ** returns, MAX_RESOLVE_DELAY_MS);
 }
 
-function withConsequences(finding: Finding, all: Finding[], explained: number): AlertProblem {
+function withConsequences(finding: DetectedProblem, all: DetectedProblem[], explained: number): AlertProblem {
   const problem = toProblem(finding);
   const consequences = all.filter(
     ({ CausedBy, Severity }) => CausedBy === finding.ID && Severity !== "pending",

@@ -20,7 +20,7 @@ export function retryDelay(failures: number, { retryAfterMs = 0 }: WebhookFailur
 }
 
 /** Whether to drop a failing message so that it does not block later ones. */
-export function isGivenUp(failures: number, { isPermanent = false, isPartial }: WebhookFailure): boolean {
+export function shouldGiveUp(failures: number, { isPermanent = false, isPartial }: WebhookFailure): boolean {
   return isPartial || (isPermanent && failures >= MAX_REJECTIONS);
 }
 
@@ -68,7 +68,7 @@ export class Delivery {
         logger.warn({ receiver: receiver.id, error }, "cannot deliver an alert");
       let pause = failure ? retryDelay(failures, failure) : SEND_INTERVAL_MS;
       if (isHeartbeat) pause = Math.max(HEARTBEAT_MS, failure?.retryAfterMs ?? 0);
-      else if (next && (!failure || isGivenUp(failures, failure))) {
+      else if (next && (!failure || shouldGiveUp(failures, failure))) {
         refused = failure ? refused + next.number - delivered : 0;
         [delivered, failures, pause] = [next.number, 0, SEND_INTERVAL_MS];
       }

@@ -4,12 +4,16 @@ import type { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/a
 import { ALERT_RECEIVERS, toStoredProblem } from "@creel/shared/kinds/alerts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
-import { toProblem } from "../../diagnostics/causes/finding.ts";
-import { noLeaderFinding, type RaftFacts } from "../../diagnostics/status/nodes.ts";
-import { namingSilent, othersHaveLeader, silentManagers } from "../../diagnostics/status/standstill.ts";
+import { toProblem } from "../../diagnostics/causes/problem.ts";
+import { noLeaderProblem, type RaftHealth } from "../../diagnostics/status/nodes.ts";
+import {
+  othersHaveLeader,
+  unresponsiveManagers,
+  withUnresponsiveManagers,
+} from "../../diagnostics/status/unresponsive-managers.ts";
 import type { Replica } from "../../state/replica/replica.ts";
 import { isSilenced } from "./decide.ts";
-import { isGivenUp, retryDelay } from "./delivery.ts";
+import { retryDelay, shouldGiveUp } from "./delivery.ts";
 import { alertMessage, webhookRequest } from "./formats.ts";
 import type { CallWebhook } from "./webhook.ts";
 
@@ -20,7 +24,7 @@ const MAX_ATTEMPTS = 36;
 
 export interface DirectAlertsOptions {
   replica: Pick<Replica, "view">;
-  raftFacts(): RaftFacts;
+  raftFacts(): RaftHealth;
   peers: NodeConnector;
   callWebhook: CallWebhook;
   clock: Clock;
@@ -76,9 +80,9 @@ export class DirectAlerts {
       const [view, raft] = [replica.view(), raftFacts()];
       const all = view.of(ALERT_RECEIVERS).list();
       const receivers = all.filter(({ format }) => format !== "heartbeat");
-      if (receivers.length === 0 || isSilenced(view, noLeaderFinding(view, raft), clock.now())) continue;
+      if (receivers.length === 0 || isSilenced(view, noLeaderProblem(view, raft), clock.now())) continue;
       const [silent, isCutOff] = await Promise.all([
-        silentManagers(view, raft.selfId, peers),
+        unresponsiveManagers(view, raft.selfId, peers),
         othersHaveLeader(view, raft.selfId, peers),
       ]);
       if (isCutOff) continue;
@@ -86,7 +90,9 @@ export class DirectAlerts {
       const own = view.node(raft.selfId)?.manager?.raftId ?? 0;
       const lowerManagers = view.nodes().filter(({ manager }) => manager && manager.raftId < own);
       if (lowerManagers.some(({ id }) => !silent.includes(id)) || leaderReturned.aborted) continue;
-      const problem = toStoredProblem(toProblem(namingSilent(noLeaderFinding(view, raft), view, silent)));
+      const problem = toStoredProblem(
+        toProblem(withUnresponsiveManagers(noLeaderProblem(view, raft), view, silent)),
+      );
       const begin = this.#message([problem], []);
       const end = new Promise((resolve) => leaderReturned.addEventListener("abort", resolve)).then(() =>
         this.#message([], [problem]),
@@ -106,7 +112,7 @@ export class DirectAlerts {
       const failure = await callWebhook(webhookRequest(receiver, message), signal);
       if (!failure) return true;
       logger.warn({ receiver: receiver.id, error: failure.message }, "cannot deliver an alert");
-      if (isGivenUp(attempt, failure)) return failure.isPartial === true;
+      if (shouldGiveUp(attempt, failure)) return failure.isPartial === true;
       await sleep(clock, retryDelay(attempt, failure), signal);
     }
     return false;

@@ -11,24 +11,30 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { spansOf } from "@creel/shared/log-spans";
+import { recoveryWindowsOf } from "@creel/shared/log-spans";
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
-import type { ManagerParts } from "../../feature.ts";
-import { createdOn, ended, notStartedText, operationsIn, replacementOf } from "../../state/locations/mod.ts";
+import type { ManagerContext } from "../../feature.ts";
+import {
+  asFinishedOperation,
+  createdOn,
+  notStartedText,
+  operationsIn,
+  replacementOf,
+} from "../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
-import { StreamNodes } from "./continuous/nodes.ts";
-import { parseTime, receivedPieces } from "./continuous/points.ts";
+import { WalStreamClient } from "./continuous/nodes.ts";
+import { parseTime, receivedWalSegments } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { downNodeOf } from "./down-nodes.ts";
-import { holdingsNamed, recordedHoldings } from "./inventory.ts";
+import { instancesNamed, recordedInstances } from "./inventory.ts";
 import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
-import { requireWriting } from "./recovery.ts";
-import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
+import { requireWritableRepository } from "./recovery.ts";
+import { assignOperationIds, backupsOf, draft, moveOf, requireIdle, verificationsOf } from "./requests.ts";
 import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
-import { doStep } from "./steps.ts";
+import { runVolumeStep } from "./steps.ts";
 import { surveyNodes } from "./survey.ts";
 import { undoOf } from "./undo.ts";
 
@@ -37,10 +43,10 @@ const REPOSITORY_TIMEOUT_MS = 600_000;
 
 /** Serves the volume and backup API. Runs on any manager. */
 export class VolumeAdmin {
-  readonly #parts: ManagerParts;
+  readonly #parts: ManagerContext;
   readonly #view = (): Promise<StoreView> => this.#parts.replica.linearizableView();
 
-  constructor(parts: ManagerParts) {
+  constructor(parts: ManagerContext) {
     this.#parts = parts;
   }
 
@@ -54,7 +60,9 @@ export class VolumeAdmin {
     const step = { kind: { $case: "listVolumes", value: {} } } as const;
     await Promise.allSettled(
       nodesToMeasure.map(async (node) => {
-        const { numbers } = await doStep(this.#parts.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
+        const { numbers } = await runVolumeStep(this.#parts.peers, node, step, {
+          timeoutMs: MEASURE_TIMEOUT_MS,
+        });
         for (const volume of volumes)
           if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
             volume.Size = numbers[volume.Name]!;
@@ -69,12 +77,12 @@ export class VolumeAdmin {
     const node = view.node(nodeId);
     if (!node || createdOn(node, name) === undefined) throw new CreelError("no_such_volume", { name });
     requireIdle(view, name);
-    const [user] = recordedHoldings(view, name).find((each) => each.nodeId === nodeId)?.services ?? [];
+    const [user] = recordedInstances(view, name).find((each) => each.nodeId === nodeId)?.services ?? [];
     if (user)
       throw new CreelError("volume_in_use", {
         message: `volume ${name} has the data of service ${user.spec.name}`,
       });
-    await doStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
+    await runVolumeStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
   }
 
   move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
@@ -107,7 +115,7 @@ export class VolumeAdmin {
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
     // Validate first, so that a request the leader would reject does not create a repository.
     const before = await this.#view();
-    requireWriting(before);
+    requireWritableRepository(before);
     configOf(before);
     const open = async (id: string, userPassword = "") =>
       (
@@ -152,9 +160,9 @@ export class VolumeAdmin {
   async snapshots(): Promise<BackupSnapshot[]> {
     const view = await this.#view();
     // Query the receivers before listing, so that WAL uploaded in between is not missed.
-    const received = await receivedPieces(view, new StreamNodes(this.#parts.peers));
+    const received = await receivedWalSegments(view, new WalStreamClient(this.#parts.peers));
     const { snapshots, pieces } = await this.#snapshots();
-    const spans = spansOf(snapshots, [...pieces, ...received]);
+    const spans = recoveryWindowsOf(snapshots, [...pieces, ...received]);
     return snapshots.map((snapshot) => describeSnapshot(view, snapshot, spans));
   }
 
@@ -165,7 +173,7 @@ export class VolumeAdmin {
    */
   async changePassword(password: string): Promise<OperationsStarted> {
     const before = await this.#view();
-    requireWriting(before);
+    requireWritableRepository(before);
     const old = requireConfig(before);
     const repository = { ...old.repository, password: deriveNodePassword(password), keyId: "" };
     checkRepository(repository);
@@ -204,7 +212,7 @@ export class VolumeAdmin {
   run(kind: "backup" | "verify" | "prune", names: string[], accept = false): Promise<OperationsStarted> {
     return this.#start((view) => {
       requireConfig(view);
-      if (kind !== "verify") requireWriting(view);
+      if (kind !== "verify") requireWritableRepository(view);
       if (accept && names.length === 0) throw invalid("name the volumes or folders to accept");
       if (kind === "prune") return [draft("prune")];
       const drafts = kind === "backup" ? backupsOf(view, names, accept) : verificationsOf(view, names);
@@ -236,7 +244,7 @@ export class VolumeAdmin {
     const sources = {
       view: () => this.#parts.replica.view(),
       clock,
-      nodes: new StreamNodes(peers),
+      nodes: new WalStreamClient(peers),
       list,
     };
     const catalog = await readCatalog(
@@ -269,7 +277,7 @@ export class VolumeAdmin {
   cancel(id: string): Promise<void> {
     return this.#write((view) => {
       const operation = operationIn(view, id);
-      const cancelled = ended(
+      const cancelled = asFinishedOperation(
         operation,
         false,
         operation.phase === Phase.PHASE_STARTING
@@ -285,7 +293,7 @@ export class VolumeAdmin {
   async #cancelStalled(view: StoreView, name: string): Promise<void> {
     const other = replacementOf(view, name);
     if (!other || other.phase > Phase.PHASE_FINISHING || !downNodeOf(view, other)) return;
-    if (holdingsNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
+    if (instancesNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
   }
 
   async #snapshots() {
@@ -301,7 +309,7 @@ export class VolumeAdmin {
 
   async #runRepositoryStep(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
     const attempt = () =>
-      doStep(
+      runVolumeStep(
         this.#parts.peers,
         view.node(nodeId)!,
         { repository, kind },
@@ -316,7 +324,7 @@ export class VolumeAdmin {
   async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {
     let ids: string[] = [];
     await this.#write((view) => {
-      const added = numbered(view, draftsIn(view), this.#parts.clock.now());
+      const added = assignOperationIds(view, draftsIn(view), this.#parts.clock.now());
       ids = added.ids;
       return added.writes;
     });

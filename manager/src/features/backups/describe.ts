@@ -12,24 +12,24 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import type { Span } from "@creel/shared/log-spans";
+import type { RecoveryWindow } from "@creel/shared/log-spans";
 import { shownRepository } from "@creel/shared/repository";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
-import { concerns, isActive, operationsIn, standbyOf } from "../../state/locations/mod.ts";
+import { involvesVolume, isActive, operationsIn, standbyOf } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { streamProblems } from "./continuous/status.ts";
-import type { Holding } from "./holding.ts";
-import { isLost } from "./holding.ts";
-import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
+import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./inventory.ts";
 import { stepsLeft } from "./operations/phases.ts";
 import { placesOf } from "./places.ts";
 import { isAfterState } from "./plan/newer-data.ts";
-import { failures, gaps, twins } from "./problems.ts";
-import { isOwn, isRehearsal, recoveryIn, snapshotText } from "./recovery.ts";
+import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
+import { isOwnSnapshot, isRehearsal, recoveryIn, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
+import { isLost } from "./volume-instance.ts";
 
 const ACTIVITIES: Record<string, string> = {
   backup: "backing up",
@@ -40,18 +40,19 @@ const ACTIVITIES: Record<string, string> = {
 
 /** The named volumes of all nodes, by name. */
 export function describeVolumes(view: StoreView): ClusterVolume[] {
-  const recorded = allRecordedHoldings(view);
+  const recorded = allRecordedInstances(view);
   const running = operationsIn(view).filter((each) => isActive(each) && each.phase > Phase.PHASE_WAITING);
-  const all = [...recorded, ...otherHoldings(view, recorded)];
+  const all = [...recorded, ...unrecordedInstances(view, recorded)];
   const sent = sentVolumes(view);
-  const isOnly = (holding: Holding) => !all.some((other) => other !== holding && other.name === holding.name);
-  const hasRecord = ({ name }: Holding) => view.of(BACKUP_RECORDS).get(name) !== undefined;
-  const key = ({ name, hostname }: Holding) => `${name} ${hostname}`;
+  const isOnly = (holding: VolumeInstance) =>
+    !all.some((other) => other !== holding && other.name === holding.name);
+  const hasRecord = ({ name }: VolumeInstance) => view.of(BACKUP_RECORDS).get(name) !== undefined;
+  const key = ({ name, hostname }: VolumeInstance) => `${name} ${hostname}`;
   return all
     .toSorted((a, b) => (key(a) < key(b) ? -1 : 1))
     .map((holding): ClusterVolume => {
       const operation = running.find(
-        (each) => concerns(each, holding.name) && each.fromNodeId === holding.nodeId,
+        (each) => involvesVolume(each, holding.name) && each.fromNodeId === holding.nodeId,
       );
       const where = operation && operation.kind !== "verify" ? nodeName(view, operation.toNodeId) : "";
       const standby = standbyOf(view, holding);
@@ -63,7 +64,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
         Recorded: holding.copy !== undefined,
         Services: holding.services.map(({ spec }) => spec.name).sort(),
-        PerNode: isPerNodeHolding(holding),
+        PerNode: isPerNodeInstance(holding),
         Sent: sent.has(holding.name),
         Size: -1,
         Included: holding.included,
@@ -109,9 +110,12 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
     ...(recoveredAt !== undefined && { RecoveredAt: timeText(recoveredAt) }),
     State: resultOf(view, STATE_SERIES),
     Places,
-    Problems: [...failures(view), ...streamProblems(view), ...gaps(view, Places, now), ...twins(view)].map(
-      ({ text }) => text,
-    ),
+    Problems: [
+      ...backupFailures(view),
+      ...streamProblems(view),
+      ...backupGaps(view, Places, now),
+      ...duplicateClusterProblems(view),
+    ].map(({ text }) => text),
   };
 }
 
@@ -149,7 +153,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
 export function describeSnapshot(
   view: StoreView,
   snapshot: RepositorySnapshot,
-  spans: Span[],
+  spans: RecoveryWindow[],
 ): BackupSnapshot {
   const span = spans.find(
     ({ from, until, bases }) => from <= until && bases.some(({ id }) => id === snapshot.id),
@@ -162,7 +166,7 @@ export function describeSnapshot(
     Node: snapshot.hostname,
     Method: snapshot.method as BackupMethod,
     ClusterID: snapshot.clusterId,
-    Own: isOwn(view, snapshot),
+    Own: isOwnSnapshot(view, snapshot),
     ...(isAfterState(view, snapshot, span?.until) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };

@@ -4,7 +4,7 @@ import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
 import { VOLUME_OPERATIONS } from "./operations/phases.ts";
 import { VolumeController } from "./operations/volumes.ts";
-import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
+import { dataWithoutBackups, detectBackupProblems, servicesOnHold } from "./status.ts";
 import { volumeCauses } from "./why.ts";
 import { BACKUP_WRITES } from "./writes.ts";
 
@@ -21,7 +21,7 @@ export const backups = {
   // Problems with the cluster state backup are attributed to the managers.
   nodeCauses: (view, node) =>
     volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
-  findings: ({ view, now }) => backupFindings(view, now),
+  findings: ({ view, now }) => detectBackupProblems(view, now),
   risks: dataWithoutBackups,
   servicesOnHold,
   serve: (parts) => new VolumeAdmin(parts),

@@ -13,10 +13,10 @@ import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder, nodePathsOf } from "../../state/locations/directories.ts";
 import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { type Holding, stateOn } from "./holding.ts";
 import { exclusionBy, mountsOf, writersOf } from "./labels.ts";
 import { writerOf } from "./recovery.ts";
 import { configIn } from "./settings.ts";
+import { stateOn, type VolumeInstance } from "./volume-instance.ts";
 
 /** Paths without application data: kernel interfaces, sockets, the engine's own files, the time zone. */
 const NO_DATA =
@@ -25,7 +25,7 @@ const NO_DATA =
 const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
 
 /** Why a folder that a service mounts is not backed up. */
-export interface Reason {
+export interface BackupExclusionReason {
   text: string;
   /** The exclusion is deliberate or harmless, so it is not reported as a gap. */
   isChosen: boolean;
@@ -42,14 +42,14 @@ export function isSystemPath(path: string): boolean {
 }
 
 /** Why a bind mount does not count as the service's data. If undefined, it is backed up unless a label excludes it. */
-export function foreignReason(
+export function bindMountExclusion(
   view: StoreView,
   service: Service,
   mount: Mount,
   path: string,
-): Reason | undefined {
+): BackupExclusionReason | undefined {
   // A read-only mount is not a backup gap: its content comes from elsewhere.
-  const gap = (text: string): Reason => ({ text, isChosen: mount.readOnly });
+  const gap = (text: string): BackupExclusionReason => ({ text, isChosen: mount.readOnly });
   if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
   if (SYSTEM.test(path)) return gap("it is a system directory of the node");
   if (isTemplate(path)) return gap("its path differs between tasks");
@@ -75,16 +75,16 @@ function isInProjectDirectory(view: StoreView, service: Service, path: string): 
   );
 }
 
-const instanceCache = new WeakMap<StoreView, Holding[]>();
+const instanceCache = new WeakMap<StoreView, VolumeInstance[]>();
 
 /** One instance per data directory and node that has held it. Directories inside another backed-up directory are omitted. */
-export function folderHoldings(view: StoreView): Holding[] {
+export function directoryInstances(view: StoreView): VolumeInstance[] {
   const found = instanceCache.get(view) ?? findInstances(view);
   instanceCache.set(view, found);
   return found;
 }
 
-function findInstances(view: StoreView): Holding[] {
+function findInstances(view: StoreView): VolumeInstance[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
   const permanent = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
   const written = permanent.flatMap((service) => ownPaths(view, service, true));
@@ -109,7 +109,10 @@ function findInstances(view: StoreView): Holding[] {
       const series = folderSeries(path, hostnameOf(node));
       const sameHostname = holdings.find((each) => each.series === series);
       // A replacement node with a lost node's hostname does not have the data until it is restored.
-      if (holdings.some(({ nodeId }) => nodeId === node.id) || (sameHostname && sameHostname.state !== "present"))
+      if (
+        holdings.some(({ nodeId }) => nodeId === node.id) ||
+        (sameHostname && sameHostname.state !== "present")
+      )
         continue;
       holdings.push(
         instanceAt(view, path, services, homeOn(node), sameHostname ? `${series}-${node.id}` : series),
@@ -117,7 +120,7 @@ function findInstances(view: StoreView): Holding[] {
     }
     return writersOf(services, path).length > 0 ? holdings : withoutSpareCopies(view, holdings);
   });
-  const isNested = ({ name, nodeId }: Holding) =>
+  const isNested = ({ name, nodeId }: VolumeInstance) =>
     all.some(
       (other) =>
         other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
@@ -129,9 +132,9 @@ function findInstances(view: StoreView): Holding[] {
  * Drops lost instances of a read-only directory that another node still has, since a restore would overwrite it with older
  * files. Instances from before a cluster recovery are retained, as each still has to be restored.
  */
-function withoutSpareCopies(view: StoreView, holdings: Holding[]): Holding[] {
-  const isPresent = ({ state }: Holding) => state === "present";
-  const isInherited = ({ series }: Holding) => {
+function withoutSpareCopies(view: StoreView, holdings: VolumeInstance[]): VolumeInstance[] {
+  const isPresent = ({ state }: VolumeInstance) => state === "present";
+  const isInherited = ({ series }: VolumeInstance) => {
     const last = view.of(BACKUP_RECORDS).get(series)?.last;
     return last !== undefined && last.writer !== writerOf(view);
   };
@@ -153,7 +156,7 @@ export function homeOn(node: Node): FolderHome {
 function ownPaths(view: StoreView, service: Service, writing = false): string[] {
   return (service.spec?.task?.container?.mounts ?? []).flatMap((mount) => {
     const path = writing && mount.readOnly ? undefined : hostPathOf(mount);
-    return path === undefined || foreignReason(view, service, mount, path) ? [] : path;
+    return path === undefined || bindMountExclusion(view, service, mount, path) ? [] : path;
   });
 }
 
@@ -178,7 +181,7 @@ function instanceAt(
   services: Service[],
   home: FolderHome,
   series: string,
-): Holding {
+): VolumeInstance {
   const { node, hasDisk } = findHome(view, home);
   const state: ClusterVolumeState = hasDisk ? "present" : node ? "missing" : "node removed";
   return {

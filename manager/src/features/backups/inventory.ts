@@ -6,12 +6,12 @@ import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/mod.ts";
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
-import { folderHoldings } from "./folders.ts";
-import { type Holding, stateOn } from "./holding.ts";
+import { directoryInstances } from "./folders.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
+import { stateOn, type VolumeInstance } from "./volume-instance.ts";
 
 /** The copies of a volume that hold the data of services. */
-export function recordedHoldings(view: StoreView, name: string): Holding[] {
+export function recordedInstances(view: StoreView, name: string): VolumeInstance[] {
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name).filter(({ settled }) => settled);
   return copies.map((copy) => {
@@ -38,26 +38,26 @@ export function recordedHoldings(view: StoreView, name: string): Holding[] {
 }
 
 /** The recorded copies of all volumes, by name. */
-export function allRecordedHoldings(view: StoreView): Holding[] {
-  return [...Locations.of(view).names()].sort().flatMap((name) => recordedHoldings(view, name));
+export function allRecordedInstances(view: StoreView): VolumeInstance[] {
+  return [...Locations.of(view).names()].sort().flatMap((name) => recordedInstances(view, name));
 }
 
-const instanceCache = new WeakMap<StoreView, Holding[]>();
+const instanceCache = new WeakMap<StoreView, VolumeInstance[]>();
 
 /** The recorded volumes, and the services' own folders. */
-export function allHoldings(view: StoreView): Holding[] {
-  const all = instanceCache.get(view) ?? [...allRecordedHoldings(view), ...folderHoldings(view)];
+export function allInstances(view: StoreView): VolumeInstance[] {
+  const all = instanceCache.get(view) ?? [...allRecordedInstances(view), ...directoryInstances(view)];
   instanceCache.set(view, all);
   return all;
 }
 
 /** The instances that scheduled backups include. */
-export function includedHoldings(view: StoreView): Holding[] {
-  return allHoldings(view).filter(({ included }) => included);
+export function backedUpInstances(view: StoreView): VolumeInstance[] {
+  return allInstances(view).filter(({ included }) => included);
 }
 
 /** The volumes that nodes report but that are not in `recorded`. */
-export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
+export function unrecordedInstances(view: StoreView, recorded: VolumeInstance[]): VolumeInstance[] {
   const isKnown = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
   return view
     .nodes()
@@ -69,39 +69,42 @@ export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
 }
 
 /** Resolves a name to its recorded instances, falling back to unrecorded volumes of that name. */
-export function holdingsNamed(view: StoreView, name: string): Holding[] {
-  if (isFolder(name)) return folderHoldings(view).filter((each) => each.name === name);
-  const recorded = recordedHoldings(view, name);
+export function instancesNamed(view: StoreView, name: string): VolumeInstance[] {
+  if (isFolder(name)) return directoryInstances(view).filter((each) => each.name === name);
+  const recorded = recordedInstances(view, name);
   if (recorded.length > 0 || name.startsWith(SCRATCH_PREFIX)) return recorded;
   const nodes = view.nodes().filter((node) => createdOn(node, name) !== undefined);
-  return nodes.map((node) => ({ ...unrecordedInstance(node, name), ...(nodes.length === 1 && { series: name }) }));
+  return nodes.map((node) => ({
+    ...unrecordedInstance(node, name),
+    ...(nodes.length === 1 && { series: name }),
+  }));
 }
 
 /** Whether the volume belongs to its node, as those of global services do. */
-export function isPerNodeHolding({ services }: Holding): boolean {
+export function isPerNodeInstance({ services }: VolumeInstance): boolean {
   return services.some(isPerNode);
 }
 
 /** The other recorded volumes that must be on the same node, because they (transitively) share tasks or namespaces. */
-export function companionsOf(view: StoreView, holding: Holding): Holding[] {
-  const all = allRecordedHoldings(view).filter(({ name }) => name !== holding.name);
-  const isOnlyOne = (each: Holding) => each.series === each.name;
-  const shareTasks = (a: Holding, b: Holding) =>
+export function colocatedVolumes(view: StoreView, holding: VolumeInstance): VolumeInstance[] {
+  const all = allRecordedInstances(view).filter(({ name }) => name !== holding.name);
+  const isOnlyOne = (each: VolumeInstance) => each.series === each.name;
+  const shareTasks = (a: VolumeInstance, b: VolumeInstance) =>
     a.services.some((service) => b.services.includes(service)) &&
     (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
       [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
-  const joins = (a: Holding, b: Holding) =>
+  const joins = (a: VolumeInstance, b: VolumeInstance) =>
     a.services.some(({ spec }) =>
       joinedServices(spec.task?.container).some((name) => b.services.some((each) => each.spec.name === name)),
     );
-  const belongTogether = (a: Holding, b: Holding) =>
+  const belongTogether = (a: VolumeInstance, b: VolumeInstance) =>
     shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
   const found = new Set([holding]);
   for (const each of found) for (const other of all) if (belongTogether(each, other)) found.add(other);
   return [...found].slice(1);
 }
 
-function unrecordedInstance(node: Node, name: string): Holding {
+function unrecordedInstance(node: Node, name: string): VolumeInstance {
   return {
     name,
     nodeId: node.id,

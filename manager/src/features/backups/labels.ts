@@ -11,7 +11,7 @@ import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 const DISABLED = "creel.backup=false";
 
 /** A service's WAL streaming settings. */
-export interface Continuous {
+export interface ContinuousBackupSettings {
   database: string;
   synchronous: boolean;
   container: ContainerSpec;
@@ -84,7 +84,7 @@ export function dumpOf(services: Service[], name: string): Dump | undefined {
 }
 
 /** The continuous backup settings of the service whose database is in this volume or directory. */
-export function continuousOf(services: Service[], name: string): Continuous | undefined {
+export function continuousOf(services: Service[], name: string): ContinuousBackupSettings | undefined {
   for (const service of services) {
     const { continuous } = policyOf(service.spec).backup;
     // a run of `creel stack run` has the labels of the service that it copies

@@ -10,23 +10,28 @@ import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
-import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./folders.ts";
-import type { Holding } from "./holding.ts";
-import { isLost } from "./holding.ts";
-import { allHoldings } from "./inventory.ts";
+import {
+  type BackupExclusionReason,
+  bindMountExclusion,
+  directoryInstances,
+  isNodeInterface,
+} from "./folders.ts";
+import { allInstances } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
+import { isLost } from "./volume-instance.ts";
 
-const intentional = (text: string): Reason => ({ text, isChosen: true });
-const gap = (text: string): Reason => ({ text, isChosen: false });
+const intentional = (text: string): BackupExclusionReason => ({ text, isChosen: true });
+const gap = (text: string): BackupExclusionReason => ({ text, isChosen: false });
 
 /** `anonymous` defaults to the anonymous volumes that the nodes reported at the last backup. */
 export function placesOf(
   view: StoreView,
   anonymous: AnonymousVolume[] = storedAnonymous(view),
 ): BackupPlace[] {
-  const holdings = allHoldings(view).filter(({ services }) => services.length > 0);
+  const holdings = allInstances(view).filter(({ services }) => services.length > 0);
   const byService = Map.groupBy(anonymous, ({ serviceId }) => serviceId);
   const others = view
     .services()
@@ -40,10 +45,10 @@ export function storedAnonymous(view: StoreView): AnonymousVolume[] {
   return view.of(BACKUP_RECORDS).get(STATE_SERIES)?.anonymous ?? [];
 }
 
-function placeOf(view: StoreView, holding: Holding): BackupPlace {
+function placeOf(view: StoreView, holding: VolumeInstance): BackupPlace {
   const { name, services, included } = holding;
   const label = exclusionBy(services, name);
-  let reason: Reason | undefined;
+  let reason: BackupExclusionReason | undefined;
   if (!included) reason = intentional(label ? `excluded by the label ${label}` : "its node was removed");
   return {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
@@ -59,13 +64,18 @@ function placeOf(view: StoreView, holding: Holding): BackupPlace {
 function otherPlaces(
   view: StoreView,
   service: Service,
-  holdings: Holding[],
+  holdings: VolumeInstance[],
   anonymous: AnonymousVolume[],
 ): BackupPlace[] {
   const { mounts = [], sent } = service.spec?.task?.container ?? {};
   const own = holdings.filter(({ services }) => services.includes(service));
   const isHeld = (mount: Mount) => own.some(({ name }) => mountsOf(service, name).includes(mount));
-  const row = (name: string, kind: BackupPlace["Kind"], mount: Pick<Mount, "target">, reason: Reason) => {
+  const row = (
+    name: string,
+    kind: BackupPlace["Kind"],
+    mount: Pick<Mount, "target">,
+    reason: BackupExclusionReason,
+  ) => {
     const label = reason.isChosen ? "" : exclusionOf(service, mount);
     return {
       ...place(name, kind, [service], label ? intentional(`excluded by the label ${label}`) : reason),
@@ -102,12 +112,12 @@ function otherPlaces(
   ];
 }
 
-function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
+function mountReason(view: StoreView, service: Service, mount: Mount): BackupExclusionReason {
   const unused = intentional("no task has used it yet");
   const path = hostPathOf(mount);
   if (path !== undefined)
     return (
-      foreignReason(view, service, mount, path) ??
+      bindMountExclusion(view, service, mount, path) ??
       (isReadOnlyParentOfData(view, mount, path)
         ? intentional("its tasks only read it; the folders in it that tasks write to are listed on their own")
         : unused)
@@ -122,10 +132,10 @@ function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
 }
 
 function isReadOnlyParentOfData(view: StoreView, { readOnly }: Mount, path: string): boolean {
-  return readOnly && folderHoldings(view).some(({ name }) => isWithin(path, name));
+  return readOnly && directoryInstances(view).some(({ name }) => isWithin(path, name));
 }
 
-function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): Reason {
+function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): BackupExclusionReason {
   if (!hasContent) return intentional("it is an anonymous volume, and empty");
   const above = mounts.find((mount) => mount.source !== "" && isWithin(mount.target, target));
   return gap(
@@ -139,7 +149,7 @@ function place(
   Name: string,
   Kind: BackupPlace["Kind"],
   services: Service[],
-  reason: Reason | undefined,
+  reason: BackupExclusionReason | undefined,
 ): BackupPlace {
   return {
     ...{ Name, Kind, Node: "", PerNode: false },

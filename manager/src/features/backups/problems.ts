@@ -6,31 +6,31 @@ import { timeText } from "@creel/shared/cron";
 import type { Failure } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
-import { type Holding, holdingText } from "./holding.ts";
-import { includedHoldings } from "./inventory.ts";
+import { backedUpInstances } from "./inventory.ts";
 import { isRehearsal } from "./recovery.ts";
 import { overdueAt } from "./schedule.ts";
 import { configIn, PRUNE_RECORD, STATE_SERIES } from "./settings.ts";
+import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 
 export interface BackupProblem {
   /** Undefined if it concerns the cluster. */
-  holding: Holding | undefined;
+  holding: VolumeInstance | undefined;
   at: Millis;
   text: string;
 }
 
 const minuteText = (time: Millis): string => `${timeText(time).slice(0, 16).replace("T", " ")} UTC`;
-const subjectOf = (holding: Holding | undefined): string =>
-  holding ? holdingText(holding.name) : "the cluster's state";
+const subjectOf = (holding: VolumeInstance | undefined): string =>
+  holding ? formatVolumeName(holding.name) : "the cluster's state";
 
 /** The scheduled backups, verifications and prunes whose last attempt failed. */
-export function failures(view: StoreView): BackupProblem[] {
+export function backupFailures(view: StoreView): BackupProblem[] {
   const records = view.of(BACKUP_RECORDS);
   if (!records.list().some(({ failure, verifyFailure }) => failure || verifyFailure)) return [];
-  const problem = (holding: Holding | undefined, failure: Failure | undefined, text: string) =>
+  const problem = (holding: VolumeInstance | undefined, failure: Failure | undefined, text: string) =>
     failure ? [{ holding, at: failure.at, text: `${text}: ${failure.message}` }] : [];
   return [
-    ...[...includedHoldings(view), undefined].flatMap((holding) => {
+    ...[...backedUpInstances(view), undefined].flatMap((holding) => {
       const record = records.get(holding?.series ?? STATE_SERIES);
       const subject = subjectOf(holding);
       return [
@@ -43,7 +43,7 @@ export function failures(view: StoreView): BackupProblem[] {
 }
 
 /** Data that a recovery would lack although nothing failed: uncovered mounts, overdue backups, emptied volumes, lost images. */
-export function gaps(view: StoreView, places: BackupPlace[], now: Millis): BackupProblem[] {
+export function backupGaps(view: StoreView, places: BackupPlace[], now: Millis): BackupProblem[] {
   const config = configIn(view);
   if (!config || isRehearsal(view)) return [];
   const records = view.of(BACKUP_RECORDS);
@@ -55,7 +55,7 @@ export function gaps(view: StoreView, places: BackupPlace[], now: Millis): Backu
       at: Math.max(config.meta?.createdAt ?? 0, view.serviceByName(Services[0] ?? "")?.meta?.updatedAt ?? 0),
       text: `${Name} of ${Services.join(", ")} is not backed up: ${NotBackedUp}`,
     }));
-  const ofSeries = [...includedHoldings(view), undefined].flatMap((holding) => {
+  const ofSeries = [...backedUpInstances(view), undefined].flatMap((holding) => {
     const { last, failure, shrink } = records.get(holding?.series ?? STATE_SERIES) ?? {};
     const [subject, late] = [subjectOf(holding), failure ? undefined : overdueAt(view, config, holding)];
     const found: BackupProblem[] = [];
@@ -82,7 +82,7 @@ export function gaps(view: StoreView, places: BackupPlace[], now: Millis): Backu
 }
 
 /** Reports another live cluster that uses this cluster's id. */
-export function twins(view: StoreView): BackupProblem[] {
+export function duplicateClusterProblems(view: StoreView): BackupProblem[] {
   const twin = view.of(BACKUP_RECORDS).get(PRUNE_RECORD)?.twin;
   if (!twin) return [];
   const text = `the repository has ${twin.message}: one of the two was restored from the other's backup, and should be shut down; for a recovery drill, use creel cluster restore --rehearse`;

@@ -21,7 +21,7 @@ export function isRehearsal(view: StoreView): boolean {
 }
 
 /** Throws if the cluster must not change the repository. */
-export function requireWriting(view: StoreView): void {
+export function requireWritableRepository(view: StoreView): void {
   if (isRehearsal(view))
     throw new CreelError("conflict", {
       message: "this cluster is a rehearsal, and only reads the repository",
@@ -34,7 +34,7 @@ export function writerOf(view: StoreView): string {
 }
 
 /** Whether the snapshot was made by this cluster, or by an ancestor before the recovery. */
-export function isOwn(
+export function isOwnSnapshot(
   view: StoreView,
   { clusterId, writer, time }: Pick<RepositorySnapshot, "clusterId" | "writer" | "time">,
 ): boolean {
@@ -53,7 +53,7 @@ export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, repl
     ? "the cluster that this one rehearses"
     : "this cluster before its recovery";
   const own = snapshot.writer === writerOf(view) ? "this cluster" : former;
-  const whose = isOwn(view, snapshot) ? own : other;
+  const whose = isOwnSnapshot(view, snapshot) ? own : other;
   const log = replay
     ? `, with its WAL up to ${timeText(replay.until).slice(0, 19)}Z${replay.note && ` (${replay.note})`}`
     : "";
@@ -61,14 +61,14 @@ export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, repl
 }
 
 /** The last sign of another live cluster with this id. */
-export function twinAmong(
+export function detectDuplicateCluster(
   view: StoreView,
   snapshots: RepositorySnapshot[],
   now: Millis,
 ): Failure | undefined {
   const since = Math.max(now - DUPLICATE_ALIVE_MS, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
   const last = snapshots.findLast(
-    (each) => each.clusterId === view.cluster().id && each.time > since && !isOwn(view, each),
+    (each) => each.clusterId === view.cluster().id && each.time > since && !isOwnSnapshot(view, each),
   );
   return last && { at: last.time, message: snapshotText(view, last), count: 0, damaged: false };
 }

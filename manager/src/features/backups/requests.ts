@@ -9,16 +9,16 @@ import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { isActive, operationsIn, replacementOf, replacementText } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { type Holding, holdingText } from "./holding.ts";
-import { companionsOf, holdingsNamed, includedHoldings, isPerNodeHolding } from "./inventory.ts";
-import { momentsOf } from "./moments.ts";
+import { consistencyGroupsOf } from "./consistency-groups.ts";
+import { backedUpInstances, colocatedVolumes, instancesNamed, isPerNodeInstance } from "./inventory.ts";
 import { STATE_SERIES } from "./settings.ts";
 import { chooseTarget, requireTarget } from "./targets.ts";
+import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 
 const MAX_ACTIVE = 5_000;
 
 /** Assigns sequential ids. Two requests validated against the same view get the same ids, so only one can commit. */
-export function numbered(
+export function assignOperationIds(
   view: StoreView,
   drafts: Operation[],
   now: Millis,
@@ -44,8 +44,10 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
   const holdings = selected(view, names);
   const without = names.length > 0 && holdings.find(({ series }) => !hasBackup(series));
   if (without)
-    throw new CreelError("no_such_backup", { message: `${holdingText(without.name)} has no backup` });
-  const groups = momentsOf(view, holdings).map((group) => group.filter(({ series }) => hasBackup(series)));
+    throw new CreelError("no_such_backup", { message: `${formatVolumeName(without.name)} has no backup` });
+  const groups = consistencyGroupsOf(view, holdings).map((group) =>
+    group.filter(({ series }) => hasBackup(series)),
+  );
   return [
     ...groups.filter((group) => group.length > 0).map((group) => operationOn("verify", group)),
     ...(names.length === 0 && hasBackup(STATE_SERIES) ? [draft("verify")] : []),
@@ -53,8 +55,12 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
 }
 
 /** One operation per consistency group. */
-export function operationsOn(view: StoreView, kind: Operation["kind"], holdings: Holding[]): Operation[] {
-  return momentsOf(view, holdings).map((group) => operationOn(kind, group));
+export function operationsOn(
+  view: StoreView,
+  kind: Operation["kind"],
+  holdings: VolumeInstance[],
+): Operation[] {
+  return consistencyGroupsOf(view, holdings).map((group) => operationOn(kind, group));
 }
 
 /** An operation without volumes. */
@@ -70,39 +76,40 @@ export function moveOf(
   now: Millis,
 ): Operation {
   requireIdle(view, name);
-  const holding = isFolder(name) ? undefined : oneOf(holdingsNamed(view, name), name, nodes.from);
+  const holding = isFolder(name) ? undefined : selectInstance(instancesNamed(view, name), name, nodes.from);
   if (!holding) throw new CreelError("no_such_volume", { name });
   const all: NonEmpty<typeof holding> = [
     holding,
-    ...companionsOf(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId),
+    ...colocatedVolumes(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId),
   ];
   for (const each of all) {
     requireIdle(view, each.name);
-    if (isPerNodeHolding(each))
-      throw refusal(`volume ${each.name} stays on its node: a global service uses it there`);
+    if (isPerNodeInstance(each))
+      throw conflictError(`volume ${each.name} stays on its node: a global service uses it there`);
     if (each.state !== "present")
-      throw refusal(
+      throw conflictError(
         `volume ${each.name} cannot be copied from ${each.hostname} (${each.state}): creel backup restore ${each.name} uses its backup`,
       );
   }
   requireSupported([view.node(holding.nodeId)!]);
-  if (nodes.toNodeId === holding.nodeId) throw refusal(`volume ${name} is on ${holding.hostname} already`);
+  if (nodes.toNodeId === holding.nodeId)
+    throw conflictError(`volume ${name} is on ${holding.hostname} already`);
   const toNodeId = nodes.toNodeId ?? chooseTarget(view, all, now);
   requireTarget(view, toNodeId, all, now);
   const volumes = all.map((each) => ({ name: each.name, fromCreatedAt: each.createdAt }));
   return Operation.fromPartial({ kind: "move", volumes, fromNodeId: holding.nodeId, toNodeId });
 }
 
-function selected(view: StoreView, names: string[]): Holding[] {
-  if (names.length === 0) return includedHoldings(view);
+function selected(view: StoreView, names: string[]): VolumeInstance[] {
+  if (names.length === 0) return backedUpInstances(view);
   return [...new Set(names)].flatMap((name) => {
-    const holdings = holdingsNamed(view, name);
+    const holdings = instancesNamed(view, name);
     if (holdings.length === 0) throw new CreelError("no_such_volume", { name });
     return holdings;
   });
 }
 
-function operationOn(kind: Operation["kind"], group: Holding[]): Operation {
+function operationOn(kind: Operation["kind"], group: VolumeInstance[]): Operation {
   return Operation.fromPartial({
     kind,
     volumes: group.map(({ name }) => ({ name })),
@@ -111,10 +118,14 @@ function operationOn(kind: Operation["kind"], group: Holding[]): Operation {
 }
 
 /** Selects the instance on the node `from` (hostname or id), which is required if there are several. */
-export function oneOf(holdings: Holding[], name: string, from: string | undefined): Holding | undefined {
+export function selectInstance(
+  holdings: VolumeInstance[],
+  name: string,
+  from: string | undefined,
+): VolumeInstance | undefined {
   const found = holdings.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
   if (found.length === 1 || holdings.length === 0) return found[0];
-  throw refusal(
+  throw conflictError(
     `volume ${name} is on ${holdings.map(({ hostname }) => hostname).join(", ")}: choose one with --from`,
   );
 }
@@ -123,12 +134,12 @@ export function oneOf(holdings: Holding[], name: string, from: string | undefine
 export function requireIdle(view: StoreView, name: string): void {
   const other = replacementOf(view, name);
   if (other)
-    throw refusal(
+    throw conflictError(
       `${replacementText(view, other)}: wait for that, or run creel operation cancel ${other.id}`,
     );
 }
 
 /** The error for a request that conflicts with the cluster's state. */
-export function refusal(message: string): CreelError {
+export function conflictError(message: string): CreelError {
   return new CreelError("conflict", { message });
 }

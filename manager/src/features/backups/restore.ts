@@ -16,20 +16,20 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { mountsData } from "../../state/locations/directories.ts";
-import { concerns, failsOver, Locations, replacementOf } from "../../state/locations/mod.ts";
+import { failsOver, involvesVolume, Locations, replacementOf } from "../../state/locations/mod.ts";
 import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
+import { consistencyGroupsOf } from "./consistency-groups.ts";
 import { isSystemPath } from "./folders.ts";
-import { type Holding, holdingText, isLost } from "./holding.ts";
-import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
+import { allInstances, colocatedVolumes, instancesNamed } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
-import { momentsOf } from "./moments.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { planWithStandby, standbyFor } from "./plan/standby.ts";
-import { isOwn } from "./recovery.ts";
-import { oneOf, refusal, requireIdle } from "./requests.ts";
+import { isOwnSnapshot } from "./recovery.ts";
+import { conflictError, requireIdle, selectInstance } from "./requests.ts";
 import { chooseTarget, requireTarget } from "./targets.ts";
+import { formatVolumeName, isLost, type VolumeInstance } from "./volume-instance.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
@@ -61,16 +61,23 @@ export function restoreOf(
       standby.copy.sourceNodeId,
       standby.copy.nodeId,
     );
-  if (request.promotes) throw refusal(`${holdingText(name)} has no standby copy on a node that is up`);
+  if (request.promotes)
+    throw conflictError(`${formatVolumeName(name)} has no standby copy on a node that is up`);
   if (!request.Snapshot && !time && name === request.Volume) rejectIfExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
-  const originals = holdingsNamed(view, request.Volume);
-  const existing = holdingsNamed(view, name);
-  const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
+  const originals = instancesNamed(view, request.Volume);
+  const existing = instancesNamed(view, name);
+  const replaced = selectInstance(
+    existing,
+    name,
+    existing.length > 1 ? request.From || snapshot.hostname : undefined,
+  );
   const toNodeId = request.Node || defaultTarget(view, name, replaced, originals, now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
-  const others = isAlone ? [] : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
+  const others = isAlone
+    ? []
+    : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
   return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
 }
 
@@ -78,8 +85,8 @@ export function restoreOf(
 function defaultTarget(
   view: StoreView,
   name: string,
-  replaced: Holding | undefined,
-  originals: Holding[],
+  replaced: VolumeInstance | undefined,
+  originals: VolumeInstance[],
   now: Millis,
 ): string {
   const needs = replaced ?? newVolume(view, name);
@@ -123,7 +130,7 @@ function operationOf(
 /** Whether to take a final copy from the source node: for a promotion, or to salvage data from a failed disk. */
 function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""): Operation["lastCopy"] {
   if (request.promotes) return request.AcceptLoss ? "tried" : "required";
-  const hasFailed = holdingsNamed(view, request.Volume).some(
+  const hasFailed = instancesNamed(view, request.Volume).some(
     (each) => each.nodeId === fromNodeId && each.state === "present" && isLost(view, each),
   );
   const wantsNewest = !request.Snapshot && !request.To;
@@ -136,15 +143,15 @@ function rejectIfStillServing(view: StoreView, volumes: Planned[], nodeId: strin
   const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
   const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
   if (!used) return;
-  throw refusal(
-    `${nodeName(view, nodeId)} is still running, and has newer data in ${holdingText(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,
+  throw conflictError(
+    `${nodeName(view, nodeId)} is still running, and has newer data in ${formatVolumeName(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,
   );
 }
 
 /** The volumes whose WAL the request may replay. */
 export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeRequest): string[] {
-  const lost = holdingsNamed(view, Volume).filter((each) => isLost(view, each));
-  const others = momentsOf(view, lost)
+  const lost = instancesNamed(view, Volume).filter((each) => isLost(view, each));
+  const others = consistencyGroupsOf(view, lost)
     .flat()
     .map(({ name }) => name)
     .filter((name) => name !== Volume);
@@ -153,12 +160,12 @@ export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeR
 
 /** Rejects restoring an excluded volume: a self-replicating service (Litestream) would overwrite its replica with stale data. */
 function rejectIfExcluded(view: StoreView, name: string): void {
-  const lost = holdingsNamed(view, name).find(({ state }) => state !== "present");
+  const lost = instancesNamed(view, name).find(({ state }) => state !== "present");
   const label = lost && exclusionBy(lost.services, name);
   if (!label) return;
   const command = isFolder(name) ? `creel backup run --accept ${name}` : `creel volume adopt ${name} NODE`;
-  throw refusal(
-    `${holdingText(name)} is excluded from backups by ${label}, so any backup of it is outdated: start it empty with ${command}, or choose a backup with --snapshot`,
+  throw conflictError(
+    `${formatVolumeName(name)} is excluded from backups by ${label}, so any backup of it is outdated: start it empty with ${command}, or choose a backup with --snapshot`,
   );
 }
 
@@ -173,19 +180,19 @@ export function checkRestore(
   const [name, original] = [volumes[0]?.name ?? "", snapshot.volume];
   checkRestoredName(name);
   const services = [
-    ...holdingsNamed(view, original).flatMap((each) => each.services),
+    ...instancesNamed(view, original).flatMap((each) => each.services),
     ...Locations.of(view).servicesOf(original),
   ];
   // Only dumps from release 0.3.0 lack their restore command.
   if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
-    throw refusal(
+    throw conflictError(
       `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
     );
-  const replaced = holdingsNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
+  const replaced = instancesNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
   const companions = replaced ? colocatedInstances(view, replaced) : [];
-  const staying = companions.filter((each) => !concerns(operation, each.name));
+  const staying = companions.filter((each) => !involvesVolume(operation, each.name));
   if (staying.length > 0 && (nodeOfAll(view, companions) ?? toNodeId) !== toNodeId)
-    throw refusal(
+    throw conflictError(
       `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
     );
   const node = view.node(toNodeId);
@@ -195,13 +202,13 @@ export function checkRestore(
 }
 
 /** Where these volumes are, or are being restored. */
-function nodeOfAll(view: StoreView, holdings: Holding[]): string | undefined {
+function nodeOfAll(view: StoreView, holdings: VolumeInstance[]): string | undefined {
   return holdings
     .map((each) => replacementOf(view, each.name)?.toNodeId ?? (isLost(view, each) ? "" : each.nodeId))
     .find((id) => id !== "");
 }
 
-function newVolume(view: StoreView, name: string): Pick<Holding, "name" | "services" | "nodeId"> {
+function newVolume(view: StoreView, name: string): Pick<VolumeInstance, "name" | "services" | "nodeId"> {
   return { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
 }
 
@@ -210,24 +217,24 @@ function checkRestoredName(name: string): void {
   const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
   if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
   if (isPath && isSystemPath(name))
-    throw refusal(`${name} is a system path of the node: restore into another directory`);
+    throw conflictError(`${name} is a system path of the node: restore into another directory`);
 }
 
 /** The other volumes and folders that have to be on the same node, because their tasks are the same. */
-function colocatedInstances(view: StoreView, holding: Holding): Holding[] {
-  const sharesTasks = (other: Holding) =>
+function colocatedInstances(view: StoreView, holding: VolumeInstance): VolumeInstance[] {
+  const sharesTasks = (other: VolumeInstance) =>
     other.name !== holding.name &&
     [other.name, holding.name].some(isFolder) &&
     other.services.some((service) => holding.services.includes(service)) &&
-    (other.nodeId === holding.nodeId || holdingsNamed(view, other.name).length === 1);
+    (other.nodeId === holding.nodeId || instancesNamed(view, other.name).length === 1);
   return [
-    ...(isFolder(holding.name) ? [] : companionsOf(view, holding)),
-    ...allHoldings(view).filter(sharesTasks),
+    ...(isFolder(holding.name) ? [] : colocatedVolumes(view, holding)),
+    ...allInstances(view).filter(sharesTasks),
   ];
 }
 
 /** A node with the same hostname as the directory's lost node. */
-function replacementNode(view: StoreView, { name, hostname }: Holding): string | undefined {
+function replacementNode(view: StoreView, { name, hostname }: VolumeInstance): string | undefined {
   return isFolder(name)
     ? view.nodes().find((node) => acceptsTasks(node) && hostnameOf(node) === hostname)?.id
     : undefined;
@@ -240,21 +247,23 @@ function replacementNode(view: StoreView, { name, hostname }: Holding): string |
 function planGroupMembers(
   view: StoreView,
   catalog: Catalog,
-  holding: Holding,
+  holding: VolumeInstance,
   plan: VolumePlan,
   isExplicit: boolean,
 ): Planned[] {
   const isGone = isLost(view, holding);
   if (!isGone && plan.snapshot.base && (plan.replay || !isExplicit)) return [];
   const { moment, hostname } = plan.snapshot;
-  const [, ...others] = momentsOf(view, [holding])[0] ?? [];
+  const [, ...others] = consistencyGroupsOf(view, [holding])[0] ?? [];
   return others.flatMap(({ name, series, services }) => {
     const all = catalog.snapshots.filter(({ volume }) => volume === name);
     const same = all.find((each) => moment !== "" && each.moment === moment);
     const isDatabase = continuousOf(services, name) !== undefined;
     if (isGone && (isDatabase || !isExplicit)) {
       const last =
-        all.findLast((each) => isOwn(view, each) && (series === name || each.hostname === hostname)) ?? same;
+        all.findLast(
+          (each) => isOwnSnapshot(view, each) && (series === name || each.hostname === hostname),
+        ) ?? same;
       return last ? { name, ...planVolume(catalog, sourceOf(last)) } : [];
     }
     return same && !isDatabase ? { name, ...planVolume(catalog, { Volume: name, Snapshot: same.id }) } : [];

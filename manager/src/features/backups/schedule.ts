@@ -7,13 +7,13 @@ import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isPreview } from "../../state/feature-state/mod.ts";
-import { concerns, operationsIn } from "../../state/locations/mod.ts";
+import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "./holding.ts";
-import { includedHoldings } from "./inventory.ts";
+import { backedUpInstances } from "./inventory.ts";
 import { ownScheduleOf } from "./labels.ts";
 import { recoveryIn } from "./recovery.ts";
 import { OFF, STATE_SERIES } from "./settings.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
 
 /** The first and the longest wait after a failure. */
 const RETRY_MS = { first: 5 * 60_000, longest: 4 * 3_600_000 };
@@ -30,7 +30,7 @@ export function stateDigest(view: StoreView): string {
     .filter((each) => hasEnded(each) && !isPreview(view, each.stack));
   const facts = [
     ...deployments.map(({ id, content }) => `${id} ${content}`),
-    ...includedHoldings(view).map(({ series, nodeId }) => `${series} ${nodeId}`),
+    ...backedUpInstances(view).map(({ series, nodeId }) => `${series} ${nodeId}`),
   ];
   return createHash("sha256").update(facts.sort().join("\n")).digest("hex");
 }
@@ -39,10 +39,10 @@ export function stateDigest(view: StoreView): string {
  * The next backup time outside the cluster's schedule: a retry, a label's schedule or a state change. No instance means the
  * cluster state.
  */
-export function extraTime(
+export function nextExtraBackupTime(
   view: StoreView,
   config: BackupConfig,
-  holding: Holding | undefined,
+  holding: VolumeInstance | undefined,
 ): Millis | undefined {
   const own = holding && ownScheduleOf(holding.services, holding.name);
   const { failure, covers } = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES) ?? {};
@@ -54,7 +54,7 @@ export function extraTime(
     (each) =>
       each.kind === "backup" &&
       (holding
-        ? concerns(each, holding.name) && each.fromNodeId === holding.nodeId
+        ? involvesVolume(each, holding.name) && each.fromNodeId === holding.nodeId
         : each.volumes.length === 0),
   );
   const triedAt = Math.max(last?.phaseSince ?? 0, failure?.at ?? 0);
@@ -71,7 +71,7 @@ export function extraTime(
 export function overdueAt(
   view: StoreView,
   config: BackupConfig,
-  holding: Holding | undefined,
+  holding: VolumeInstance | undefined,
 ): Millis | undefined {
   const pattern = (holding && ownScheduleOf(holding.services, holding.name)) ?? config.schedule;
   if (pattern === OFF) return undefined;
@@ -81,7 +81,7 @@ export function overdueAt(
 }
 
 /** The time of the last backup, or else the earliest time at which one was possible. */
-function coveredUntil(view: StoreView, config: BackupConfig, holding: Holding | undefined): Millis {
+function coveredUntil(view: StoreView, config: BackupConfig, holding: VolumeInstance | undefined): Millis {
   const last = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES)?.last;
   const changes = [config, ...(holding?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
   // A directory has no creation time, so use its service's last update.

@@ -1,6 +1,6 @@
 import { CreelError, type Millis } from "@creel/shared";
 import type { BackupSettings, SettingsChange } from "@creel/shared/api/backups";
-import { checkTimes, nextTime } from "@creel/shared/cron";
+import { checkCronSchedule, nextTime } from "@creel/shared/cron";
 import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -69,7 +69,11 @@ export function checkSchedules(next: BackupConfig, now: Millis): void {
     schedule: next.schedule,
     "verify-schedule": next.verifySchedule,
   }))
-    checkTimes(what, { pattern: pattern === OFF ? "* * * * *" : pattern, timeZone: next.timeZone }, now);
+    checkCronSchedule(
+      what,
+      { pattern: pattern === OFF ? "* * * * *" : pattern, timeZone: next.timeZone },
+      now,
+    );
 }
 
 /** The settings in the API's form. */

@@ -10,20 +10,20 @@ import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { isDown } from "../../state/store/mod.ts";
-import type { Holding } from "./holding.ts";
 import { writerOf } from "./recovery.ts";
-import { doStep } from "./steps.ts";
+import { runVolumeStep } from "./steps.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
 
 const WATCH_MS = 1_000;
 const PREFETCH_MS = 10 * 60_000;
 
-export type Refreshing = ControllerContext & { peers: NodeConnector };
+export type RefreshContext = ControllerContext & { peers: NodeConnector };
 
-const randomId = ({ random }: Refreshing): string => Buffer.from(random.bytes(6)).toString("hex");
+const randomId = ({ random }: RefreshContext): string => Buffer.from(random.bytes(6)).toString("hex");
 
 /** Runs a step on a node. The node cancels any earlier step for this copy, and rejects steps with a stale record version. */
-export async function ask(
-  { view, peers, signal, clock }: Refreshing,
+export async function runStandbyStep(
+  { view, peers, signal, clock }: RefreshContext,
   nodeId: string,
   step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
 ): Promise<StepResult> {
@@ -40,14 +40,15 @@ export async function ask(
     throw invalid(`${nodeName(view(), nodeId)} is down`);
   };
   const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
-  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), rejectWhenDown()]).finally(
-    () => finished.abort(),
-  );
+  return await Promise.race([
+    runVolumeStep(peers, node, request, { signal: either, ...limit }),
+    rejectWhenDown(),
+  ]).finally(() => finished.abort());
 }
 
 /** Fails if the record has changed meanwhile. */
-export async function store(
-  { view, propose }: Refreshing,
+export async function updateStandbyCopy(
+  { view, propose }: RefreshContext,
   copy: StandbyCopy,
   change: Partial<StandbyCopy>,
 ): Promise<StandbyCopy> {
@@ -58,42 +59,50 @@ export async function store(
 }
 
 /** The record of a copy that has no node yet. */
-export function blankCopy(context: Refreshing, holdings: NonEmpty<Holding>): StandbyCopy {
+export function blankCopy(context: RefreshContext, holdings: NonEmpty<VolumeInstance>): StandbyCopy {
   const sources = holdings.map(({ name, createdAt }) => ({ name, createdAt }));
   return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: holdings[0].nodeId, sources });
 }
 
 /** Removes unfinished generations, and forgets one that the node has lost. `room` is the node's free space. */
-export async function prepare(
-  context: Refreshing,
+export async function prepareStandby(
+  context: RefreshContext,
   copy: StandbyCopy,
 ): Promise<{ copy: StandbyCopy; room: number | undefined }> {
-  const { ready, numbers } = await ask(context, copy.nodeId, { action: "prune", copy });
+  const { ready, numbers } = await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
   const emptied = { generation: "", time: 0, offeredAt: 0, fingerprint: "" };
-  return { copy: !ready && copy.generation ? await store(context, copy, emptied) : copy, room: numbers.room };
+  return {
+    copy: !ready && copy.generation ? await updateStandbyCopy(context, copy, emptied) : copy,
+    room: numbers.room,
+  };
 }
 
 /** Transfers the next generation to the standby node, and returns the changes to the record. */
-export async function transfer(
-  context: Refreshing,
+export async function transferGeneration(
+  context: RefreshContext,
   copy: StandbyCopy,
   { room, last }: Pick<StandbyStep, "room" | "last">,
 ): Promise<Partial<StandbyCopy>> {
   const startedAt = Math.floor(context.clock.now());
   const source = context.view().node(copy.sourceNodeId);
-  const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy, room, last });
+  const { captured } = await runStandbyStep(context, copy.sourceNodeId, {
+    action: "capture",
+    copy,
+    room,
+    last,
+  });
   if (!captured || !source) throw invalid("its node has captured nothing");
   const { offers, fingerprint, delay, version, pausedFor } = captured;
   if (!offers[0]) return { time: startedAt };
   const generation = randomId(context);
-  await ask(context, copy.nodeId, {
+  await runStandbyStep(context, copy.nodeId, {
     action: "receive",
     copy,
     generation,
     offers,
     fromAddr: nodeAddress(source),
   });
-  if ((await ask(context, source.id, { action: "version", copy, last })).message !== version)
+  if ((await runStandbyStep(context, source.id, { action: "version", copy, last })).message !== version)
     throw invalid("the local copy changed during the transfer");
   return { generation, fingerprint, pausedFor, time: startedAt + delay, offeredAt: offers[0].at };
 }

@@ -1,7 +1,7 @@
 import { type Millis, minOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ProblemKind, Risk } from "@creel/shared/api/status";
-import type { Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHold } from "../../diagnostics/status/services.ts";
 import {
   isActive,
@@ -11,10 +11,10 @@ import {
   replacesData,
 } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { streamProblems, waitingCommits } from "./continuous/status.ts";
-import { allHoldings, allRecordedHoldings } from "./inventory.ts";
+import { blockedCommitProblems, streamProblems } from "./continuous/status.ts";
+import { allInstances, allRecordedInstances } from "./inventory.ts";
 import { placesOf } from "./places.ts";
-import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
+import { type BackupProblem, backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
@@ -23,12 +23,12 @@ const NAMED_VOLUMES = 3;
 const ALERT_DELAY_MS = 10_000;
 
 /** Reports all failed backups as one problem, since an unreachable repository fails them all. Gaps are grouped likewise. */
-export function backupFindings(view: StoreView, now: Millis): Finding[] {
+export function detectBackupProblems(view: StoreView, now: Millis): DetectedProblem[] {
   if (!configIn(view)) return [];
-  const [failed, missing] = [failures(view), gaps(view, placesOf(view), now)];
+  const [failed, missing] = [backupFailures(view), backupGaps(view, placesOf(view), now)];
   const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
   return [
-    ...waitingCommits(view),
+    ...blockedCommitProblems(view),
     ...groupProblems(failed, "backups", "backup-failed", `${count} failed`),
     ...groupProblems(
       missing,
@@ -43,7 +43,7 @@ export function backupFindings(view: StoreView, now: Millis): Finding[] {
       "a continuous backup lags or has a gap",
     ),
     ...groupProblems(
-      twins(view),
+      duplicateClusterProblems(view),
       "backups/twin",
       "cluster-twin",
       "another cluster with this one's id makes backups",
@@ -51,7 +51,12 @@ export function backupFindings(view: StoreView, now: Millis): Finding[] {
   ];
 }
 
-function groupProblems(problems: BackupProblem[], ID: string, Kind: ProblemKind, Summary: string): Finding[] {
+function groupProblems(
+  problems: BackupProblem[],
+  ID: string,
+  Kind: ProblemKind,
+  Summary: string,
+): DetectedProblem[] {
   if (problems.length === 0) return [];
   const more = problems.length > MAX_CAUSES ? [`and ${problems.length - MAX_CAUSES} more`] : [];
   return [
@@ -69,7 +74,7 @@ function groupProblems(problems: BackupProblem[], ID: string, Kind: ProblemKind,
 /** The services that may be stopped because a user moves or restores their volumes. */
 export function servicesOnHold(view: StoreView): ServiceHold[] {
   if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation))) return [];
-  return allHoldings(view).flatMap(({ name, services }) => {
+  return allInstances(view).flatMap(({ name, services }) => {
     const operation = replacementOf(view, name);
     return operation ? services.map(({ id }): ServiceHold => [id, replacementText(view, operation)]) : [];
   });
@@ -78,7 +83,7 @@ export function servicesOnHold(view: StoreView): ServiceHold[] {
 /** The risk that volumes have data, and backups are not set up. */
 export function dataWithoutBackups(view: StoreView): Risk[] {
   if (configIn(view)?.repository) return [];
-  const holdings = allRecordedHoldings(view).filter(({ included }) => included);
+  const holdings = allRecordedInstances(view).filter(({ included }) => included);
   const names = [...new Set(holdings.map(({ name }) => name))];
   if (names.length === 0) return [];
   const more = names.length > NAMED_VOLUMES ? ` and ${names.length - NAMED_VOLUMES} more` : "";

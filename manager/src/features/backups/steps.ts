@@ -20,7 +20,7 @@ export interface StepOptions {
 }
 
 /** Runs a volume step on a node, forwarding its progress until the result arrives. */
-export async function doStep(
+export async function runVolumeStep(
   peers: NodeConnector,
   node: Node,
   step: Pick<Step, "kind"> & Partial<Step>,

@@ -3,7 +3,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { storedAnonymous } from "./places.ts";
-import { doStep } from "./steps.ts";
+import { runVolumeStep } from "./steps.ts";
 
 const TIMEOUT_MS = 15_000;
 
@@ -18,7 +18,7 @@ export async function surveyNodes(
     view.nodes().map(async (node) => {
       const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);
       if (!isReady(node)) return stored();
-      return await doStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
+      return await runVolumeStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
         ({ anonymous }) => anonymous.map((each) => ({ ...each, nodeId: node.id })),
         () => {
           silent.push(hostnameOf(node));

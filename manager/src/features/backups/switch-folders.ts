@@ -5,9 +5,9 @@ import { write } from "@creel/shared/kind";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { retieNodePath } from "../../state/locations/directories.ts";
+import { reassignNodePath } from "../../state/locations/directories.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
+import { directoryInstances, folderSeries, homeOn } from "./folders.ts";
 
 /**
  * Records `node` as the home of the operation's next directory; returns no actions once all are switched. Handles one directory
@@ -17,14 +17,15 @@ export function switchFolders(view: StoreView, operation: Operation, node: Node)
   const records = view.of(BACKUP_RECORDS);
   const home = homeOn(node);
   const switches = operation.volumes.map(({ name, snapshot = operation.snapshot }): Action[] => {
-    const holdings = isFolder(name) ? folderHoldings(view).filter((each) => each.name === name) : [];
+    const holdings = isFolder(name) ? directoryInstances(view).filter((each) => each.name === name) : [];
     const id = folderSeries(name, hostnameOf(node));
     const currentHome = records.get(id)?.home;
     const old = holdings.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
     const former = old && records.get(old.series);
-    const isSwitched = currentHome?.nodeId === home.nodeId && currentHome.engineId === home.engineId && !former;
+    const isSwitched =
+      currentHome?.nodeId === home.nodeId && currentHome.engineId === home.engineId && !former;
     if (!snapshot || holdings.length === 0) return [];
-    const retied = retieNodePath(view, name, operation.fromNodeId, node.id);
+    const retied = reassignNodePath(view, name, operation.fromNodeId, node.id);
     if (isSwitched) return retied;
     const before = former ?? records.get(id) ?? BackupRecord.fromPartial({});
     const last = before.last ?? (snapshot.method === "standby" ? undefined : { ...snapshot, volume: name });

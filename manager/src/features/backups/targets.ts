@@ -11,12 +11,17 @@ import { explainTask } from "../../orchestration/scheduler/mod.ts";
 import { isActive, Locations, operationsIn } from "../../state/locations/mod.ts";
 import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "./holding.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
 
-type VolumeRequirements = Pick<Holding, "name" | "services" | "nodeId">;
+type VolumeRequirements = Pick<VolumeInstance, "name" | "services" | "nodeId">;
 
 /** Throws unless the node can get these volumes, and run their services. */
-export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<VolumeRequirements>, now: Millis): void {
+export function requireTarget(
+  view: StoreView,
+  nodeId: string,
+  volumes: NonEmpty<VolumeRequirements>,
+  now: Millis,
+): void {
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   const message = rejectionReason(view, node, volumes, now);
@@ -39,7 +44,12 @@ export function chooseTarget(view: StoreView, volumes: NonEmpty<VolumeRequiremen
   throw new CreelError("conflict", { message: `no node can get volume ${volumes[0].name}: ${cause}` });
 }
 
-function rejectionReason(view: StoreView, node: Node, volumes: NonEmpty<VolumeRequirements>, now: Millis): string | undefined {
+function rejectionReason(
+  view: StoreView,
+  node: Node,
+  volumes: NonEmpty<VolumeRequirements>,
+  now: Millis,
+): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
   if (isTooOld(node)) return `${name} needs a newer release of Creel`;
@@ -57,7 +67,9 @@ function rejectionReason(view: StoreView, node: Node, volumes: NonEmpty<VolumeRe
     !services.has(other) &&
     !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
   for (const { id, spec, ports } of services) {
-    const joined = joinedServices(spec.task?.container).find((other) => runsElsewhere(view.serviceByName(other)));
+    const joined = joinedServices(spec.task?.container).find((other) =>
+      runsElsewhere(view.serviceByName(other)),
+    );
     // If the source node is down, the other service is rescheduled anyway.
     if (joined && isReady(view.node(volumes[0].nodeId)))
       return `service ${spec.name} must run on the same node as ${joined}, which is not on ${name}`;

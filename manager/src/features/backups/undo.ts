@@ -1,10 +1,10 @@
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
-import { concerns, operationsIn } from "../../state/locations/mod.ts";
+import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { holdingText } from "./holding.ts";
-import { holdingsNamed } from "./inventory.ts";
-import { refusal, requireIdle } from "./requests.ts";
+import { instancesNamed } from "./inventory.ts";
+import { conflictError, requireIdle } from "./requests.ts";
+import { formatVolumeName } from "./volume-instance.ts";
 
 /**
  * Builds the operation that reverts a restore. `name` is either a restored volume, which selects its last restore, or the
@@ -16,18 +16,19 @@ export function undoOf(view: StoreView, name: string): Operation {
     (each) => each.kind === "restore" && each.volumes.some(isInstalled),
   );
   const last =
-    restores.findLast((each) => concerns(each, name)) ??
+    restores.findLast((each) => involvesVolume(each, name)) ??
     restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
-  if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
-  if (reinstatedNames(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
+  if (!last) throw conflictError(`there is no restore of ${formatVolumeName(name)} to undo`);
+  if (reinstatedNames(restores).has(name))
+    throw conflictError(`${formatVolumeName(name)} has been brought back already`);
   const { toNodeId } = last;
   const kept = last.volumes.filter((volume) => volume.kept !== "");
   const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
-  const restore = `the last restore of ${holdingText(name)}`;
+  const restore = `the last restore of ${formatVolumeName(name)}`;
   const former = left ? `: the former data is on ${left}` : "";
-  if (!kept[0]) throw refusal(`${restore} has replaced nothing on ${node}${former}`);
-  if (left && concerns(last, name))
-    throw refusal(
+  if (!kept[0]) throw conflictError(`${restore} has replaced nothing on ${node}${former}`);
+  if (left && involvesVolume(last, name))
+    throw conflictError(
       `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${kept[0].kept}`,
     );
   const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
@@ -62,10 +63,10 @@ export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): vo
   const restored = operationsIn(view).flatMap((each) => (each.toNodeId === toNodeId ? each.volumes : []));
   for (const { name, take } of volumes) {
     if (!take || !restored.some((each) => each.name === name && each.kept === take))
-      throw refusal(`there is no restore of ${holdingText(name)} on ${node} to undo`);
-    const holdings = holdingsNamed(view, name);
+      throw conflictError(`there is no restore of ${formatVolumeName(name)} on ${node} to undo`);
+    const holdings = instancesNamed(view, name);
     if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
-      throw refusal(`${holdingText(name)} has left ${node}, where ${take} has its former data`);
+      throw conflictError(`${formatVolumeName(name)} has left ${node}, where ${take} has its former data`);
   }
 }
 

@@ -12,13 +12,13 @@ import { verdictOfTasks } from "../../diagnostics/causes/task-verdict.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
 import { memberWait, memberWaits } from "../../orchestration/loops/member-turns.ts";
-import { endedByItself } from "../../orchestration/loops/restart-policy.ts";
+import { exitedOnItsOwn } from "../../orchestration/loops/restart-policy.ts";
 import type { StepProgress } from "../../orchestration/runner/workflow.ts";
 import { mountsData, mountsFolder } from "../../state/locations/directories.ts";
 import {
-  concerns,
   createdOn,
   hasUnreportedVolumes,
+  involvesVolume,
   Locations,
   leasesOn,
   newCopy,
@@ -38,9 +38,9 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { downNodeOf, giveUpAt } from "./down-nodes.ts";
-import { type Holding, isLost } from "./holding.ts";
-import { allHoldings } from "./inventory.ts";
+import { allInstances } from "./inventory.ts";
 import { switchFolders } from "./switch-folders.ts";
+import { isLost, type VolumeInstance } from "./volume-instance.ts";
 
 /** For the tasks to stop, and to start again. */
 const PHASE_TIMEOUT_MS = 15 * 60_000;
@@ -63,13 +63,13 @@ export interface OperationTurn {
 export type OperationProgress = StepProgress & { data?: Partial<Operation> };
 
 /** Stops the tasks that use the volumes. */
-export function stop({ view, operation, now }: OperationTurn): OperationProgress {
+export function stopVolumeTasks({ view, operation, now }: OperationTurn): OperationProgress {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = downNodeOf(view, operation);
   if (down) return awaitNode(view, operation, down, now);
-  const isBack = (each: Holding): boolean =>
-    each.nodeId === fromNodeId && !isLost(view, each) && concerns(operation, each.name);
-  if (operation.onlyIfLost && allHoldings(view).some(isBack))
+  const isBack = (each: VolumeInstance): boolean =>
+    each.nodeId === fromNodeId && !isLost(view, each) && involvesVolume(operation, each.name);
+  if (operation.onlyIfLost && allInstances(view).some(isBack))
     return {
       failure: `${nodeName(view, fromNodeId)} is back with newer data than the backup; the data is unchanged`,
     };
@@ -176,7 +176,7 @@ export function awaitStart({ view, operation, now }: OperationTurn): OperationPr
   if (isDown(view.node(toNodeId)))
     return awaitNode(view, operation, toNodeId, now, notStartedText(view, operation, "that node is down"));
   const tasks = tasksOf(view, operation).filter(
-    (task) => isWanted(task) || (endedByItself(task) && task.updatedAt >= phaseSince),
+    (task) => isWanted(task) || (exitedOnItsOwn(task) && task.updatedAt >= phaseSince),
   );
   const verdicts = [...Map.groupBy(tasks, ({ serviceId }) => serviceId)].flatMap(([id, only]) => {
     const service = view.service(id);
@@ -206,7 +206,7 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
     view.recordsInState(state),
   );
   // Ignore tasks that need another lost volume, which has its own restore.
-  const lost = allHoldings(view).filter((each) => isLost(view, each));
+  const lost = allInstances(view).filter((each) => isLost(view, each));
   const awaitsOther = (task: TaskRecord) => {
     const service = view.service(task.serviceId);
     return lost.some(

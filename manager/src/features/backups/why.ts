@@ -5,9 +5,9 @@ import { failsOver, replacementOf, replacementText, restoreOffer } from "../../s
 import type { StoreView } from "../../state/store/mod.ts";
 import { streamProblems } from "./continuous/status.ts";
 import { describeOperation } from "./describe.ts";
-import type { Holding } from "./holding.ts";
-import { allHoldings } from "./inventory.ts";
-import { failures } from "./problems.ts";
+import { allInstances } from "./inventory.ts";
+import { backupFailures } from "./problems.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
 
 /**
  * Causes for `creel why` on the matching volumes: moves and restores in progress, restore advice for lost data, and failed
@@ -15,10 +15,10 @@ import { failures } from "./problems.ts";
  */
 export function volumeCauses(
   view: StoreView,
-  matches: (holding: Holding | undefined) => boolean,
+  matches: (holding: VolumeInstance | undefined) => boolean,
 ): WhyCause[] {
   if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size + view.of(LOG_STREAMS).size === 0) return [];
-  const holdings = allHoldings(view).filter(matches);
+  const holdings = allInstances(view).filter(matches);
   const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
   const lost = holdings.filter(
     ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
@@ -34,7 +34,7 @@ export function volumeCauses(
         ? newCause("volume-lost", 0, `if the data of volume ${name} is permanently lost, ${offer}`)
         : [];
     }),
-    ...[...failures(view), ...streamProblems(view)]
+    ...[...backupFailures(view), ...streamProblems(view)]
       .filter(({ holding }) => matches(holding))
       .map(({ at, text }) => newCause("backup-failed", at, text)),
   ];

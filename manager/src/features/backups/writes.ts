@@ -6,8 +6,8 @@ import { checkRepository } from "@creel/shared/repository";
 import { type WriteCheck, writable } from "../../control/writes.ts";
 import { isActive, replacesData } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { requireWriting } from "./recovery.ts";
-import { moveOf, refusal, requireIdle } from "./requests.ts";
+import { requireWritableRepository } from "./recovery.ts";
+import { conflictError, moveOf, requireIdle } from "./requests.ts";
 import { checkRestore } from "./restore.ts";
 import { checkSchedules, requireConfig } from "./settings.ts";
 import { checkUndo } from "./undo.ts";
@@ -16,7 +16,7 @@ import { checkUndo } from "./undo.ts";
 export const BACKUP_WRITES: WriteCheck[] = [
   writable(BACKUP_CONFIGS, (next, stored, { view, clock }) => {
     if (next.repository && !isDeepStrictEqual(next.repository, stored?.repository)) {
-      requireWriting(view);
+      requireWritableRepository(view);
       checkRepository(next.repository);
     }
     if (!(next.keep?.last >= 1)) throw invalid("at least the last backup must be kept");
@@ -34,7 +34,7 @@ export const BACKUP_WRITES: WriteCheck[] = [
     if (!isNew) throw invalid("a request can only start or cancel an operation");
     if (replacesData(next)) return checkReplacement(view, next, clock.now());
     requireConfig(view);
-    if (next.kind !== "verify") requireWriting(view);
+    if (next.kind !== "verify") requireWritableRepository(view);
   }),
 ];
 
@@ -47,7 +47,8 @@ function checkReplacement(view: StoreView, operation: Operation, now: Millis): v
   if (kind === "move") {
     const expected = moveOf(view, volumes[0].name, { from: fromNodeId, toNodeId }, now);
     // The volumes changed after the proposing manager read them. This error makes it retry.
-    if (!isDeepStrictEqual(sourcesOf(expected), sourcesOf(operation))) throw new CreelError("out_of_sequence");
+    if (!isDeepStrictEqual(sourcesOf(expected), sourcesOf(operation)))
+      throw new CreelError("out_of_sequence");
   } else if (snapshot) checkRestore(view, operation, snapshot, now);
   else checkUndo(view, operation);
 }
@@ -59,7 +60,7 @@ const sourcesOf = ({ fromNodeId, volumes }: Operation): Set<string> =>
 function checkCancel(operation: Operation): void {
   const { id, phase } = operation;
   if (phase > Phase.PHASE_FINISHING && phase !== Phase.PHASE_STARTING)
-    throw refusal(
+    throw conflictError(
       `operation ${id} has ${isActive(operation) ? "begun to switch over, and can no longer be cancelled" : "ended"}`,
     );
 }

@@ -8,10 +8,17 @@ import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isDown, isDrained, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
-import { betterLeader, cutOffNodes, healthierLeader, pathFaults, raftFaults, stallFaults } from "./faults.ts";
+import { FailureHistory } from "./failure-history.ts";
+import {
+  betterLeader,
+  cutOffNodes,
+  healthierLeader,
+  networkFailures,
+  raftFailures,
+  stallFailures,
+} from "./failures.ts";
 import { withReachability } from "./reachability.ts";
-import { type Report, Surveyor } from "./survey.ts";
-import { FaultHistory } from "./troubles.ts";
+import { ConnectivityProber, type ConnectivityReport } from "./survey.ts";
 
 /** Average time between probe rounds. It grows with the cluster, as each node's work does. */
 const INTERVAL_MS = 5_000;
@@ -25,16 +32,16 @@ export type Leadership = Pick<RaftServer, "status" | "stalls" | "transferLeader"
  * Detects partly reachable nodes by running connectivity probes on all nodes every few seconds. If the leader has a broken
  * connection and another manager has none, leadership is transferred there, so that no node is marked down needlessly.
  */
-export class PathController implements Controller {
+export class ConnectivityController implements Controller {
   readonly #raft: Leadership;
-  readonly #surveyor: Surveyor;
-  readonly #history = new FaultHistory();
+  readonly #surveyor: ConnectivityProber;
+  readonly #history = new FailureHistory();
   #leadingSince: Millis | undefined;
   #earlierCommit = 0;
   #isTransferring = false;
 
   constructor(peers: NodeConnector, raft: Leadership) {
-    this.#surveyor = new Surveyor(peers);
+    this.#surveyor = new ConnectivityProber(peers);
     this.#raft = raft;
   }
 
@@ -66,7 +73,8 @@ export class PathController implements Controller {
     const viewAtStart = context.view();
     const { id } = this.#raft.status();
     const leaderId = viewAtStart.nodeOfMember(id)?.id ?? "";
-    const onReport = (reports: Report[]) => void this.#transferLeadershipIfBetter(context, reports, leaderId);
+    const onReport = (reports: ConnectivityReport[]) =>
+      void this.#transferLeadershipIfBetter(context, reports, leaderId);
     const survey =
       viewAtStart.nodes().length > 1
         ? await this.#surveyor.survey(viewAtStart, context, onReport)
@@ -77,9 +85,9 @@ export class PathController implements Controller {
     const hasSameState = (nodeId = leaderId) =>
       viewAtStart.node(nodeId)?.status?.state === view.node(nodeId)?.status?.state;
     const failures = [
-      ...pathFaults(view, survey, leaderId),
-      ...raftFaults(view, raft, this.#earlierCommit),
-      ...stallFaults(view, stalls),
+      ...networkFailures(view, survey, leaderId),
+      ...raftFailures(view, raft, this.#earlierCommit),
+      ...stallFailures(view, stalls),
     ];
     // only a write shows that a disk has recovered
     const needsWrite = raft.commit === this.#earlierCommit && stalls.some(({ diskMs }) => diskMs > 0);
@@ -90,9 +98,14 @@ export class PathController implements Controller {
     if (writes.length > 0 || needsWrite) await context.propose([write(writes)]);
   }
 
-  async #transferLeadershipIfBetter(context: ControllerContext, reports: Report[], leaderId: string): Promise<void> {
+  async #transferLeadershipIfBetter(
+    context: ControllerContext,
+    reports: ConnectivityReport[],
+    leaderId: string,
+  ): Promise<void> {
     const { clock, logger, signal } = context;
-    if (this.#isTransferring || signal.aborted || clock.now() - (this.#leadingSince ?? 0) < MIN_TERM_MS) return;
+    if (this.#isTransferring || signal.aborted || clock.now() - (this.#leadingSince ?? 0) < MIN_TERM_MS)
+      return;
     const [view, raft] = [context.view(), this.#raft.status()];
     const to = betterLeader(view, reports, raft, leaderId) ?? healthierLeader(view, raft, leaderId);
     if (to === undefined) return;

@@ -28,7 +28,7 @@ const INBOUND_SYMPTOMS: SymptomKind[] = [
 const portOf = (address: string): number => Number(address.split(":").at(-1));
 
 /** Explains why a node is only partly reachable, or how its peers see a node that the leader marked down. */
-export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
+export function connectivityCauses(view: StoreView, node: Node): WhyCause[] {
   const problem = view.of(NODE_TROUBLES).get(node.id);
   if (!problem) return [];
   const isShown = ({ kind }: Symptom): boolean => {

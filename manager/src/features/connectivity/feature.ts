@@ -1,19 +1,19 @@
 import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { isOfMachine, isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isMachineSymptom, isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { Facts, Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/causes/problem.ts";
 import { lostAddressId } from "../../diagnostics/status/addresses.ts";
 import { nodeDownId, nodeSubject } from "../../diagnostics/status/nodes.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { isReady } from "../../state/store/mod.ts";
-import { PathController } from "./controller.ts";
-import { openPortsAdvice, quorumWarning, troubleCauses } from "./describe.ts";
+import { ConnectivityController } from "./controller.ts";
+import { connectivityCauses, openPortsAdvice, quorumWarning } from "./describe.ts";
 import { tryPaths } from "./try.ts";
 
 /** Monitors network connectivity between the nodes. */
 export const paths = {
-  controllers: ({ peers, raft }) => ({ paths: new PathController(peers, raft) }),
-  nodeCauses: troubleCauses,
+  controllers: ({ peers, raft }) => ({ paths: new ConnectivityController(peers, raft) }),
+  nodeCauses: connectivityCauses,
   firstFindings: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
 } satisfies ManagerFeature;
@@ -22,14 +22,14 @@ export const paths = {
  * Ready but partly reachable nodes. Shares its id with the node-down problem, so that a change between the two raises no new
  * alert.
  */
-function partialReachabilityProblems({ view }: Facts): Finding[] {
+function partialReachabilityProblems({ view }: DiagnosticContext): DetectedProblem[] {
   return view
     .of(NODE_TROUBLES)
     .list()
-    .flatMap(({ id, since, confirmed, symptoms }): Finding[] => {
+    .flatMap(({ id, since, confirmed, symptoms }): DetectedProblem[] => {
       const node = view.node(id);
       if (!node || !isReady(node) || symptoms.length === 0) return [];
-      const severity = symptoms.some(isOnOverlay) ? "critical" : "warning";
+      const severity = symptoms.some(isOverlaySymptom) ? "critical" : "warning";
       return [
         {
           ID: nodeDownId(id),
@@ -37,12 +37,12 @@ function partialReachabilityProblems({ view }: Facts): Finding[] {
           Severity: confirmed ? severity : "pending",
           Subject: nodeSubject(node),
           Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
-          ...(confirmed && symptoms.every(isOfMachine) && machineProblem(hostnameOf(node), symptoms)),
+          ...(confirmed && symptoms.every(isMachineSymptom) && machineProblem(hostnameOf(node), symptoms)),
           since,
           alertDelay: 0,
           ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
           causes: () => [
-            ...troubleCauses(view, node).map(({ text }) => text),
+            ...connectivityCauses(view, node).map(({ text }) => text),
             ...quorumWarning(view, node),
             ...openPortsAdvice(view, node),
           ],
@@ -51,7 +51,7 @@ function partialReachabilityProblems({ view }: Facts): Finding[] {
     });
 }
 
-function machineProblem(name: string, [first]: Symptom[]): Pick<Finding, "Kind" | "Summary"> {
+function machineProblem(name: string, [first]: Symptom[]): Pick<DetectedProblem, "Kind" | "Summary"> {
   if (first?.kind === SymptomKind.SYMPTOM_CLOCK)
     return { Kind: "wrong-clock", Summary: `the clock of ${name} differs from the others` };
   const isDisk = first?.kind === SymptomKind.SYMPTOM_SLOW_DISK;

@@ -4,13 +4,13 @@ import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { Survey } from "./survey.ts";
+import type { ProbeRound } from "./survey.ts";
 
 /** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
 export function withReachability(
   problems: NodeTrouble[],
   view: StoreView,
-  survey: Survey,
+  survey: ProbeRound,
   at: Millis,
 ): NodeTrouble[] {
   const byId = new Map(problems.map((problem) => [problem.id, problem]));
@@ -23,7 +23,7 @@ export function withReachability(
   return [...byId.values()];
 }
 
-function pingResult(view: StoreView, node: Node, { reports, silent }: Survey): boolean | undefined {
+function pingResult(view: StoreView, node: Node, { reports, silent }: ProbeRound): boolean | undefined {
   if (hasLeft(node) || (isReady(node) && !silent.includes(node.id))) return undefined;
   if (reports.every(({ lacksEngine }) => lacksEngine)) {
     const known = nodeCondition(view, node.id);

@@ -17,7 +17,7 @@ const TIMEOUT_MS = 8_000;
 const MAX_TARGETS = 50;
 
 /** One node's probe results. The lists contain the ids of its peers. */
-export interface Report {
+export interface ConnectivityReport {
   nodeId: string;
   /** Peers whose cluster port accepted a connection, and peers whose port did not. */
   connected: string[];
@@ -40,14 +40,14 @@ export interface Report {
 }
 
 /** The results of one probe round. */
-export interface Survey {
-  reports: Report[];
+export interface ProbeRound {
+  reports: ConnectivityReport[];
   /** Ready nodes that did not respond to the leader. */
   silent: string[];
 }
 
 /** Runs the probe rounds on the nodes. */
-export class Surveyor {
+export class ConnectivityProber {
   readonly #peers: NodeConnector;
   readonly #probeTargets = new ProbeTargets();
   /** These nodes are queried even when marked down, since their response explains why. */
@@ -61,11 +61,11 @@ export class Surveyor {
   async survey(
     view: StoreView,
     { clock, logger }: { clock: Clock; logger: Logger },
-    onReport: (reports: Report[]) => void,
-  ): Promise<Survey> {
+    onReport: (reports: ConnectivityReport[]) => void,
+  ): Promise<ProbeRound> {
     const nodes = view.nodes().filter((node) => !hasLeft(node) && nodeAddress(node) !== "");
     const shouldProbe = (id: string) => isReady(view.node(id)) || this.#lackingEngine.has(id);
-    const survey: Survey = { reports: [], silent: [] };
+    const survey: ProbeRound = { reports: [], silent: [] };
     this.#probeTargets.nextRound();
     const probeFrom = async (node: Node, index: number) => {
       if (!shouldProbe(node.id)) return;
@@ -101,7 +101,7 @@ export function reportOf(
   targets: Node[],
   reply: TryPathsReply,
   probed: Node[] = targets,
-): Report {
+): ConnectivityReport {
   // Keep the best result per address: a former node with the same address never responds.
   const overlay = new Map(
     reply.overlay.toSorted((a, b) => a.passed - b.passed).map((path) => [path.dataPathAddr, path]),

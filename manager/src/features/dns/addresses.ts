@@ -41,7 +41,9 @@ function detectedAddresses({ description, dataPathAddr }: Node): string[] {
 /** The node's addresses to publish for a host while the node is healthy. */
 export function addressesOf(node: Node, { isPrivate }: Pick<PublishedHost, "isPrivate">): string[] {
   if (isExcluded(node)) return [];
-  return isPrivate ? addressSet([clusterAddress(node)]) : (labelledAddresses(node) ?? detectedAddresses(node));
+  return isPrivate
+    ? addressSet([clusterAddress(node)])
+    : (labelledAddresses(node) ?? detectedAddresses(node));
 }
 
 /**

@@ -5,8 +5,8 @@ import type { PublishedHost as HostStatus } from "@creel/shared/api/dns";
 import type { PublishedHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { Facts, Finding } from "../../diagnostics/causes/finding.ts";
 import { newCause } from "../../diagnostics/causes/format.ts";
+import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/causes/problem.ts";
 import { clusterSubject } from "../../diagnostics/status/nodes.ts";
 import type { HostExplanation } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -23,7 +23,7 @@ const publishCommand = (id: string): string =>
   `creel route dns publish ${id.startsWith("*") ? `'${id}'` : id}`;
 
 /** Lists the records that point to no known node, with the command that replaces them. */
-export function foreignText(id: string, addresses: string[]): string {
+export function describeForeignRecords(id: string, addresses: string[]): string {
   return `${id} has records that point to no known node (${addresses.join(", ")}): to remove them, run ${publishCommand(id)} --replace ${addresses.join(",")}`;
 }
 
@@ -34,7 +34,7 @@ function problemOf(view: StoreView, host: PublishedHost, health: NodeHealth[]): 
   if (isLeaderIsolated(view))
     return "the leader has lost most nodes at once, and may be the one that is cut off: if they are really down, drain or remove them";
   if (error) return `cannot update ${id}: ${error}`;
-  if (foreign.length > 0) return foreignText(id, foreign);
+  if (foreign.length > 0) return describeForeignRecords(id, foreign);
   const usable = health.filter(({ state }) => state !== "out").flatMap(({ node }) => addressesOf(node, host));
   if (usable.length === 0 || desiredAddresses(health, host).some((address) => !usable.includes(address)))
     return `${id} keeps its last records, as no running node has an address to replace them`;
@@ -74,7 +74,7 @@ export function explainRecords(view: StoreView, name: string, now: Millis): Host
 }
 
 /** One problem for all hosts, as they usually share a provider. */
-export function dnsFindings({ view, now }: Facts): Finding[] {
+export function dnsProblems({ view, now }: DiagnosticContext): DetectedProblem[] {
   const hosts = view.of(PUBLISHED_HOSTS).list();
   if (hosts.length === 0 || isRehearsal(view)) return [];
   const health = nodeHealth(view, now);

@@ -1,7 +1,7 @@
 import { DNS_RECORDS } from "@creel/shared/kinds/dns";
 import type { ManagerFeature } from "../../feature.ts";
 import { DnsController } from "./controller.ts";
-import { dnsFindings, explainRecords } from "./describe.ts";
+import { dnsProblems, explainRecords } from "./describe.ts";
 import { holdDowns } from "./health.ts";
 import type { OpenDnsProvider } from "./providers/choice.ts";
 import { DnsQueries } from "./queries.ts";
@@ -17,7 +17,7 @@ export const dns = {
   holdStep: holdForDns,
   loops: ({ planning }) => (planning ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),
   controllers: ({ openDnsProvider }) => ({ "DNS records": new DnsController(openDnsProvider) }),
-  findings: dnsFindings,
+  findings: dnsProblems,
   explainHost: explainRecords,
   serve: (parts) => new DnsQueries(parts),
 } satisfies ManagerFeature<{ openDnsProvider: OpenDnsProvider }>;

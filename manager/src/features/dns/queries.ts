@@ -2,15 +2,17 @@ import { CreelError, invalid } from "@creel/shared";
 import type { DnsWithdrawal, PublishedHost } from "@creel/shared/api/dns";
 import type { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import { addressSet, ownAddresses } from "./addresses.ts";
-import { foreignText, hostStatus } from "./describe.ts";
+import { describeForeignRecords, hostStatus } from "./describe.ts";
 import { nodeHealth } from "./health.ts";
 import { failureText, type OpenDnsProvider } from "./providers/choice.ts";
 import { requestedHost } from "./requests.ts";
 import { withdrawalOf } from "./withdrawal.ts";
 
-type DnsQueriesDependencies = Pick<ManagerParts, "replica" | "clock" | "stopped"> & { openDnsProvider: OpenDnsProvider };
+type DnsQueriesDependencies = Pick<ManagerContext, "replica" | "clock" | "stopped"> & {
+  openDnsProvider: OpenDnsProvider;
+};
 
 /** Serves the REST routes about DNS records. */
 export class DnsQueries {
@@ -31,7 +33,11 @@ export class DnsQueries {
   }
 
   async withdrawal(nodeId: string): Promise<DnsWithdrawal> {
-    return withdrawalOf(await this.#dependencies.replica.linearizableView(), nodeId, this.#dependencies.clock.now());
+    return withdrawalOf(
+      await this.#dependencies.replica.linearizableView(),
+      nodeId,
+      this.#dependencies.clock.now(),
+    );
   }
 
   /** Rejects a name whose existing records cannot be read, or point outside the cluster. */
@@ -46,6 +52,6 @@ export class DnsQueries {
     const own = ownAddresses(view, host);
     const foreign = records.map(({ address }) => address).filter((address) => !own.has(address));
     if (foreign.length > 0)
-      throw new CreelError("conflict", { message: foreignText(host.id, addressSet(foreign)) });
+      throw new CreelError("conflict", { message: describeForeignRecords(host.id, addressSet(foreign)) });
   }
 }

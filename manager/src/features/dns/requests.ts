@@ -44,7 +44,9 @@ export function requestedHost(
     );
   if (request.replace.length > MAX_REPLACED)
     throw invalid(`at most ${MAX_REPLACED} addresses can be replaced`);
-  const replaced = request.replace.map((each) => canonicalAddress(each) ?? throwInvalid(each, "an IP address"));
+  const replaced = request.replace.map(
+    (each) => canonicalAddress(each) ?? throwInvalid(each, "an IP address"),
+  );
   const before = stored ?? PublishedHost.fromPartial({ id, ttl: DEFAULT_TTL });
   const host: PublishedHost = {
     ...before,

@@ -16,16 +16,16 @@ import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
 import { planCertificates, servedCertificates } from "./certificates.ts";
-import { type DockerNotices, guardQuery, judgeDeployment } from "./guard.ts";
-import { askDocker, type Surveys, surveyNodes } from "./nodes.ts";
-import { companionsOf, planReturn } from "./plan/back.ts";
+import { checkDockerConflicts, type DockerNotices, guardQuery } from "./guard.ts";
+import { callDocker, type DockerSurveys, surveyNodes } from "./nodes.ts";
+import { planReturn, stacksMigratedWith } from "./plan/back.ts";
 import { volumeNames } from "./plan/data.ts";
 import { originOf, planDiscovery, withDiscovery } from "./plan/discovery.ts";
-import { Draft, nameInDocker, replicasIn } from "./plan/draft.ts";
+import { MigrationDraft, nameInDocker, replicasIn } from "./plan/draft.ts";
 import { planMigration } from "./plan/forward.ts";
 import { planGroup, planSpace } from "./plan/group.ts";
 import { labelsFor } from "./plan/settings.ts";
@@ -33,7 +33,7 @@ import { keepsSite } from "./plan/traffic.ts";
 
 /** The plans of a migration's stacks, with their texts. */
 export interface PlannedMigration {
-  drafts: Draft[];
+  drafts: MigrationDraft[];
   /** Projects connected to the first stack, whether or not they migrate too. */
   connected: ConnectedProject[];
 }
@@ -48,9 +48,9 @@ interface StackMigrationRequest {
 type Source = Pick<FromDocker, "project" | "nodeId">;
 
 export class DockerAdmin {
-  readonly #parts: ManagerParts;
+  readonly #parts: ManagerContext;
 
-  constructor(parts: ManagerParts) {
+  constructor(parts: ManagerContext) {
     this.#parts = parts;
   }
 
@@ -67,7 +67,7 @@ export class DockerAdmin {
     const specs = given.map((spec) => withDiscovery(spec, originOf(this.#view, stack)));
     const query = guardQuery(this.#view, stack, specs);
     return query
-      ? judgeDeployment(this.#view, stack, specs, await this.survey("", query))
+      ? checkDockerConflicts(this.#view, stack, specs, await this.survey("", query))
       : { data: [], warnings: [] };
   }
 
@@ -123,7 +123,7 @@ export class DockerAdmin {
     const first = this.#deployed(stack, given);
     if (first.content.services.length === 0)
       throw invalid(`stack ${stack} is not deployed: to take its data to Docker, first run creel up`);
-    const companions = companionsOf(this.#view, stack);
+    const companions = stacksMigratedWith(this.#view, stack);
     const others = options.withConnected
       ? companions.map((each) => this.#deployed(each, { project: "", nodeId: "" }))
       : [];
@@ -139,10 +139,10 @@ export class DockerAdmin {
   }
 
   /** Records the sites that currently work, so that they can be checked after the migration. */
-  async #planSites(drafts: Draft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
+  async #planSites(drafts: MigrationDraft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
     if (!drafts[0]?.surveys.byNode.has(nodeId)) return;
     const value = SiteSearch.fromPartial(search);
-    const { sites } = await askDocker(this.#parts.peers, this.#node(nodeId), { $case: "visit", value });
+    const { sites } = await callDocker(this.#parts.peers, this.#node(nodeId), { $case: "visit", value });
     for (const site of sites.filter((each) => each.served && keepsSite(drafts, each)))
       for (const { plan } of drafts) plan.sites.push({ ...site, nodeId });
   }
@@ -172,7 +172,7 @@ export class DockerAdmin {
   }
 
   /** Creates the secrets, configs, networks and node labels that the deployments refer to. */
-  async importObjects(drafts: Draft[]): Promise<void> {
+  async importObjects(drafts: MigrationDraft[]): Promise<void> {
     // one project's external network may be another one's own
     const declared = drafts.flatMap(({ content }) => content.networks);
     for (const name of new Set(drafts.flatMap(({ plan }) => plan.networks))) {
@@ -187,7 +187,7 @@ export class DockerAdmin {
   async #importFromSwarm(plan: MigrationPlan): Promise<void> {
     const { peers, control } = this.#parts;
     for (const value of plan.files) {
-      const { data, templating } = await askDocker(peers, this.#node(value.nodeId), {
+      const { data, templating } = await callDocker(peers, this.#node(value.nodeId), {
         $case: "readFile",
         value,
       });
@@ -214,8 +214,8 @@ export class DockerAdmin {
     return node;
   }
 
-  async #drafts(all: StackMigrationRequest[]): Promise<Draft[]> {
-    const drafts: Draft[] = [];
+  async #drafts(all: StackMigrationRequest[]): Promise<MigrationDraft[]> {
+    const drafts: MigrationDraft[] = [];
     for (const wanted of all) {
       const others = all.filter((each) => each !== wanted);
       const together = Object.fromEntries(others.map(({ stack, source }) => [stack, source.project]));
@@ -224,7 +224,7 @@ export class DockerAdmin {
     return drafts;
   }
 
-  async #draft({ stack, content, source }: StackMigrationRequest): Promise<Draft> {
+  async #draft({ stack, content, source }: StackMigrationRequest): Promise<MigrationDraft> {
     checkNotMigrating(this.#view, stack);
     const specs = content.services.map(({ spec }) => spec);
     const volumes = [
@@ -240,10 +240,10 @@ export class DockerAdmin {
       volumes,
       details: true,
     };
-    return new Draft(this.#view, stack, content, source, await this.survey(source.nodeId, query));
+    return new MigrationDraft(this.#view, stack, content, source, await this.survey(source.nodeId, query));
   }
 
-  survey(nodeId: string, query: Partial<DockerQuery>): Promise<Surveys> {
+  survey(nodeId: string, query: Partial<DockerQuery>): Promise<DockerSurveys> {
     return surveyNodes(
       this.#parts.peers,
       nodeId ? [this.#node(nodeId)] : this.#view.nodes(),

@@ -15,8 +15,8 @@ import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
 import { hostsWithHttps } from "../sites/certificates.ts";
 import { HTTPS_PORT, publisherOf, publishes, routesChanged } from "../sites/claims.ts";
 import { parseCertificate } from "../sites/secrets.ts";
-import { askDocker } from "./nodes.ts";
-import type { Draft } from "./plan/draft.ts";
+import { callDocker } from "./nodes.ts";
+import type { MigrationDraft } from "./plan/draft.ts";
 
 const TIMEOUT_MS = 120_000;
 /** Poll often at first, while the proxy may be starting or ordering certificates. Later it only renews them. */
@@ -33,7 +33,8 @@ export async function servedCertificates(
   for (const [nodeId, value] of Object.entries(byNode)) {
     const node = view.node(nodeId);
     const response =
-      node && (await askDocker(peers, node, { $case: "findCertificates", value }, { timeoutMs: TIMEOUT_MS }));
+      node &&
+      (await callDocker(peers, node, { $case: "findCertificates", value }, { timeoutMs: TIMEOUT_MS }));
     for (const host of value.hosts) {
       try {
         const signed = parseCertificate(response?.certificates[host] ?? "", host);
@@ -96,7 +97,7 @@ export function certificateWrites(found: Map<string, SignedCertificate>, view: S
 
 /** Adds each host's certificate, or the risk of having none, to the plan. */
 export function planCertificates(
-  { view, plan, lines, risks, specs }: Draft,
+  { view, plan, lines, risks, specs }: MigrationDraft,
   found: Map<string, SignedCertificate>,
 ): void {
   const hasAcme = httpSettings(view).acmeEmail !== "";

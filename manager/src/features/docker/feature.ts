@@ -18,7 +18,7 @@ import { DockerAdmin } from "./admin.ts";
 import { adoptCertificates } from "./certificates.ts";
 import { MIGRATION } from "./migration/steps.ts";
 import { originOf, withDiscovery } from "./plan/discovery.ts";
-import { secondWriterFindings, watchSecondWriters } from "./second-writers.ts";
+import { secondWriterProblems, watchSecondWriters } from "./second-writers.ts";
 
 function applyDiscovery(content: StackContent, plan: MigrationPlan | undefined): StackContent {
   return {
@@ -36,7 +36,10 @@ function proposeDeployment({ stack, plan, deploy }: Migrate, context: RequestCon
       message: `stack ${stack} is being deployed: see creel stack history ${stack}`,
     });
   if (!deploy?.content) return { actions: [], id: "", warnings: [] };
-  return stacks.requests.deploy.propose({ ...deploy, content: applyDiscovery(deploy.content, plan) }, context);
+  return stacks.requests.deploy.propose(
+    { ...deploy, content: applyDiscovery(deploy.content, plan) },
+    context,
+  );
 }
 
 /**
@@ -112,6 +115,6 @@ export const docker = {
     "certificates of own proxies": adoptCertificates(parts.peers),
     "second writers": watchSecondWriters(parts.peers),
   }),
-  findings: ({ view }) => secondWriterFindings(view),
+  findings: ({ view }) => secondWriterProblems(view),
   serve: (parts) => new DockerAdmin(parts),
 } satisfies ManagerFeature;

@@ -16,7 +16,7 @@ import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { createdOn, Locations } from "../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
 import { isSystemPath } from "../backups/folders.ts";
-import type { Surveys } from "./nodes.ts";
+import type { DockerSurveys } from "./nodes.ts";
 
 export interface DockerNotices {
   /** Warnings about Docker's data that the deployment would not get. On a terminal, `creel up` prompts for confirmation. */
@@ -70,11 +70,11 @@ export function guardQuery(
 }
 
 /** Throws if a service would be the second writer of a database. */
-export function judgeDeployment(
+export function checkDockerConflicts(
   view: StoreView,
   stack: string,
   specs: ServiceSpec[],
-  { byNode, errors }: Surveys,
+  { byNode, errors }: DockerSurveys,
 ): DockerNotices {
   const [data, warnings] = [new Set<string>(), new Set<string>()];
   for (const spec of specs) {

@@ -11,12 +11,12 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MIGRATING } from "@creel/shared/kinds/docker";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isDown } from "../../state/store/mod.ts";
-import { doStep, type StepOptions } from "../backups/steps.ts";
+import { runVolumeStep, type StepOptions } from "../backups/steps.ts";
 
 /** A detailed survey measures volume sizes, which is slow. */
 const TIMEOUT_MS = { quick: 15_000, details: 15 * 60_000 };
 
-export interface Surveys {
+export interface DockerSurveys {
   /** Results by node id. Nodes without Docker are omitted. */
   byNode: Map<string, DockerSurvey>;
   /** Error messages by node id. */
@@ -24,13 +24,18 @@ export interface Surveys {
 }
 
 /** Runs one Docker step on a node, without retries. */
-export async function askDocker(
+export async function callDocker(
   peers: NodeConnector,
   node: Node,
   kind: DockerStep["kind"],
   options?: StepOptions,
 ): Promise<DockerResult> {
-  const { docker } = await doStep(peers, node, { kind: { $case: "docker", value: { kind } } }, options);
+  const { docker } = await runVolumeStep(
+    peers,
+    node,
+    { kind: { $case: "docker", value: { kind } } },
+    options,
+  );
   return docker ?? DockerResult.fromPartial({});
 }
 
@@ -40,13 +45,13 @@ export async function surveyNodes(
   nodes: Node[],
   query: Partial<DockerQuery>,
   signal: AbortSignal,
-): Promise<Surveys> {
+): Promise<DockerSurveys> {
   const errors = new Map<string, string>();
   const options = { signal, timeoutMs: query.details ? TIMEOUT_MS.details : TIMEOUT_MS.quick };
   const surveyNode = async (node: Node): Promise<[string, DockerSurvey][]> => {
     try {
       if (isDown(node)) throw invalid("it is down");
-      const { survey } = await askDocker(
+      const { survey } = await callDocker(
         peers,
         node,
         { $case: "survey", value: DockerQuery.fromPartial(query) },
@@ -58,6 +63,8 @@ export async function surveyNodes(
       return [];
     }
   };
-  const responses = await Promise.all(nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(surveyNode));
+  const responses = await Promise.all(
+    nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(surveyNode),
+  );
   return { byNode: new Map(responses.flat()), errors };
 }

@@ -6,7 +6,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { SECOND_WRITERS } from "@creel/shared/kinds/docker";
 import type { NodeConnector } from "@creel/shared/tls";
-import { type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { occupiesNode, type StoreView, stackOf } from "../../state/store/mod.ts";
@@ -69,11 +69,11 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
 }
 
 /** For `creel status` and alerts. */
-export function secondWriterFindings(view: StoreView): Finding[] {
+export function secondWriterProblems(view: StoreView): DetectedProblem[] {
   return view
     .of(SECOND_WRITERS)
     .list()
-    .flatMap(({ id, meta, serviceId, nodeId, writer }): Finding | [] => {
+    .flatMap(({ id, meta, serviceId, nodeId, writer }): DetectedProblem | [] => {
       const service = view.service(serviceId);
       if (!service) return [];
       return {

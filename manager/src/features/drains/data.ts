@@ -7,21 +7,27 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
-import { ended, isActive, operationsIn, replacementText, replacesData } from "../../state/locations/mod.ts";
+import {
+  asFinishedOperation,
+  isActive,
+  operationsIn,
+  replacementText,
+  replacesData,
+} from "../../state/locations/mod.ts";
 import { isAwaited, isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { allRecordedHoldings, isPerNodeHolding } from "../backups/inventory.ts";
-import { moveOf, numbered } from "../backups/requests.ts";
+import { allRecordedInstances, isPerNodeInstance } from "../backups/inventory.ts";
+import { assignOperationIds, moveOf } from "../backups/requests.ts";
 import type { Progress, Turn } from "../procedures/procedure.ts";
 
 /** The volumes with the data of services. Those of global services belong to the node. */
 export function movableVolumes(view: StoreView, nodeId: string): string[] {
-  return allRecordedHoldings(view)
-    .filter((each) => each.nodeId === nodeId && !isPerNodeHolding(each))
+  return allRecordedInstances(view)
+    .filter((each) => each.nodeId === nodeId && !isPerNodeInstance(each))
     .map(({ name }) => name);
 }
 
 /** Describes a service that a host directory pins to the node, if any. Creel does not move directories. */
-export function tiedFolder(view: StoreView, nodeId: string): string | undefined {
+export function describePinnedDirectory(view: StoreView, nodeId: string): string | undefined {
   for (const service of view.services()) {
     const { name, task } = service.spec;
     if (isPerNode(service) || policyOf(service.spec).data.isCache) continue;
@@ -47,7 +53,7 @@ export function moveVolumes({ view, data: { request, moveId }, now }: Turn<NodeD
   const [name] = movableVolumes(view, request.nodeId);
   if (name === undefined) return {};
   if (view.nodes().some(isAwaited)) return { waiting: "waiting for the nodes to reconnect" };
-  const { ids, writes } = numbered(view, [moveOf(view, name, { from: request.nodeId }, now)], now);
+  const { ids, writes } = assignOperationIds(view, [moveOf(view, name, { from: request.nodeId }, now)], now);
   return { waiting: `moving volume ${name}`, writes, data: { moveId: ids[0] } };
 }
 
@@ -68,6 +74,6 @@ function followMove(view: StoreView, move: Operation): Progress<NodeDrain> {
 export function cancelMove({ view, data, now }: Turn<NodeDrain>): ObjectWrite[] {
   const move = view.of(OPERATIONS).get(data.moveId);
   return move && move.phase <= Phase.PHASE_FINISHING
-    ? [OPERATIONS.put(ended(move, false, "it was cancelled", now), move.meta.version)]
+    ? [OPERATIONS.put(asFinishedOperation(move, false, "it was cancelled", now), move.meta.version)]
     : [];
 }

@@ -8,7 +8,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
-import { movableVolumes, tiedFolder } from "./data.ts";
+import { describePinnedDirectory, movableVolumes } from "./data.ts";
 import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
 
 /** Starts a drain or retirement. If an equivalent one is already running, returns its id instead. */
@@ -47,7 +47,7 @@ function checkRetirement(view: StoreView, node: Node, successorId: string): void
     (!others.some(({ id, spec }) => id === successorId || spec.role === NodeRole.NODE_ROLE_MANAGER) &&
       "it is the last manager, and has no successor") ||
     (volume && !isReady(node) && `it is not ready, and has the data of ${volume}`) ||
-    tiedFolder(view, node.id);
+    describePinnedDirectory(view, node.id);
   if (problem)
     throw new CreelError("conflict", { message: `${hostnameOf(node)} cannot be retired: ${problem}` });
 }

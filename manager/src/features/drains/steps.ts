@@ -9,7 +9,7 @@ import { serviceVerdicts } from "../../diagnostics/status/verdicts.ts";
 import { forgetVolumesOn } from "../../state/locations/mod.ts";
 import { isDown, isDrained, isReady, occupiesNode } from "../../state/store/mod.ts";
 import type { ProcedureType, Progress, StepIo, Turn } from "../procedures/procedure.ts";
-import { cancelMove, movableVolumes, moveVolumes, tiedFolder } from "./data.ts";
+import { cancelMove, describePinnedDirectory, movableVolumes, moveVolumes } from "./data.ts";
 
 /** Upper limit on the wait for an external load balancer. */
 export const MAX_BALANCER_WAIT_MS = 86_400_000;
@@ -182,7 +182,7 @@ function remove(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   const problem =
     (node.manager && "it is a manager again") ||
     (volume && `it has the data of ${volume}`) ||
-    tiedFolder(view, node.id);
+    describePinnedDirectory(view, node.id);
   if (problem) return { failure: `${procedure.subject} stays in the cluster: ${problem}` };
   return { actions: [{ kind: { $case: "removeNode", value: node.id } }, ...forgetVolumesOn(node.id, view)] };
 }

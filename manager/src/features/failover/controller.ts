@@ -16,9 +16,9 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { ended, isActive } from "../../state/locations/mod.ts";
+import { asFinishedOperation, isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -28,13 +28,20 @@ import {
   type StoreView,
 } from "../../state/store/mod.ts";
 import { VolumeAdmin } from "../backups/admin.ts";
-import { holdingText } from "../backups/holding.ts";
-import { numbered } from "../backups/requests.ts";
+import { assignOperationIds } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
-import { Grants } from "./grants.ts";
-import { hasSourceFailed, isFailoverOn, isLeaseOf, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { formatVolumeName } from "../backups/volume-instance.ts";
+import { LeaseGranter } from "./grants.ts";
+import {
+  type FailoverGroup,
+  failoverGroups,
+  hasSourceFailed,
+  isFailoverOn,
+  isLeaseOf,
+  leaseOf,
+} from "./policy.ts";
 import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
-import { changed, recordWrites, restoreUnder } from "./records.ts";
+import { recordWrites, restoreUnder, updateLease } from "./records.ts";
 import { excessLoss, requestFor } from "./restore.ts";
 import { revocationOf, tasksUnder } from "./revocation.ts";
 
@@ -45,8 +52,8 @@ const RETRY_MS = { first: 5_000, max: 60_000 };
 
 /** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
 export class FailoverController implements Controller {
-  readonly #parts: ManagerParts;
-  #grants: Grants | undefined;
+  readonly #parts: ManagerContext;
+  #grants: LeaseGranter | undefined;
   #hasBegun = false;
   /** By lease. `nextAt` is infinite during an attempt. */
   readonly #attempts = new Map<string, { count: number; nextAt: number }>();
@@ -54,7 +61,7 @@ export class FailoverController implements Controller {
   /** Per lease, the monotonic time since which a failover has been impossible. */
   readonly #uselessSince = new Map<string, number>();
 
-  constructor(parts: ManagerParts) {
+  constructor(parts: ManagerContext) {
     this.#parts = parts;
   }
 
@@ -69,7 +76,7 @@ export class FailoverController implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const { view, clock, random } = context;
-    this.#grants ??= new Grants(this.#parts, context);
+    this.#grants ??= new LeaseGranter(this.#parts, context);
     const commit = async (writes: ObjectWrite[]): Promise<void> => {
       // On a conflict with a node's report, the next round retries.
       if (writes.length > 0) await context.propose([write(writes)]).catch(unless("out_of_sequence"));
@@ -77,7 +84,7 @@ export class FailoverController implements Controller {
     // After a full outage, give slow-booting nodes the same grace period as for a reboot.
     if (!this.#hasBegun && this.#parts.leadsAfterOutage())
       for (const lease of view().of(LEASES).list())
-        if (lease.state === "held") await commit([changed(lease, { extended: true })]);
+        if (lease.state === "held") await commit([updateLease(lease, { extended: true })]);
     this.#hasBegun = true;
 
     const grants = this.#grants;
@@ -100,7 +107,7 @@ export class FailoverController implements Controller {
   }
 
   /** A lease is dropped if no failover is possible, since its expiry would only stop the service. */
-  #needsLease({ view, clock }: ControllerContext, grants: Grants, group: Protected): boolean {
+  #needsLease({ view, clock }: ControllerContext, grants: LeaseGranter, group: FailoverGroup): boolean {
     const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
     const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
     if (!lease) return canFailOver;
@@ -121,14 +128,19 @@ export class FailoverController implements Controller {
       if (!isReady(node) || hasSourceFailed(view, lease) || restore.phase > Phase.PHASE_FINISHING)
         return undefined;
       return OPERATIONS.put(
-        ended(restore, false, `${hostnameOf(node)} is back with newer data; the data is unchanged`, now),
+        asFinishedOperation(
+          restore,
+          false,
+          `${hostnameOf(node)} is back with newer data; the data is unchanged`,
+          now,
+        ),
         restore.meta?.version,
       );
     }
     if (!hasSourceFailed(view, lease)) return undefined;
     if (lease.state === "held") {
       const revocation = revocationOf(view, lease, hasExpired, now);
-      return revocation && changed(lease, { ...revocation, problem: "" });
+      return revocation && updateLease(lease, { ...revocation, problem: "" });
     }
     const hasStopped = hasExpired || (isReady(node) && !tasksUnder(view, lease).some(occupiesNode));
     if (lease.state === "revoked" && hasStopped && !restore?.cancelled) this.#attemptIfDue(context, lease);
@@ -143,7 +155,7 @@ export class FailoverController implements Controller {
     void this.#restore(context, lease)
       .catch(async (error: unknown) => {
         const problem = messageOf(error);
-        if (problem !== lease.problem) await context.propose([write([changed(lease, { problem })])]);
+        if (problem !== lease.problem) await context.propose([write([updateLease(lease, { problem })])]);
       })
       .catch(
         (error: unknown) =>
@@ -156,13 +168,15 @@ export class FailoverController implements Controller {
   }
 
   async #restore({ view, clock, propose, logger }: ControllerContext, lease: Lease): Promise<void> {
-    const lostGroup = (): Protected | undefined =>
+    const lostGroup = (): FailoverGroup | undefined =>
       activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
     const before = lostGroup();
     if (!before) return;
     const withoutCopy = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
     if (withoutCopy)
-      throw invalid(`${holdingText(withoutCopy.name)} has no backup, and no standby copy on a node that is up`);
+      throw invalid(
+        `${formatVolumeName(withoutCopy.name)} has no backup, and no standby copy on a node that is up`,
+      );
     const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
     await retryOutOfSequence(async () => {
       const group = lostGroup();
@@ -175,13 +189,13 @@ export class FailoverController implements Controller {
       const {
         ids: [operationId = ""],
         writes,
-      } = numbered(view(), [operation], now);
-      await propose([write([...writes, changed(lease, { operationId, problem: "" })])]);
+      } = assignOperationIds(view(), [operation], now);
+      await propose([write([...writes, updateLease(lease, { operationId, problem: "" })])]);
       logger.warn({ volumes: lease.volumes, node: lease.nodeId, operation: operationId }, "failing over");
     });
   }
 }
 
-function activeGroups(view: StoreView): Protected[] {
-  return isFailoverOn(view) ? protectedIn(view) : [];
+function activeGroups(view: StoreView): FailoverGroup[] {
+  return isFailoverOn(view) ? failoverGroups(view) : [];
 }

@@ -7,8 +7,8 @@ import { writable } from "../../control/writes.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { VolumeAdmin } from "../backups/admin.ts";
 import { FailoverController } from "./controller.ts";
-import { protectedIn } from "./policy.ts";
-import { failoverCauses, failoverFindings, failoverRisks, statusOf } from "./report.ts";
+import { failoverGroups } from "./policy.ts";
+import { failoverCauses, failoverProblems, failoverRisks, statusOf } from "./report.ts";
 import { promotionOf } from "./restore.ts";
 import { spareImages } from "./spare-images.ts";
 /** Automatic failover of services with volumes. */
@@ -22,7 +22,7 @@ export const failover = {
     failover: new FailoverController(parts),
     "spare images": spareImages(parts.peers),
   }),
-  findings: ({ view, now }) => failoverFindings(view, now),
+  findings: ({ view, now }) => failoverProblems(view, now),
   serviceCauses: failoverCauses,
   risks: failoverRisks,
   serve: (parts) => ({
@@ -33,7 +33,7 @@ export const failover = {
     },
     async list(): Promise<FailoverStatus[]> {
       const view = await parts.replica.linearizableView();
-      return protectedIn(view).map((group) => statusOf(view, group, parts.clock.now()));
+      return failoverGroups(view).map((group) => statusOf(view, group, parts.clock.now()));
     },
     /** Clears the problems of a service's failovers, or of all. Returns their services. */
     async acknowledge(service?: string): Promise<string[]> {

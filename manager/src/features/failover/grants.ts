@@ -13,11 +13,11 @@ import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { leaseTermMs } from "@creel/shared/leases";
 import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { leasesOn } from "../../state/locations/mod.ts";
 import { isDown } from "../../state/store/mod.ts";
-import { changed } from "./records.ts";
+import { updateLease } from "./records.ts";
 
 /** Safety margin for killing the containers, and for clock drift. */
 const MARGIN_MS = 5_000;
@@ -28,15 +28,15 @@ const ACTIVE_MS = 15_000;
 const MAX_ERROR_LENGTH = 300;
 
 /** Renews the nodes' leases during one leadership term, and tracks when each is certain to have expired. */
-export class Grants {
-  readonly #parts: ManagerParts;
+export class LeaseGranter {
+  readonly #parts: ManagerContext;
   readonly #context: ControllerContext;
   /** The start of this term. The previous leader may have granted leases until then. */
   readonly #termStartedAt: number;
   /** The monotonic time of the last grant, by lease id. */
   readonly #lastGrantedAt = new Map<string, number>();
 
-  constructor(parts: ManagerParts, context: ControllerContext) {
+  constructor(parts: ManagerContext, context: ControllerContext) {
     this.#parts = parts;
     this.#context = context;
     this.#termStartedAt = elapsed(context.clock);
@@ -75,13 +75,14 @@ export class Grants {
       : undefined;
     // Rewrite leases that are already extended too: the new version invalidates reports in flight.
     if (extend)
-      await propose([write(open().map((lease) => changed(lease, { extended: true, activeUntil })))]);
+      await propose([write(open().map((lease) => updateLease(lease, { extended: true, activeUntil })))]);
     await this.#parts.replica.linearizableView();
     this.#parts.replica.requireLeader();
     signal.throwIfAborted();
 
     const granted = open().filter(({ extended }) => extended || !extend);
-    for (const id of this.#lastGrantedAt.keys()) if (!view().of(LEASES).get(id)) this.#lastGrantedAt.delete(id);
+    for (const id of this.#lastGrantedAt.keys())
+      if (!view().of(LEASES).get(id)) this.#lastGrantedAt.delete(id);
     for (const { id } of granted) this.#lastGrantedAt.set(id, elapsed(clock));
     const writes = extend ? [] : granted.flatMap((lease) => renewed(lease, reports, activeUntil) ?? []);
     // a slow disk must not delay the grant
@@ -104,11 +105,11 @@ function renewed(
 ): ObjectWrite | undefined {
   if (lease.state === "held" && !lease.extended)
     return Math.abs((activeUntil ?? 0) - (lease.activeUntil ?? 0)) >= ACTIVE_MS
-      ? changed(lease, { activeUntil })
+      ? updateLease(lease, { activeUntil })
       : undefined;
   const report = reports.find(({ id, version }) => id === lease.id && version === lease.meta?.version);
   if (!report) return undefined;
   const problem = report.error.slice(0, MAX_ERROR_LENGTH);
-  if (problem === "") return changed(lease, { state: "held", extended: false, activeUntil, problem });
-  return problem !== lease.problem ? changed(lease, { problem, activeUntil: undefined }) : undefined;
+  if (problem === "") return updateLease(lease, { state: "held", extended: false, activeUntil, problem });
+  return problem !== lease.problem ? updateLease(lease, { problem, activeUntil: undefined }) : undefined;
 }

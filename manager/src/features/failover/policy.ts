@@ -8,12 +8,12 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { policyOf } from "@creel/shared/policy";
 import { failedDiskOf } from "../../state/locations/places.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "../backups/holding.ts";
-import { sharingTasks } from "../standby/groups.ts";
+import type { VolumeInstance } from "../backups/volume-instance.ts";
+import { colocationGroups } from "../standby/groups.ts";
 
 /** Volumes of one node that fail over together. */
-export interface Protected {
-  holdings: NonEmpty<Holding>;
+export interface FailoverGroup {
+  holdings: NonEmpty<VolumeInstance>;
   nodeId: string;
   /** Sorted. */
   volumes: string[];
@@ -33,9 +33,9 @@ export function isFailoverOn(view: StoreView): boolean {
 }
 
 /** All failover groups, including those whose node is down. */
-export function protectedIn(view: StoreView): Protected[] {
+export function failoverGroups(view: StoreView): FailoverGroup[] {
   if (!view.services().some(({ spec }) => policyOf(spec).failover)) return [];
-  return sharingTasks(view).flatMap(({ holdings, services }) => {
+  return colocationGroups(view).flatMap(({ holdings, services }) => {
     const labelled = services.flatMap((service) => {
       const maxLossMs = policyOf(service.spec).failover?.maxLossMs;
       return maxLossMs ? { service, maxLossMs } : [];
@@ -62,12 +62,12 @@ export function hasSourceFailed(
 }
 
 /** Whether the lease is for exactly these volumes. */
-export function isLeaseOf(lease: Lease, { nodeId, volumes }: Protected): boolean {
+export function isLeaseOf(lease: Lease, { nodeId, volumes }: FailoverGroup): boolean {
   return lease.nodeId === nodeId && lease.volumes.join("\0") === volumes.join("\0");
 }
 
 /** The lease of a group, if it has one. */
-export function leaseOf(view: StoreView, group: Protected): Lease | undefined {
+export function leaseOf(view: StoreView, group: FailoverGroup): Lease | undefined {
   return view
     .of(LEASES)
     .list()

@@ -4,7 +4,7 @@ import type { Millis } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
-import { isOftenEnough } from "@creel/shared/policy";
+import { meetsMaxLoss } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { standbyOf } from "../../state/locations/mod.ts";
@@ -16,12 +16,12 @@ import {
   isReady,
   type StoreView,
 } from "../../state/store/mod.ts";
-import { streamOf } from "../backups/continuous/status.ts";
-import { type Holding, holdingText } from "../backups/holding.ts";
-import { allHoldings } from "../backups/inventory.ts";
+import { streamStatusOf } from "../backups/continuous/status.ts";
+import { allInstances } from "../backups/inventory.ts";
 import { continuousOf } from "../backups/labels.ts";
-import { currentCopy, groupsIn } from "../standby/groups.ts";
-import { hasEnoughManagers, isFailoverOn, leaseOf, type Protected } from "./policy.ts";
+import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
+import { currentCopy, standbyGroups } from "../standby/groups.ts";
+import { type FailoverGroup, hasEnoughManagers, isFailoverOn, leaseOf } from "./policy.ts";
 
 /** docs/data/point-in-time-recovery.md */
 const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
@@ -29,7 +29,7 @@ const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
 const REFRESH_MS = 30_000;
 
 /** A copy that outlives a volume's node. */
-export interface Source {
+export interface RecoverySource {
   kind: "wal" | "standby" | "backup";
   /** The maximum period of recent writes that the copy may lack. */
   lossMs: number;
@@ -42,16 +42,20 @@ export interface Blocker {
 }
 
 /** The recovery source with the least data loss. */
-export function bestSource(view: StoreView, holding: Holding, now: Millis): Source | undefined {
+export function bestSource(
+  view: StoreView,
+  holding: VolumeInstance,
+  now: Millis,
+): RecoverySource | undefined {
   const { series, included, nodeId } = holding;
-  const sources: Source[] = [];
+  const sources: RecoverySource[] = [];
   const stream = view.of(LOG_STREAMS).get(series);
-  if (stream && streamOf(view, series).Stream && !stream.trouble) {
+  if (stream && streamStatusOf(view, series).Stream && !stream.trouble) {
     const lossMs = stream.synchronous ? 0 : WAL_LOSS_MS.otherNode;
     sources.push({ kind: "wal", lossMs: stream.receiverId === nodeId ? WAL_LOSS_MS.ownNode : lossMs });
   }
   const copy = standbyOf(view, holding);
-  const intervalMs = groupsIn(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
+  const intervalMs = standbyGroups(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
   if (copy && isReady(view.node(copy.nodeId)))
     sources.push({
       kind: "standby",
@@ -60,7 +64,7 @@ export function bestSource(view: StoreView, holding: Holding, now: Millis): Sour
   const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
   if (last) sources.push({ kind: "backup", lossMs: Math.max(now - last.time, 0) });
   // Rank a fresh backup lower: unlike the other sources, it will not stay fresh.
-  const rank = ({ kind, lossMs }: Source): number =>
+  const rank = ({ kind, lossMs }: RecoverySource): number =>
     kind === "backup" ? Math.max(lossMs, 2 * intervalMs + WAL_LOSS_MS.ownNode) : lossMs;
   return sources.sort((a, b) => rank(a) - rank(b))[0];
 }
@@ -92,19 +96,22 @@ export function clusterBlocker(view: StoreView): Blocker | undefined {
 }
 
 /** A blocker that applies regardless of the age of the copies. */
-export function setupBlocker(view: StoreView, { holdings, service, nodeId }: Protected): Blocker | undefined {
+export function setupBlocker(
+  view: StoreView,
+  { holdings, service, nodeId }: FailoverGroup,
+): Blocker | undefined {
   // a one-off task beside the service, such as a migration, need not run again
   const services = holdings
     .flatMap((each) => each.services)
     .filter((each) => each === service || restartConditionOf(each.spec) !== "none");
   const blocker = clusterBlocker(view) ?? services.map(({ spec }) => specBlocker(view, spec)).find(Boolean);
   if (blocker) return blocker;
-  const foreign = allHoldings(view).find(
+  const foreign = allInstances(view).find(
     (each) => each.nodeId === nodeId && each.services.includes(service) && !holdings.includes(each),
   );
   if (foreign)
     return {
-      cause: `it also needs ${holdingText(foreign.name)}, which stays on its node`,
+      cause: `it also needs ${formatVolumeName(foreign.name)}, which stays on its node`,
       fix: "add the label creel.standby to the service that writes there",
     };
   const spare = view.node(standbyOf(view, holdings[0])?.nodeId ?? "");
@@ -116,14 +123,18 @@ export function setupBlocker(view: StoreView, { holdings, service, nodeId }: Pro
 }
 
 /** Whether a failover at this moment would stay within the allowed loss, even if that is not assured for later. */
-export function hasRecentCopies(view: StoreView, { holdings, maxLossMs }: Protected, now: Millis): boolean {
+export function hasRecentCopies(
+  view: StoreView,
+  { holdings, maxLossMs }: FailoverGroup,
+  now: Millis,
+): boolean {
   return holdings.every(
     (each) => (bestSource(view, each, now)?.lossMs ?? Infinity) <= maxLossMs + REFRESH_MS,
   );
 }
 
 /** Undefined if the group would fail over. */
-export function blockerOf(view: StoreView, group: Protected, now: Millis): Blocker | undefined {
+export function blockerOf(view: StoreView, group: FailoverGroup, now: Millis): Blocker | undefined {
   const blocker = setupBlocker(view, group) ?? copyBlocker(view, group, now);
   const lease = leaseOf(view, group);
   if (blocker || lease?.state === "held") return blocker;
@@ -132,25 +143,25 @@ export function blockerOf(view: StoreView, group: Protected, now: Millis): Block
 
 function copyBlocker(
   view: StoreView,
-  { holdings, service, maxLossMs }: Protected,
+  { holdings, service, maxLossMs }: FailoverGroup,
   now: Millis,
 ): Blocker | undefined {
-  const standby = groupsIn(view).find((each) => each.holdings.includes(holdings[0]));
+  const standby = standbyGroups(view).find((each) => each.holdings.includes(holdings[0]));
   for (const holding of holdings) {
     if (holding.state === "missing")
       return {
-        cause: `${holdingText(holding.name)} is missing`,
+        cause: `${formatVolumeName(holding.name)} is missing`,
         fix: "mount its disk, or run creel backup restore --lost",
       };
     const source = bestSource(view, holding, now);
     if (source?.kind !== "wal" && continuousOf(holding.services, holding.name)?.synchronous)
       return {
-        cause: `the WAL of ${holdingText(holding.name)} cannot be restored`,
+        cause: `the WAL of ${formatVolumeName(holding.name)} cannot be restored`,
         fix: "check its WAL stream: creel backup status",
       };
     if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
-    const cause = `${holdingText(holding.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
-    if (standby && !isOftenEnough(standby.intervalMs, maxLossMs))
+    const cause = `${formatVolumeName(holding.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
+    if (standby && !meetsMaxLoss(standby.intervalMs, maxLossMs))
       return { cause, fix: "shorten creel.standby, or raise creel.failover" };
     if (standby) return { cause, fix: currentCopy(view, standby)?.error || "wait for its standby copy" };
     const hasWal = continuousOf(holding.services, holding.name);

@@ -10,11 +10,11 @@ import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { policyOf } from "@creel/shared/policy";
 import { isActive, isFenced, operationsIn } from "../../state/locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
-import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
-import { hasSourceFailed, isLeaseOf, type Protected } from "./policy.ts";
+import { allInstances, recordedInstances } from "../backups/inventory.ts";
+import { type FailoverGroup, hasSourceFailed, isLeaseOf } from "./policy.ts";
 
 /** A write that fails if the lease has changed meanwhile. */
-export function changed(lease: Lease, change: Partial<Lease>): ObjectWrite {
+export function updateLease(lease: Lease, change: Partial<Lease>): ObjectWrite {
   return LEASES.put({ ...lease, ...change }, lease.meta?.version);
 }
 
@@ -24,12 +24,12 @@ export function restoreUnder(view: StoreView, { operationId }: Lease): Operation
 }
 
 /** Commit these writes in one Raft entry, so that a node never sees a gap between a lease and its successor. */
-export function recordWrites(view: StoreView, groups: Protected[], newId: () => string): ObjectWrite[] {
+export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: () => string): ObjectWrite[] {
   const writes: ObjectWrite[] = [];
   const kept: Lease[] = [];
   for (const lease of view.of(LEASES).list()) {
     const failover = lease.recorded ? undefined : failoverOf(view, lease);
-    if (failover) writes.push(FAILOVERS.put(failover), changed(lease, { recorded: true, problem: "" }));
+    if (failover) writes.push(FAILOVERS.put(failover), updateLease(lease, { recorded: true, problem: "" }));
     if (failover || isStillNeeded(view, lease, groups)) kept.push(lease);
     else writes.push(LEASES.remove(lease.id, lease.meta.version));
   }
@@ -49,7 +49,7 @@ export function recordWrites(view: StoreView, groups: Protected[], newId: () => 
   ];
 }
 
-function isStillNeeded(view: StoreView, lease: Lease, groups: Protected[]): boolean {
+function isStillNeeded(view: StoreView, lease: Lease, groups: FailoverGroup[]): boolean {
   const node = view.node(lease.nodeId);
   if (lease.state !== "revoked") return node !== undefined && groups.some((group) => isLeaseOf(lease, group));
   const restore = restoreUnder(view, lease);
@@ -71,7 +71,7 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
     restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)
   )
     return undefined;
-  const holdings = allHoldings(view).filter(({ name }) => lease.volumes.includes(name));
+  const holdings = allInstances(view).filter(({ name }) => lease.volumes.includes(name));
   const services = holdings
     .filter(({ nodeId }) => nodeId === restore.toNodeId)
     .flatMap((each) => each.services);
@@ -104,7 +104,7 @@ function trackRetainedData(view: StoreView, failover: Failover): ObjectWrite | u
     .flatMap(({ volumes }) => volumes);
   const isAdopted = ({ name }: { name: string }): boolean =>
     !arrivals.some((each) => each.name === name) &&
-    recordedHoldings(view, name).some(({ nodeId }) => nodeId === failover.fromNodeId);
+    recordedInstances(view, name).some(({ nodeId }) => nodeId === failover.fromNodeId);
   if (failover.volumes.every(isAdopted)) return FAILOVERS.remove(failover.id);
   const volumes = failover.volumes.map((volume) => {
     const kept = arrivals.find((each) => each.name === volume.kept && each.kept !== "")?.kept;

@@ -7,8 +7,8 @@ import type { Failover } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
-import { type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
 import { newCause } from "../../diagnostics/causes/format.ts";
+import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { replacementOf, replacementText } from "../../state/locations/mod.ts";
 import {
@@ -19,14 +19,14 @@ import {
   type StoreView,
   stackOf,
 } from "../../state/store/mod.ts";
-import { secondText } from "../backups/continuous/points.ts";
-import { holdingText } from "../backups/holding.ts";
-import { hasSourceFailed, isFailoverOn, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { formatToSecond } from "../backups/continuous/points.ts";
+import { formatVolumeName } from "../backups/volume-instance.ts";
+import { type FailoverGroup, failoverGroups, hasSourceFailed, isFailoverOn, leaseOf } from "./policy.ts";
 import { blockerOf } from "./readiness.ts";
 import { restoreUnder } from "./records.ts";
 
 /** For `creel failover ls`. */
-export function statusOf(view: StoreView, group: Protected, now: Millis): FailoverStatus {
+export function statusOf(view: StoreView, group: FailoverGroup, now: Millis): FailoverStatus {
   const [State, Message] = stateOf(view, group, now);
   return {
     Service: group.service.spec.name,
@@ -38,7 +38,7 @@ export function statusOf(view: StoreView, group: Protected, now: Millis): Failov
   };
 }
 
-function stateOf(view: StoreView, group: Protected, now: Millis): [FailoverState, string] {
+function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverState, string] {
   const [node, lease] = [view.node(group.nodeId), leaseOf(view, group)];
   if (!hasSourceFailed(view, group)) {
     const blocker = blockerOf(view, group, now);
@@ -60,16 +60,16 @@ function stateOf(view: StoreView, group: Protected, now: Millis): [FailoverState
   return problem ? ["blocked", problem] : ["waiting", "its lease has to expire first"];
 }
 
-function manualAdvice(view: StoreView, { nodeId }: Protected): string {
+function manualAdvice(view: StoreView, { nodeId }: FailoverGroup): string {
   const node = nodeName(view, nodeId);
   if (!isDown(view.node(nodeId))) return `repair the disk of ${node}, or run: creel backup restore --lost`;
   return `wait for ${node}, or make sure that it is off and run: creel backup restore --lost`;
 }
 
 /** Reports completed and blocked failovers. */
-export function failoverFindings(view: StoreView, now: Millis): Finding[] {
-  const lost = protectedIn(view).filter((group) => hasSourceFailed(view, group));
-  const blocked = lost.flatMap((group): Finding | [] => {
+export function failoverProblems(view: StoreView, now: Millis): DetectedProblem[] {
+  const lost = failoverGroups(view).filter((group) => hasSourceFailed(view, group));
+  const blocked = lost.flatMap((group): DetectedProblem | [] => {
     const { State, Message, Service, Node } = statusOf(view, group, now);
     if (State !== "blocked") return [];
     return {
@@ -96,13 +96,13 @@ export function failoverFindings(view: StoreView, now: Millis): Finding[] {
 function completedFailoverProblem(
   view: StoreView,
   { id, meta, serviceId, serviceName, fromNodeId, toNodeId, stoppedAt, volumes }: WithMeta<Failover>,
-): Finding {
+): DetectedProblem {
   const from = nodeName(view, fromNodeId);
   const since = minOf(volumes.map(({ reached }) => reached));
   const loss =
     since >= stoppedAt
       ? "no write was lost"
-      : `writes from ${secondText(since)} to ${secondText(stoppedAt)} may be missing`;
+      : `writes from ${formatToSecond(since)} to ${formatToSecond(stoppedAt)} may be missing`;
   return {
     ID: `failover/${id}`,
     Kind: "failed-over",
@@ -112,7 +112,7 @@ function completedFailoverProblem(
     since: meta.createdAt,
     alertDelay: 0,
     causes: () => [
-      `the old data is on ${from}, in ${volumes.map(({ kept }) => holdingText(kept)).join(", ")}`,
+      `the old data is on ${from}, in ${volumes.map(({ kept }) => formatVolumeName(kept)).join(", ")}`,
       `when you have recovered what you need, run: creel failover ack ${serviceName}`,
     ],
   };
@@ -120,7 +120,7 @@ function completedFailoverProblem(
 
 /** The services that have the label, and would not fail over. */
 export function failoverRisks(view: StoreView): Risk[] {
-  return protectedIn(view).flatMap((group): Risk | [] => {
+  return failoverGroups(view).flatMap((group): Risk | [] => {
     const blocker =
       isReady(view.node(group.nodeId)) && !hasSourceFailed(view, group) && blockerOf(view, group, view.time);
     if (!blocker) return [];
@@ -135,7 +135,7 @@ export function failoverRisks(view: StoreView): Risk[] {
 
 /** For `creel why`, so that nobody restores by hand what is about to fail over. */
 export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
-  return protectedIn(view)
+  return failoverGroups(view)
     .filter(
       (group) =>
         hasSourceFailed(view, group) && group.holdings.some(({ services }) => services.includes(service)),

@@ -7,26 +7,26 @@ import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
-import { secondText } from "../backups/continuous/points.ts";
-import { hasBase, isCurrent } from "../backups/continuous/streams.ts";
-import { type Holding, holdingText } from "../backups/holding.ts";
+import { formatToSecond } from "../backups/continuous/points.ts";
+import { hasBaseBackup, isChainCurrent } from "../backups/continuous/streams.ts";
 import { continuousOf } from "../backups/labels.ts";
 import type { RestoreRequest } from "../backups/restore.ts";
-import { groupsIn } from "../standby/groups.ts";
-import type { Protected } from "./policy.ts";
+import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
+import { standbyGroups } from "../standby/groups.ts";
+import type { FailoverGroup } from "./policy.ts";
 
 /** If newer WAL exists but cannot be read, it is waited for this long. */
 const AWAIT_NEWER_MS = 120_000;
 
 /** The restore request of an automatic failover. */
-export function requestFor({ holdings: [{ name, series, hostname }] }: Protected): RestoreVolumeRequest {
+export function requestFor({ holdings: [{ name, series, hostname }] }: FailoverGroup): RestoreVolumeRequest {
   return { Volume: name, From: series === name ? undefined : hostname, OnlyIfLost: true, AcceptLoss: true };
 }
 
 /** The restore request of `creel failover promote`. */
 export function promotionOf(view: StoreView, name: string, AcceptLoss: boolean): RestoreRequest {
   requireFeatures([PROMOTION], view.nodes());
-  const [group, other] = groupsIn(view).filter(({ holdings }) =>
+  const [group, other] = standbyGroups(view).filter(({ holdings }) =>
     holdings.some((each) => each.name === name || each.services.some(({ spec }) => spec.name === name)),
   );
   if (!group) throw invalid(`no service or volume ${name} has the label creel.standby`);
@@ -43,7 +43,7 @@ export function promotionOf(view: StoreView, name: string, AcceptLoss: boolean):
 /** Why the restore would lose more than allowed without a last copy. Throws if it lacks a volume. */
 export function excessLoss(
   view: StoreView,
-  { holdings, maxLossMs }: Protected,
+  { holdings, maxLossMs }: FailoverGroup,
   { lostAt, stoppedAt }: Lease,
   { volumes }: Operation,
   now: Millis,
@@ -51,31 +51,31 @@ export function excessLoss(
   for (const holding of holdings) {
     const { name, services } = holding;
     const points = volumes.find((each) => each.name === name)?.points;
-    if (!points) throw invalid(`${holdingText(name)} has no copy`);
+    if (!points) throw invalid(`${formatVolumeName(name)} has no copy`);
     const { reached, shortfall } = points;
     if (lostAt - reached > maxLossMs)
-      return `the newest copy of ${holdingText(name)} is from ${secondText(reached)}, which would lose more than creel.failover allows`;
+      return `the newest copy of ${formatVolumeName(name)} is from ${formatToSecond(reached)}, which would lose more than creel.failover allows`;
     if (continuousOf(services, name)?.synchronous && !hasUsableWal(view, holding))
-      return `${holdingText(name)} has synchronous commits, but its WAL cannot be restored`;
+      return `${formatVolumeName(name)} has synchronous commits, but its WAL cannot be restored`;
     if (reached - now > maxLossMs)
-      return `the age of the copy of ${holdingText(name)} is unknown, because a clock is wrong`;
+      return `the age of the copy of ${formatVolumeName(name)} is unknown, because a clock is wrong`;
     if (
       shortfall &&
       ((now < stoppedAt + AWAIT_NEWER_MS && hasUsableWal(view, holding)) ||
         continuousOf(services, name)?.synchronous)
     )
-      return `${holdingText(name)} has newer data than can be restored: ${shortfall}`;
+      return `${formatVolumeName(name)} has newer data than can be restored: ${shortfall}`;
   }
   return undefined;
 }
 
 /** Waiting is pointless for WAL that has no base backup, or whose end was on the lost node. */
-function hasUsableWal(view: StoreView, holding: Holding): boolean {
+function hasUsableWal(view: StoreView, holding: VolumeInstance): boolean {
   const stream = view.of(LOG_STREAMS).get(holding.series);
   return (
     stream !== undefined &&
-    isCurrent(view, stream, holding) &&
-    hasBase(view, stream) &&
+    isChainCurrent(view, stream, holding) &&
+    hasBaseBackup(view, stream) &&
     stream.receiverId !== holding.nodeId
   );
 }

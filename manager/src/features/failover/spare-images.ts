@@ -10,8 +10,8 @@ import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { doStep } from "../backups/steps.ts";
-import { protectedIn } from "./policy.ts";
+import { runVolumeStep } from "../backups/steps.ts";
+import { failoverGroups } from "./policy.ts";
 
 const COPIES = 2;
 const TICK_MS = 10_000;
@@ -34,7 +34,7 @@ export function spareImages(peers: NodeConnector): Controller {
         if (elapsed(clock) < (dueAt.get(key) ?? -Infinity) || !isReady(view().node(node.id))) continue;
         const value = StandbyStep.fromPartial({ action: "prefetch", copy: {}, prefetch: [container] });
         try {
-          await doStep(
+          await runVolumeStep(
             peers,
             node,
             { kind: { $case: "standby", value } },
@@ -61,7 +61,7 @@ export function spareImages(peers: NodeConnector): Controller {
 
 function wantedCopies(view: StoreView): Map<string, { node: Node; container: ContainerSpec }> {
   const ownerOf = (service: Service): string => stackOf(service) ?? service.id;
-  const owners = new Set(protectedIn(view).map(({ service }) => ownerOf(service)));
+  const owners = new Set(failoverGroups(view).map(({ service }) => ownerOf(service)));
   const copies = view
     .services()
     .filter((service) => owners.has(ownerOf(service)))

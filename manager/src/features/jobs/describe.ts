@@ -3,7 +3,7 @@ import type { Job, JobRun } from "@creel/shared/api/jobs";
 import { nextTime, timeText } from "@creel/shared/cron";
 import type { Service, JobRun as StoredRun } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { newCause } from "../../diagnostics/causes/format.ts";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { resultOfTasks } from "./runs.ts";
@@ -23,7 +23,7 @@ export function describeJob(view: StoreView, job: Service, now: Millis): Job {
   const next = schedule && !Paused ? nextTime(schedule, status.schedule?.handledUntil ?? now) : undefined;
   const runs = hasSchedule(job.spec)
     ? (status.schedule?.runs ?? [])
-    : isResting(job)
+    : isDormantJob(job)
       ? []
       : [currentRun(view, job, now)];
   return {

@@ -1,11 +1,11 @@
-import { checkTimes } from "@creel/shared/cron";
+import { checkCronSchedule } from "@creel/shared/cron";
 import { policyOf } from "@creel/shared/policy";
 import type { ManagerFeature } from "../../feature.ts";
 import { isJob } from "../../state/store/mod.ts";
 import { describeJobs, scheduleCauses } from "./describe.ts";
 import { pauseJob, runJob } from "./requests.ts";
 import { schedules } from "./schedules.ts";
-import { jobFinding, jobState } from "./status.ts";
+import { jobProblem, jobState } from "./status.ts";
 
 /** Runs of jobs, by a schedule or a command. */
 export const jobs = {
@@ -16,13 +16,13 @@ export const jobs = {
   checkService(spec, _existing, { clock }) {
     const { schedule } = policyOf(spec);
     // a valid expression may name only past years
-    if (schedule) checkTimes("the label creel.schedule", schedule, clock.now());
+    if (schedule) checkCronSchedule("the label creel.schedule", schedule, clock.now());
     return [];
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "schedules", run: schedules() }]),
   serviceCauses: (_, service) => scheduleCauses(service),
   judge: (facts, service, verdict) =>
-    isJob(service) ? { finding: jobFinding(facts, service, verdict), state: jobState } : undefined,
+    isJob(service) ? { finding: jobProblem(facts, service, verdict), state: jobState } : undefined,
   serve: ({ replica, clock }) => ({
     list: async () => describeJobs(await replica.linearizableView(), clock.now()),
   }),

@@ -1,6 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import { policyOf } from "@creel/shared/policy";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
 import { withSchedule } from "./schedules.ts";
@@ -15,7 +15,7 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   const { schedule } = policyOf(job.spec);
   if (!schedule && hasSchedule(job.spec)) throw invalid(`job ${name} has an invalid label creel.schedule`);
   let status = schedule ? withSchedule(job.jobStatus, schedule, now) : job.jobStatus;
-  if (isResting(job)) status = { ...status, schedule: undefined, restingIteration: status.iteration };
+  if (isDormantJob(job)) status = { ...status, schedule: undefined, restingIteration: status.iteration };
   else if (!schedule || openRun(status)) {
     const end = resultOfTasks(view, job, now);
     if (!end)

@@ -3,8 +3,8 @@ import type { Millis } from "@creel/shared";
 import type { JobResult } from "@creel/shared/api/jobs";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { JobRun, type JobStatus, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { endText, stopText } from "../../diagnostics/task-texts.ts";
-import { endOfRun } from "../../orchestration/loops/jobs/run.ts";
+import { stopText, terminationText } from "../../diagnostics/task-texts.ts";
+import { resultOfRun } from "../../orchestration/loops/jobs/run.ts";
 import { KEPT_RUNS } from "../../orchestration/loops/restart-policy.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
 
@@ -27,7 +27,7 @@ export function withEndedRun(status: JobStatus, result: JobResult, message: stri
 }
 
 /** Records a skipped or missed run. Consecutive entries with the same result collapse into the last. */
-export function withoutRun(
+export function withSkippedRun(
   status: JobStatus,
   { result, message, scheduledAt }: { result: JobResult; message: string; scheduledAt: Millis },
   now: Millis,
@@ -50,7 +50,7 @@ export function resultOfTasks(
   job: Service,
   now: Millis,
 ): { result: JobResult; message: string; at: Millis } | undefined {
-  const end = endOfRun(view, job, now);
+  const end = resultOfRun(view, job, now);
   if (!end) return undefined;
   const at = end.tasks.reduce((time, task) => Math.max(time, task.statusAt), job.jobStatus!.lastExecution);
   if (end.failed) return { result: "failed", message: failureOf(view, end.failed), at };
@@ -62,7 +62,7 @@ export function resultOfTasks(
 
 function failureOf(view: StoreView, task: TaskRecord): string {
   const cause = task.stoppedBy ? stopText(view, task.stoppedBy) : "";
-  return `its task ${endText(view, task)}${cause && `: ${cause}`}`;
+  return `its task ${terminationText(view, task)}${cause && `: ${cause}`}`;
 }
 
 /** The action that gives the job this status, unless the job has changed. */

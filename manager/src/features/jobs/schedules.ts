@@ -4,11 +4,11 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { policyOf, type Schedule } from "@creel/shared/policy";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { changedServices } from "../../orchestration/loops/changed-services.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
+import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withSkippedRun } from "./runs.ts";
 
 /** If the clock is set back by less than this, a job waits for it to catch up. */
 const MAX_WAIT_MS = 5 * 60_000;
@@ -78,14 +78,14 @@ export function isSuspended(view: StoreView, { schedule }: JobStatus): boolean {
 }
 
 function isUnrecorded(job: Service): boolean {
-  return isResting(job) && job.jobStatus?.restingIteration === undefined;
+  return isDormantJob(job) && job.jobStatus?.restingIteration === undefined;
 }
 
 /** Clears the schedule record of a job without a valid schedule, and records whether the job is idle. */
 function withoutSchedule(job: Service): JobStatus {
   const status = job.jobStatus!;
   if (!status.schedule && !isUnrecorded(job)) return status;
-  return { ...status, schedule: undefined, restingIteration: isResting(job) ? status.iteration : 0 };
+  return { ...status, schedule: undefined, restingIteration: isDormantJob(job) ? status.iteration : 0 };
 }
 
 function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis): JobStatus {
@@ -112,7 +112,7 @@ function skipUntil(status: JobStatus, schedule: Schedule, recoveredAt: Millis, n
   const scheduledAt = nextTime(schedule, record.handledUntil);
   if (scheduledAt === undefined || scheduledAt > recoveredAt) return status;
   const handled = { ...status, schedule: { ...record, handledUntil: recoveredAt } };
-  return withoutRun(handled, { result: "skipped", message: NOT_REPEATED, scheduledAt }, now);
+  return withSkippedRun(handled, { result: "skipped", message: NOT_REPEATED, scheduledAt }, now);
 }
 
 /** Handles the scheduled times that are due, coalescing them into one run. */
@@ -125,12 +125,12 @@ function startDueRun(before: JobStatus, schedule: Schedule, now: Millis): JobSta
   const scheduledAt = nextTime(schedule, Math.max(handledUntil, now - schedule.deadlineMs));
   if (scheduledAt !== first) {
     const message = "the cluster had no leader until its deadline";
-    status = withoutRun(status, { result: "missed", message, scheduledAt: first }, now);
+    status = withSkippedRun(status, { result: "missed", message, scheduledAt: first }, now);
   }
   if (scheduledAt === undefined || scheduledAt > now) return status;
   if (openRun(status)) {
     if (schedule.overlap === "skip")
-      return withoutRun(
+      return withSkippedRun(
         status,
         { result: "skipped", message: "the previous run had not finished", scheduledAt },
         now,

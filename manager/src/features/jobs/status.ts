@@ -2,12 +2,17 @@ import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
-import { causeLines, type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
-import { endText, taskName } from "../../diagnostics/causes/format.ts";
-import type { Replicas } from "../../diagnostics/causes/replicas.ts";
-import { START_MS } from "../../diagnostics/causes/shortfall.ts";
+import { taskName, terminationText } from "../../diagnostics/causes/format.ts";
+import {
+  causeLines,
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../../diagnostics/causes/problem.ts";
+import type { ReplicaStatus } from "../../diagnostics/causes/replicas.ts";
+import { START_GRACE_MS } from "../../diagnostics/causes/shortfall.ts";
 import type { Verdict } from "../../diagnostics/causes/verdict.ts";
 import { nodeDownId } from "../../diagnostics/status/nodes.ts";
 import { whyService } from "../../diagnostics/why/service.ts";
@@ -15,14 +20,14 @@ import { scheduleCauses } from "./describe.ts";
 import { openRun } from "./runs.ts";
 
 /** The job's current problem, if any. A failure is reported until a run succeeds. */
-export function jobFinding(
-  facts: Facts,
+export function jobProblem(
+  facts: DiagnosticContext,
   job: Service,
   { replicas, shortfall }: Verdict,
-): Finding | undefined {
+): DetectedProblem | undefined {
   const { view, now } = facts;
   const Subject = serviceSubject(job);
-  const problem = (what: string, since: Millis, causes: () => string[]): Finding => ({
+  const problem = (what: string, since: Millis, causes: () => string[]): DetectedProblem => ({
     ID: `service/${job.id}`,
     Kind: "job-failed",
     Severity: "warning",
@@ -33,7 +38,7 @@ export function jobFinding(
     causes,
   });
   // A one-off task's result is shown directly to the user who ran it.
-  if (factsIn(job.spec.labels).runOf !== undefined || isResting(job)) return undefined;
+  if (factsIn(job.spec.labels).runOf !== undefined || isDormantJob(job)) return undefined;
   if (hasSchedule(job.spec)) {
     const [cause] = scheduleCauses(job);
     if (cause) return problem(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
@@ -43,10 +48,12 @@ export function jobFinding(
   if (completed >= desired) return undefined;
   if (shortfall?.code === "failing") {
     const { task } = shortfall;
-    return problem(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
+    return problem(" has failed", task.updatedAt, () => [
+      `${taskName(view, task)}: ${terminationText(view, task)}`,
+    ]);
   }
   // a job's task may wait for its turn, or for its next attempt
-  if (shortfall && now - shortfall.since >= START_MS) {
+  if (shortfall && now - shortfall.since >= START_GRACE_MS) {
     const causes = () => causeLines(whyService(facts, job));
     const { since } = shortfall;
     const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
@@ -57,10 +64,14 @@ export function jobFinding(
   return { ...problem(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
 }
 
-export function jobState(job: Service, { desired, completed }: Replicas, problem?: Finding): ServiceState {
+export function jobState(
+  job: Service,
+  { desired, completed }: ReplicaStatus,
+  problem?: DetectedProblem,
+): ServiceState {
   if (problem && problem.Severity !== "pending") return "failed";
   if (hasSchedule(job.spec)) return isInRun(job) ? "running" : "scheduled";
-  if (desired === 0 || isResting(job)) return "stopped";
+  if (desired === 0 || isDormantJob(job)) return "stopped";
   return completed >= desired ? "completed" : "running";
 }
 

@@ -1,9 +1,13 @@
 // Causes and problems of services whose replicas are members of their own cluster, for `creel why` and `creel status`.
 import { maxOf, type WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
 import { newCause, nodeName, taskName } from "../../diagnostics/causes/format.ts";
 import { checkResults, lacksAddress, unaddressedText } from "../../diagnostics/causes/members.ts";
+import {
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../../diagnostics/causes/problem.ts";
 import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/member-turns.ts";
 import { addressedTasks } from "../../state/feature-state/mod.ts";
 import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../../state/store/mod.ts";
@@ -34,7 +38,7 @@ export function memberCauses(view: StoreView, service: Service, nodeId?: string)
 }
 
 /** Reports changes blocked by a missing member, a service address without a member, and multiple primaries. */
-export function memberFindings({ view }: Facts): Finding[] {
+export function memberProblems({ view }: DiagnosticContext): DetectedProblem[] {
   return view
     .services()
     .filter(hasMembers)
@@ -42,7 +46,7 @@ export function memberFindings({ view }: Facts): Finding[] {
       const Subject = serviceSubject(service);
       const since = lastChange(view, service);
       const common = { Subject, since, alertDelay: ALERT_DELAY_MS };
-      const problems: Finding[] = [];
+      const problems: DetectedProblem[] = [];
       const waits = memberWaits(view, service);
       if (waits[0])
         problems.push({

@@ -3,7 +3,7 @@ import type { ManagerFeature } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import { rosterOf } from "../../orchestration/loops/member-turns.ts";
 import { hasMembers } from "../../state/store/mod.ts";
-import { memberCauses, memberFindings } from "./describe.ts";
+import { memberCauses, memberProblems } from "./describe.ts";
 
 /** Wakes the loops when a member has settled, so that the next member can be changed. */
 const turns: Loop = (view, _changed, { now }) => {
@@ -26,5 +26,5 @@ export const members = {
   loops: () => [{ name: "member turns", run: turns }],
   serviceCauses: memberCauses,
   nodeCauses: (view, node) => view.services().flatMap((service) => memberCauses(view, service, node.id)),
-  findings: memberFindings,
+  findings: memberProblems,
 } satisfies ManagerFeature;

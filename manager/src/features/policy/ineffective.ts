@@ -8,7 +8,7 @@ import { type Labels, labelErrors } from "@creel/shared/labels";
 import { hostnameOf } from "@creel/shared/node-name";
 import { mountText, nameCandidates, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { hostPathOf } from "@creel/shared/volume-mounts";
-import { serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { clusterSubject, nodeSubject } from "../../diagnostics/status/nodes.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { hasLeft, type StoreView, stackOf } from "../../state/store/mod.ts";
@@ -61,7 +61,9 @@ export function ineffectiveInDeployment(
     ...content.services.flatMap(({ spec, ignored }) => [
       ...ineffectiveInService(view, spec, inPreview),
       ...(inPreview || partial ? [] : missingServices(view, spec, names)),
-      ...(inPreview || partial || hasCopies || !policyOf(spec).failover ? [] : [prefixWithService(spec, NO_COPY)]),
+      ...(inPreview || partial || hasCopies || !policyOf(spec).failover
+        ? []
+        : [prefixWithService(spec, NO_COPY)]),
       ...ignored.map((text) => prefixWithService(spec, text)),
     ]),
     ...content.networks.flatMap((spec) => objectIssues("network", spec)),
@@ -138,7 +140,9 @@ function missingServices(view: StoreView, spec: ServiceSpec, planned: string[]):
   const exists = (name: string): boolean => planned.includes(name) || view.serviceByName(name) !== undefined;
   return policyOf(spec)
     .references.filter(({ name }) => !nameCandidates(spec, name).some(exists))
-    .map(({ label, name }) => prefixWithService(spec, `the label ${label} names ${name}, but there is no such service`));
+    .map(({ label, name }) =>
+      prefixWithService(spec, `the label ${label} names ${name}, but there is no such service`),
+    );
 }
 
 function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {

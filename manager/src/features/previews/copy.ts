@@ -13,8 +13,8 @@ import { factsIn } from "@creel/shared/service-facts";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { isActive } from "../../state/locations/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
-import { recordedHoldings } from "../backups/inventory.ts";
-import { numbered } from "../backups/requests.ts";
+import { recordedInstances } from "../backups/inventory.ts";
+import { assignOperationIds } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import { chooseTarget } from "../backups/targets.ts";
 
@@ -76,7 +76,7 @@ export function copyFor(
   const {
     ids: [copyOperation = ""],
     writes,
-  } = numbered(view, [restore], now);
+  } = assignOperationIds(view, [restore], now);
   const copiedVolumes = [...new Set([...preview.copiedVolumes, ...copied.map(({ name }) => name)])];
   const notes = volumes.map(({ name, snapshot }) =>
     snapshot
@@ -108,7 +108,7 @@ function lastBackup(
     (each) => isNamedVolume(each) && !each.readOnly && each.target === target && each.subpath === subpath,
   );
   if (!mount) return undefined;
-  return recordedHoldings(view, firstVolume(mount))
+  return recordedInstances(view, firstVolume(mount))
     .map(({ series }) => view.of(BACKUP_RECORDS).get(series)?.last)
     .find(Boolean);
 }

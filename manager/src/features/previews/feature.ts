@@ -3,7 +3,7 @@ import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { awaitsCopy } from "./copy.ts";
 import { previewExpiry } from "./expiry.ts";
 import { checkIsolation } from "./isolation.ts";
-import { checkTasks, fitContent, fitService } from "./limits.ts";
+import { checkTaskLimit, fitContent, fitService } from "./limits.ts";
 import { PREVIEW_REMOVAL, previewRemovals } from "./removal.ts";
 import { openPreview, removePreview, withPreview } from "./requests.ts";
 import { PREVIEW_WRITES } from "./writes.ts";
@@ -20,7 +20,7 @@ export const previews = {
   extendDeployment: withPreview,
   holdDeployment: awaitsCopy,
   checkService(spec, existing, { view }) {
-    checkTasks(spec, existing?.spec, view);
+    checkTaskLimit(spec, existing?.spec, view);
     return checkIsolation(spec, existing?.spec, view);
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewExpiry }]),

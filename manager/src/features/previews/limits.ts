@@ -10,7 +10,7 @@ import { type PreviewLimits, previewLimits, previewOf } from "@creel/shared/kind
 import { policyOf, sectionOf } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import type { Fitted } from "../../control/proposal.ts";
+import type { AdjustedSpec } from "../../control/proposal.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
 const MAX_PIDS = 2_048;
@@ -20,8 +20,10 @@ const CPU_SHARES = 100;
 const OOM_SCORE = 1_000;
 
 /** Brings a service within the limits if it is a preview's. */
-export function fitService(spec: ServiceSpec, view: StoreView): Fitted {
-  return previewOf(view, stackOf({ spec })) ? fitted(spec, previewLimits(view)) : { spec, warnings: [] };
+export function fitService(spec: ServiceSpec, view: StoreView): AdjustedSpec {
+  return previewOf(view, stackOf({ spec }))
+    ? applyPreviewLimits(spec, previewLimits(view))
+    : { spec, warnings: [] };
 }
 
 /** Applies the limits to a deployment's specs too, so that they compare equal to the stored services. */
@@ -30,12 +32,12 @@ export function fitContent(content: StackContent, { stack, preview }: Deploy, vi
   const limits = previewLimits(view);
   return {
     ...content,
-    services: content.services.map((each) => ({ ...each, spec: fitted(each.spec, limits).spec })),
+    services: content.services.map((each) => ({ ...each, spec: applyPreviewLimits(each.spec, limits).spec })),
   };
 }
 
 /** Caps the limits, removes reservations and backups, and gives the spec the lowest CPU and memory priority. */
-export function fitted(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): Fitted {
+export function applyPreviewLimits(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): AdjustedSpec {
   const { task } = spec;
   const { container, limits = Resources.fromPartial({}), reservations } = task;
   const atMost = (most: number, given: number) => (given > 0 ? Math.min(given, most) : most);
@@ -98,7 +100,7 @@ function withoutBackups(labels: Record<string, string>): Record<string, string> 
 }
 
 /** Rejects a service that would take its preview over the task limit. */
-export function checkTasks(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
+export function checkTaskLimit(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   const stack = stackOf({ spec });
   if (!previewOf(view, stack) || (existing && maxTaskCount(spec) <= maxTaskCount(existing))) return;
   const others = view.services().filter((each) => stackOf(each) === stack && each.spec.name !== spec.name);

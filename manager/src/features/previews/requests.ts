@@ -24,7 +24,7 @@ import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { checkMayCopy, copyFor } from "./copy.ts";
 import { beginRemoval } from "./expiry.ts";
 import { beingRemoved } from "./isolation.ts";
-import { fitted } from "./limits.ts";
+import { applyPreviewLimits } from "./limits.ts";
 
 /** Minimum remaining lifetime while a client builds the preview's images. */
 const BUILD_MS = 3_600_000;
@@ -68,7 +68,7 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
     warnings: [
       ...proposal.warnings,
       ...lifetimeWarnings(view, requested.lifetime),
-      ...specs.flatMap((spec) => fitted(spec, previewLimits(view)).warnings),
+      ...specs.flatMap((spec) => applyPreviewLimits(spec, previewLimits(view)).warnings),
       ...copy.notes,
     ],
   };
@@ -92,7 +92,11 @@ const isRepositoryOf = (stack: string) => (name: string) =>
  * Returns the stored or a new preview record, with `repositories` added. Throws unless the stack is, or can become, this
  * preview.
  */
-function resolvePreview(view: StoreView, { stack, name, prefix }: OpenPreview, repositories: string[]): Preview {
+function resolvePreview(
+  view: StoreView,
+  { stack, name, prefix }: OpenPreview,
+  repositories: string[],
+): Preview {
   checkPrefix(prefix);
   if (
     !STACK_NAME.test(stack) ||

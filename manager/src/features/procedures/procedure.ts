@@ -4,7 +4,7 @@ import { CreelError, type Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import type { Step, StepProgress } from "../../orchestration/runner/workflow.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 
@@ -31,8 +31,8 @@ export interface Progress<Data> extends StepProgress {
 }
 
 /** The dependencies of a step that performs I/O. */
-export type StepIo = Pick<ManagerParts, "peers" | "control" | "clock"> & {
-  raft: Pick<ManagerParts["raft"], "status">;
+export type StepIo = Pick<ManagerContext, "peers" | "control" | "clock"> & {
+  raft: Pick<ManagerContext["raft"], "status">;
   signal: AbortSignal;
 };
 

@@ -11,7 +11,7 @@ import type { RequestChecks } from "../../control/proposal.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { workflowLoop } from "../../orchestration/runner/loop.ts";
-import { Performer } from "../../orchestration/runner/performer.ts";
+import { StepExecutor } from "../../orchestration/runner/performer.ts";
 import { isDone, type Step, type Workflow } from "../../orchestration/runner/workflow.ts";
 import { changesOf, type StoreView } from "../../state/store/mod.ts";
 import {
@@ -145,7 +145,7 @@ export function procedureController<F extends DataField>(
   type: ProcedureType<F>,
   { peers, control, raft }: Omit<StepIo, "signal" | "clock">,
 ): Controller {
-  const performer = new Performer(({ view, clock, propose, logger }) =>
+  const performer = new StepExecutor(({ view, clock, propose, logger }) =>
     turnsOf(type, view(), clock.now()).flatMap((turn) => {
       const { id, step: name, cancelled } = turn.procedure;
       const [step] = stepsOf(type, turn);

@@ -5,9 +5,15 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
 import { nodeName } from "../../diagnostics/task-texts.ts";
-import { createdOn, ended, isActive, operationsIn, replacesData } from "../../state/locations/mod.ts";
+import {
+  asFinishedOperation,
+  createdOn,
+  isActive,
+  operationsIn,
+  replacesData,
+} from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
-import { doStep } from "../backups/steps.ts";
+import { runVolumeStep } from "../backups/steps.ts";
 import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
 
 /** How long a node may take to remove the containers that have a volume. */
@@ -36,7 +42,9 @@ export function endOperations(
     waiting: `waiting for operation ${operations[0].id}`,
     writes: operations
       .filter((each) => (replacesData(each) || !selection) && each.phase <= Phase.PHASE_FINISHING)
-      .map((each) => OPERATIONS.put(ended(each, false, "its stack was removed", now), each.meta?.version)),
+      .map((each) =>
+        OPERATIONS.put(asFinishedOperation(each, false, "its stack was removed", now), each.meta?.version),
+      ),
   };
 }
 
@@ -77,7 +85,7 @@ export async function removeVolumes(
     if (volume.removed || !node || !isReady(node)) return { ...volume, failingSince: 0 };
     try {
       const step = { kind: { $case: "removeVolume", value: volume.name } } as const;
-      await doStep(peers, node, step, { signal, timeoutMs: REMOVE_TIMEOUT_MS });
+      await runVolumeStep(peers, node, step, { signal, timeoutMs: REMOVE_TIMEOUT_MS });
       return { ...volume, removed: true, failingSince: 0 };
     } catch (error) {
       errors.push(`failed to remove ${textOf(volume)}: ${messageOf(error)}`);

@@ -2,15 +2,19 @@
 import type { WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, namesLoad } from "@creel/shared/policy";
-import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { hasLoadTarget, minAwakeReplicas } from "@creel/shared/policy";
 import { newCause } from "../../diagnostics/causes/format.ts";
+import {
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../../diagnostics/causes/problem.ts";
 import { loadText, rounded, scaleCauseText } from "../../diagnostics/causes/scaling.ts";
 import { isAsleep, servingTasks } from "../../state/feature-state/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
-import { hasFailedSpec, isChanging, unplacedReplicas } from "./give-way.ts";
 import { targetCores } from "./load/readings.ts";
-import { type Scaled, scaledOf, scaledServices } from "./replicas.ts";
+import { type AutoscaledService, scaledOf, scaledServices } from "./replicas.ts";
+import { hasFailedSpec, isChanging, unplacedReplicas } from "./spare-replicas.ts";
 
 const CHANGES_SHOWN = 5;
 
@@ -35,9 +39,9 @@ export function scalingCauses(view: StoreView, service: Service): WhyCause[] {
 /**
  * Reports services that stay at their maximum or lack metrics. Unschedulable replicas are reported as missing replicas instead.
  */
-export function scalingFindings({ view }: Facts): Finding[] {
+export function scalingProblems({ view }: DiagnosticContext): DetectedProblem[] {
   return scaledServices(view).flatMap((scaled) =>
-    problemsOf(view, scaled).map(({ kind, since, summary, detail }): Finding => {
+    problemsOf(view, scaled).map(({ kind, since, summary, detail }): DetectedProblem => {
       const [Subject, stack] = [serviceSubject(scaled.service), stackOf(scaled.service)];
       return {
         ID: `${kind}/${Subject.ID}`,
@@ -61,7 +65,7 @@ interface ScalingProblem {
   detail: string;
 }
 
-function problemsOf(view: StoreView, { service, rule, replicas }: Scaled): ScalingProblem[] {
+function problemsOf(view: StoreView, { service, rule, replicas }: AutoscaledService): ScalingProblem[] {
   const { shortage, missingLoad } = service.scaling ?? {};
   // Nothing is measured without a ready task, so the stored conditions are stale.
   if ((!shortage && !missingLoad) || isAsleep(view, service) || servingTasks(view, service).length === 0)
@@ -85,11 +89,11 @@ function problemsOf(view: StoreView, { service, rule, replicas }: Scaled): Scali
 }
 
 /** Undefined for a rule that only lets the service sleep. */
-function ruleText(view: StoreView, { service, rule, replicas }: Scaled): string | undefined {
+function ruleText(view: StoreView, { service, rule, replicas }: AutoscaledService): string | undefined {
   const { name } = service.spec;
   if (replicas === 0)
-    return `it was stopped: its scaling rule applies again after creel service scale ${name}=${floorOf(rule)}`;
-  if (!namesLoad(rule)) return undefined;
+    return `it was stopped: its scaling rule applies again after creel service scale ${name}=${minAwakeReplicas(rule)}`;
+  if (!hasLoadTarget(rule)) return undefined;
   const targets = [
     ...(rule.requests === undefined ? [] : [`${rule.requests} requests in flight`]),
     ...(rule.cpu === undefined ? [] : [`${rounded(targetCores(service.spec, rule))} cores`]),

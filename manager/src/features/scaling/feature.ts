@@ -1,13 +1,13 @@
 import type { ManagerFeature } from "../../feature.ts";
-import { scalingCauses, scalingFindings } from "./explain.ts";
-import { giveWay } from "./give-way.ts";
+import { scalingCauses, scalingProblems } from "./explain.ts";
 import { LoadScaler } from "./load/controller.ts";
 import { nodeSources } from "./load/sources.ts";
+import { dropUnplacedReplicas } from "./spare-replicas.ts";
 
 /** Autoscaling. */
 export const scaling = {
-  loops: () => [{ name: "scaling", run: giveWay }],
+  loops: () => [{ name: "scaling", run: dropUnplacedReplicas }],
   controllers: (parts) => ({ "scaling by load": new LoadScaler(nodeSources(parts)) }),
   serviceCauses: scalingCauses,
-  findings: scalingFindings,
+  findings: scalingProblems,
 } satisfies ManagerFeature;

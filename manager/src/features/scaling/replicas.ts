@@ -7,14 +7,14 @@ import { type ScaleReason, withChange } from "../../state/feature-state/scaling-
 import type { StoreView } from "../../state/store/mod.ts";
 
 /** An autoscaled service with its rule and desired replica count. */
-export interface Scaled {
+export interface AutoscaledService {
   service: Service;
   rule: ScalingRule;
   replicas: number;
 }
 
 /** Undefined if the service has no rule. */
-export function scaledOf(service: Service | undefined): Scaled | undefined {
+export function scaledOf(service: Service | undefined): AutoscaledService | undefined {
   const rule = service && policyOf(service.spec).scaling;
   const mode = service?.spec.mode;
   return service && rule && mode?.$case === "replicated"
@@ -22,7 +22,7 @@ export function scaledOf(service: Service | undefined): Scaled | undefined {
     : undefined;
 }
 
-export function scaledServices(view: StoreView): Scaled[] {
+export function scaledServices(view: StoreView): AutoscaledService[] {
   return view.services().flatMap((service) => scaledOf(service) ?? []);
 }
 
@@ -30,13 +30,18 @@ export function scaledServices(view: StoreView): Scaled[] {
  * The only way in which autoscaling changes the replica count. It is not a service update: the previous spec and the update
  * status are preserved. Fails with `out_of_sequence` if the service has changed since it was read.
  */
-export function setReplicas({ service }: Scaled, to: number, reason: ScaleReason, now: Millis): Action {
+export function setReplicas(
+  { service }: AutoscaledService,
+  to: number,
+  reason: ScaleReason,
+  now: Millis,
+): Action {
   // Clear the shortage: the service has either left its maximum or only just reached it.
   return scaleService(service, to, { ...withChange(service, to, reason, now), shortage: undefined });
 }
 
 /** Updates a service's scaling status without changing its replicas. */
-export function noteScaling({ service }: Scaled, notes: Partial<Scaling>): Action {
+export function setScalingStatus({ service }: AutoscaledService, notes: Partial<Scaling>): Action {
   return scaleService(service, undefined, Scaling.fromPartial({ ...service.scaling, ...notes }));
 }
 

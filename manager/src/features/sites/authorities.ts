@@ -2,8 +2,7 @@
 import type { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 
 const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
-const PUBLIC_CA =
-  /(^|\.)(letsencrypt\.org|zerossl\.com|pki\.goog|buypass\.(com|no)|ssl\.com|actalis\.com)$/;
+const PUBLIC_CA = /(^|\.)(letsencrypt\.org|zerossl\.com|pki\.goog|buypass\.(com|no)|ssl\.com|actalis\.com)$/;
 
 const hostOf = (directory: string): string => URL.parse(directory)?.hostname ?? "";
 
@@ -18,6 +17,6 @@ export function hasKnownLimits(directory: string): boolean {
 }
 
 /** Whether the CA is not a known public CA, and may therefore sign private names. */
-export function isOwnAuthority(settings: HttpSettings): boolean {
+export function isPrivateCa(settings: HttpSettings): boolean {
   return !PUBLIC_CA.test(hostOf(directoryOf(settings)));
 }

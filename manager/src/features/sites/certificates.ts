@@ -4,7 +4,7 @@ import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { ANY_HOST } from "@creel/shared/policy";
 import type { StoreView } from "../../state/store/mod.ts";
-import { isOwnAuthority } from "./authorities.ts";
+import { isPrivateCa } from "./authorities.ts";
 import { type Claim, claimsOf } from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
 import { secretsOf } from "./secrets.ts";
@@ -53,7 +53,7 @@ export function isPublicName(host: string): boolean {
 export function isOrderedByHttp(view: StoreView, host: string): boolean {
   if (dnsDomainOf(httpSettings(view), host)) return false;
   if (host.startsWith("*") || /(^|\.)localhost$/.test(host)) return false;
-  return isPublicName(host) || isOwnAuthority(httpSettings(view));
+  return isPublicName(host) || isPrivateCa(httpSettings(view));
 }
 
 /** Whether the host gets its certificate by ACME, if that is turned on. */

@@ -10,8 +10,8 @@ import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
 import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, publishes } from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
-import { holdersOf, takenText } from "./port-holders.ts";
-import { loopOf } from "./redirect-loops.ts";
+import { describePortConflict, holdersOf } from "./port-holders.ts";
+import { findRedirectLoop } from "./redirect-loops.ts";
 import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
 
 const MAX_ROUTES = 5_000;
@@ -78,7 +78,7 @@ function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view
   const byHost = Map.groupBy([...routes, ...others], ({ host }) => host);
   const [own, before] = [new Set(routes), new Set(policyOf(view.service(id)?.spec).routes.map(redirectOf))];
   return redirecting.flatMap((route) => {
-    const loop = loopOf(route, own, byHost);
+    const loop = findRedirectLoop(route, own, byHost);
     if (!loop) return [];
     const text = `route ${route.id} redirects to itself by ${route.redirect}: name a host or path of another route, or use creel.http.redirects`;
     if (before.has(redirectOf(route)) || (loop === "longer" && stackOf({ spec }) !== undefined))
@@ -116,7 +116,7 @@ function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] 
   return [HTTP_PORT, HTTPS_PORT].flatMap((port) => {
     const other = publisherOf(view, port);
     const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
-    const text = takenText(view, port, publisher?.name);
+    const text = describePortConflict(view, port, publisher?.name);
     if (text) return [text];
     return holdersOf(view, port).map(
       ({ hostname, program }) =>

@@ -7,7 +7,7 @@ import type { ClosedPorts } from "@creel/shared/gen/cluster/v1/site_ports.ts";
 import { write } from "@creel/shared/kind";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import type { NodeConnector } from "@creel/shared/tls";
-import type { Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import { clusterSubject, nodeSubject } from "../../diagnostics/status/nodes.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
@@ -72,7 +72,7 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
 }
 
 /** Reports a problem if every ready node blocks visitors. If any site uses HTTPS, only the HTTPS port counts. */
-export function hiddenSites(view: StoreView): Finding[] {
+export function firewallProblems(view: StoreView): DetectedProblem[] {
   const records = view
     .of(CLOSED_PORTS)
     .list()
@@ -101,7 +101,7 @@ export function hiddenSites(view: StoreView): Finding[] {
 
 /** Ports that are closed on only some nodes are a risk, not a problem: they may be intended, as on a node that is not in DNS. */
 export function closedPortRisks(view: StoreView): Risk[] {
-  if (hiddenSites(view).length > 0) return [];
+  if (firewallProblems(view).length > 0) return [];
   return view
     .of(CLOSED_PORTS)
     .list()

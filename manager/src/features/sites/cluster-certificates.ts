@@ -2,7 +2,7 @@ import type { Millis, Random } from "@creel/shared";
 import { minOf } from "@creel/shared";
 import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { CLUSTER_CERTIFICATES, SINGLETON_ID, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
 import { ANY_HOST } from "@creel/shared/policy";
 import { ROOT_BACKDATE_MS, serialNumber, signLeaf } from "../../cluster/ca/certificates.ts";
 import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../../cluster/ca/signing-keys.ts";
@@ -49,7 +49,7 @@ export function clusterCertificates(): Controller {
 }
 
 async function ensureCa({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
-  const known = view().of(SITE_AUTHORITY).get(ONLY);
+  const known = view().of(SITE_AUTHORITY).get(SINGLETON_ID);
   if (known) return known;
   const keys = await newKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
@@ -66,7 +66,12 @@ async function ensureCa({ view, propose, clock, random }: ControllerContext): Pr
     ],
   });
   const key = await exportKey(keys.privateKey);
-  const authority = { id: ONLY, meta: undefined, certificate: `${certificate.toString("pem")}\n`, key };
+  const authority = {
+    id: SINGLETON_ID,
+    meta: undefined,
+    certificate: `${certificate.toString("pem")}\n`,
+    key,
+  };
   await propose([write([SITE_AUTHORITY.put(authority, ABSENT)])]);
   return authority;
 }
@@ -80,7 +85,9 @@ async function sign(
   const keys = await newKeys();
   const extensions = [
     new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-    new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? PLACEHOLDER_NAME : host }]),
+    new x509.SubjectAlternativeNameExtension([
+      { type: "dns", value: host === ANY_HOST ? PLACEHOLDER_NAME : host },
+    ]),
   ];
   const leaf = {
     subject: "O=Creel",

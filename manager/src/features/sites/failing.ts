@@ -1,5 +1,5 @@
 import type { Millis } from "@creel/shared";
-import type { Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHealth } from "../../diagnostics/status/services.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { claimsOf } from "./claims.ts";
@@ -18,10 +18,10 @@ const ALERT_DELAY_MS = 30_000;
  * If the service has no tasks, the site's problem is a consequence of the service's. Only the root cause triggers an alert, so
  * the rollback advice is added to the service's problem.
  */
-export function siteFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
+export function siteProblems(view: StoreView, services: ServiceHealth[], now: Millis): DetectedProblem[] {
   const byId = new Map(services.map((each) => [each.service.id, each]));
-  const advised = new Set<Finding>();
-  return [...claimsOf(view).served.values()].flatMap((claim): Finding[] => {
+  const advised = new Set<DetectedProblem>();
+  return [...claimsOf(view).served.values()].flatMap((claim): DetectedProblem[] => {
     const { route, service } = claim;
     const [health, failure] = [byId.get(service.id), routeFailure(view, claim, now)];
     if (!health || !failure) return [];
@@ -29,7 +29,9 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
     const serviceProblem =
       code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
     // The tasks may be stopped on purpose, as for a volume move. Until their processes exit, no replica counts as missing.
-    const isPending = serviceProblem ? serviceProblem.Severity === "pending" : code === "no-task" && health.isOnHold;
+    const isPending = serviceProblem
+      ? serviceProblem.Severity === "pending"
+      : code === "no-task" && health.isOnHold;
     if (isPending && !failure.isOverdue) return [];
     const rootCause = isPending ? undefined : serviceProblem;
     const advice = () => changeBefore(view, service, since)?.text ?? [];

@@ -4,15 +4,15 @@ import type { OrderByDns } from "./acme/lego.ts";
 import type { FindDnsProviders } from "./acme/providers.ts";
 import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
 import { routeChanges } from "./claims.ts";
-import { closedPortRisks, closedPortsWatch, hiddenSites } from "./closed-ports.ts";
+import { closedPortRisks, closedPortsWatch, firewallProblems } from "./closed-ports.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
 import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
-import { siteFindings } from "./failing.ts";
+import { siteProblems } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
 import { setMaintenance } from "./maintenance.ts";
 import { RouteQueries } from "./queries.ts";
 import { renewCertificate } from "./renew.ts";
-import { routeFindings } from "./status.ts";
+import { routeProblems } from "./status.ts";
 import type { Web } from "./web.ts";
 import { SITE_WRITES } from "./writes.ts";
 
@@ -35,9 +35,9 @@ export const sites = {
     acme: new AcmeController(web, orderByDns),
   }),
   findings: ({ view, now }, services) => [
-    ...siteFindings(view, services, now),
-    ...routeFindings(view, now),
-    ...hiddenSites(view),
+    ...siteProblems(view, services, now),
+    ...routeProblems(view, now),
+    ...firewallProblems(view),
   ],
   risks: closedPortRisks,
   routeChanges,

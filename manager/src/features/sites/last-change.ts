@@ -4,14 +4,14 @@ import { commitText, toCommit } from "@creel/shared/commit";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deploymentsOf, previousDeployment } from "@creel/shared/kinds/deployment";
 import {
-  concerns,
+  involvesVolume,
   isActive,
   operationsIn,
   replacementText,
   replacesData,
 } from "../../state/locations/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
-import { allHoldings } from "../backups/inventory.ts";
+import { allInstances } from "../backups/inventory.ts";
 
 /** A restore or move is blamed only for failures that begin within this time after it ends. */
 const BLAME_WINDOW_MS = 120_000;
@@ -34,9 +34,11 @@ function dataChange(view: StoreView, service: Service, since: Millis): Change | 
     other.id === service.id || (stack !== undefined && stackOf(other) === stack);
   const operation = operationsIn(view)
     .filter((each) => replacesData(each) && each.stoppedAt > 0)
-    .filter((each) => isActive(each) || (each.stoppedAt <= since && since < each.phaseSince + BLAME_WINDOW_MS))
+    .filter(
+      (each) => isActive(each) || (each.stoppedAt <= since && since < each.phaseSince + BLAME_WINDOW_MS),
+    )
     .findLast((each) =>
-      allHoldings(view).some(({ name, services }) => concerns(each, name) && services.some(isRelated)),
+      allInstances(view).some(({ name, services }) => involvesVolume(each, name) && services.some(isRelated)),
     );
   if (!operation) return undefined;
   const { kind, volumes, stoppedAt } = operation;

@@ -2,7 +2,7 @@ import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { lacksAddress } from "../../diagnostics/causes/members.ts";
-import { expectedReplicas, sleepsSoundly } from "../../state/feature-state/mod.ts";
+import { expectedReplicas, isStablyAsleep } from "../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
   isWanted,
@@ -16,7 +16,7 @@ import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
 import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, maintenanceOf, publisherOf } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
 import { hostMaintenancesOf } from "./maintenance.ts";
-import { takenText } from "./port-holders.ts";
+import { describePortConflict } from "./port-holders.ts";
 import { secretsOf } from "./secrets.ts";
 
 const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
@@ -31,7 +31,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
   const { served, shadowed } = claimsOf(view);
   if (served.size === 0) return [];
   const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) =>
-    takenText(view, port, publisherOf(view, port)?.spec.name),
+    describePortConflict(view, port, publisherOf(view, port)?.spec.name),
   );
   const errorOf = ({ route, service }: Claim) =>
     secretsOf(view, service.spec, route).error ||
@@ -77,7 +77,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
           ? expectedReplicas(view, service)
           : new Set(tasks.filter(isWanted).map(slotOf)).size,
     },
-    Asleep: sleepsSoundly(view, service) || undefined,
+    Asleep: isStablyAsleep(view, service) || undefined,
     Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
     Error: error || undefined,
     Failure: fault === undefined ? undefined : FAILURES[fault],

@@ -87,7 +87,8 @@ async function fetchChallenge(
       !/^[\d.]+$|^\[/.test(next.hostname);
     if (!isFollowed || redirects === MAX_REDIRECTS)
       return { ...response, redirect: redirects > 0 ? target.origin : "" };
-    if (next.hostname !== target.hostname) targetAddress = (await web.resolve(next.hostname))[0] ?? targetAddress;
+    if (next.hostname !== target.hostname)
+      targetAddress = (await web.resolve(next.hostname))[0] ?? targetAddress;
     target = next;
   }
 }

@@ -15,7 +15,7 @@ export function holdersOf(view: StoreView, port: number): PortHolder[] {
  * Explains why no node can serve routes on the port; empty if some node may. `publisher` is the service that publishes the
  * port.
  */
-export function takenText(view: StoreView, port: number, publisher: string | undefined): string {
+export function describePortConflict(view: StoreView, port: number, publisher: string | undefined): string {
   if (publisher !== undefined)
     return `no routes are served on port ${port}, as service ${publisher} publishes it`;
   // an unknown program may be the proxy

@@ -4,7 +4,7 @@ import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { accessLog, routeCounter } from "../../diagnostics/proxies/counters.ts";
 import { type Counter, type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
-import type { HostExplainers, ManagerParts } from "../../feature.ts";
+import type { HostExplainers, ManagerContext } from "../../feature.ts";
 import { isDown } from "../../state/store/mod.ts";
 import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
 import { isOrderedByHttp } from "./certificates.ts";
@@ -13,11 +13,12 @@ import { checkExposure } from "./exposure.ts";
 import { listRoutes } from "./list.ts";
 import { checkName, probeOf } from "./name-check.ts";
 import type { Web } from "./web.ts";
-import { type Findings, routedHost, whyRoute } from "./why.ts";
+import { type RouteDiagnostics, routedHost, whyRoute } from "./why.ts";
 
 const TIMEOUT_MS = 8_000;
 
-type RouteQueriesDependencies = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
+type RouteQueriesDependencies = ManagerContext &
+  HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
 
 /** Serves the read-only API for routes: lists, explanations, proxy status and access logs. */
 export class RouteQueries {
@@ -91,16 +92,20 @@ export class RouteQueries {
   /** The latest requests across all nodes, oldest first, and the names of the nodes that did not respond. */
   async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
     const responses = await this.#queryProxies(accessLog({ host, lines }));
-    const entries = responses.flatMap(({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? []);
+    const entries = responses.flatMap(
+      ({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? [],
+    );
     return {
       Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
       Missing: responses.filter(({ error }) => error).map(({ name }) => name),
     };
   }
 
-  async #problems(): Promise<Findings["problems"]> {
+  async #problems(): Promise<RouteDiagnostics["problems"]> {
     const view = this.#dependencies.replica.view();
-    const responses = (await this.#queryProxies(routeCounter(TIMEOUT_MS))).filter(({ node }) => !isDown(node));
+    const responses = (await this.#queryProxies(routeCounter(TIMEOUT_MS))).filter(
+      ({ node }) => !isDown(node),
+    );
     const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
     return responses.flatMap(({ name, value, error }) =>
       (value?.problems ?? [{ text: error!, serviceId: "" }]).map(({ text, serviceId }) => ({

@@ -7,7 +7,7 @@ const MAX_REDIRECTS = 20;
  * Detects a redirect loop among one service's routes: `same` if a URL repeats, `longer` if the path grows with each redirect.
  * The search stops at another service's route, which may be about to change too.
  */
-export function loopOf(
+export function findRedirectLoop(
   start: LabelledRoute,
   own: ReadonlySet<LabelledRoute>,
   byHost: ReadonlyMap<string, LabelledRoute[]>,

@@ -1,6 +1,6 @@
 import type { Millis } from "@creel/shared";
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
-import type { Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { listRoutes } from "./list.ts";
 
@@ -11,7 +11,7 @@ const ORDER_ALERT_DELAY_MS = 15 * 60_000;
 const ROUTE_ALERT_DELAY_MS = 30_000;
 
 /** Routes that are not served as their labels say, and hosts whose certificates are not renewed. */
-export function routeFindings(view: StoreView, now: Millis): Finding[] {
+export function routeProblems(view: StoreView, now: Millis): DetectedProblem[] {
   const problems = listRoutes(view).flatMap((route) => {
     const { Host, ServiceID, ServiceName, Stack, Certificate, Error: error } = route;
     const common = {
@@ -29,7 +29,11 @@ export function routeFindings(view: StoreView, now: Millis): Finding[] {
   return [...new Map(problems.map((each) => [each.ID, each])).values()];
 }
 
-function misconfiguredRoute({ ID, ServiceName }: HttpRoute, error: string, since: Millis): Omit<Finding, "Subject"> {
+function misconfiguredRoute(
+  { ID, ServiceName }: HttpRoute,
+  error: string,
+  since: Millis,
+): Omit<DetectedProblem, "Subject"> {
   return {
     ID: `route/${ServiceName}/${ID}`,
     Kind: "route-failed",
@@ -41,7 +45,10 @@ function misconfiguredRoute({ ID, ServiceName }: HttpRoute, error: string, since
   };
 }
 
-function failingCertificate(certificate: HostCertificate, now: Millis): Omit<Finding, "Subject"> | undefined {
+function failingCertificate(
+  certificate: HostCertificate,
+  now: Millis,
+): Omit<DetectedProblem, "Subject"> | undefined {
   const { Host, Source, NotBefore, NotAfter, Failure } = certificate;
   const end = Date.parse(NotAfter);
   const expiringFrom = end - Math.min(EXPIRING_MS, (end - Date.parse(NotBefore)) / 6);

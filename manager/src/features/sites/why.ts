@@ -17,7 +17,7 @@ const EXPIRY_NOTICE_MS = 14 * 24 * 3_600_000;
 const SERVICE_CAUSES = 5;
 
 /** The inputs of `whyRoute` that do not come from the stored routes. */
-export interface Findings {
+export interface RouteDiagnostics {
   whyService(id: string): Why;
   /** Why the name does not point to the cluster; empty if it does, or was not checked. */
   name: string;
@@ -32,14 +32,24 @@ export function routedHost(view: StoreView, nameOrUrl: string): string {
   const host = [name, name.replace(/^[^.]+/, "*"), ANY_HOST].find((candidate) => byHost.has(candidate));
   if (host !== undefined) return host;
   const suggestion = nearest(name, byHost.keys());
-  throw new CreelError("no_such_route", { host: name, more: suggestion ? `; did you mean ${suggestion}?` : "" });
+  throw new CreelError("no_such_route", {
+    host: name,
+    more: suggestion ? `; did you mean ${suggestion}?` : "",
+  });
 }
 
 /** Explains the state and problems of a host's routes, for `creel why route`. */
-export function whyRoute(view: StoreView, host: string, diagnostics: Findings, now: Millis): Omit<Why, "kind"> {
+export function whyRoute(
+  view: StoreView,
+  host: string,
+  diagnostics: RouteDiagnostics,
+  now: Millis,
+): Omit<Why, "kind"> {
   const routes = listRoutes(view).filter(({ Host }) => Host === host);
   const services = new Set(routes.filter(({ Redirect }) => !Redirect).map(({ ServiceID }) => ServiceID));
-  const problems = diagnostics.problems.filter(({ serviceId }) => serviceId === "" || services.has(serviceId));
+  const problems = diagnostics.problems.filter(
+    ({ serviceId }) => serviceId === "" || services.has(serviceId),
+  );
   const causes = [
     ...routes.flatMap((route) => taskCauses(route, diagnostics)),
     ...failureCauses(view, host, now),
@@ -63,7 +73,9 @@ export function whyRoute(view: StoreView, host: string, diagnostics: Findings, n
 function routeText(route: HttpRoute): string {
   const { ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks, Asleep } = route;
   if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
-  const maintenanceNote = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
+  const maintenanceNote = HostsInMaintenance
+    ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}`
+    : "";
   if (Redirect) return `${ID} redirects to ${Redirect}${maintenanceNote}`;
   if (Asleep) return `${ID} routes to ${ServiceName}, which sleeps until the next request${maintenanceNote}`;
   return `${ID} routes to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${maintenanceNote}`;
@@ -97,7 +109,7 @@ function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
 
 function taskCauses(
   { Redirect, ServiceID, ServiceName, Tasks, Failure, Asleep }: HttpRoute,
-  diagnostics: Findings,
+  diagnostics: RouteDiagnostics,
 ): WhyCause[] {
   if (
     Redirect ||

@@ -96,12 +96,7 @@ export class DemandWatch implements Controller {
     }
   }
 
-  async #poll(
-    node: Node,
-    listener: Listener,
-    signal: AbortSignal,
-    onResponse: () => void,
-  ): Promise<void> {
+  async #poll(node: Node, listener: Listener, signal: AbortSignal, onResponse: () => void): Promise<void> {
     const { calls, close } = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
     try {
       while (!signal.aborted) {

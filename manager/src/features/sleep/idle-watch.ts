@@ -8,8 +8,8 @@ import type { Controller, ControllerContext } from "../../orchestration/controll
 import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
 import { unlessLeased } from "./leases.ts";
 import { DOZE_MS } from "./loop.ts";
-import { Needs } from "./needs.ts";
-import { change, fallAsleep, isStopped } from "./phases.ts";
+import { WakeReasons } from "./needs.ts";
+import { fallAsleep, isStopped, updateSleep } from "./phases.ts";
 import { isSite, type Sleeper, sleepersOf } from "./sleepers.ts";
 
 /** Poll interval while waiting for the proxies to confirm a doze. */
@@ -71,7 +71,7 @@ export class IdleWatch implements Controller {
     this.#hasSleepers = sleepers.size > 0;
     for (const id of this.#notBefore.keys()) if (!sleepers.has(id)) this.#notBefore.delete(id);
     if (!this.#hasSleepers) return times;
-    const needs = new Needs(view);
+    const needs = new WakeReasons(view);
     for (const [id, sleeper] of sleepers) {
       const { idleMs } = sleeper;
       const phase = view.of(SLEEPS).get(id)?.phase;
@@ -106,7 +106,7 @@ export class IdleWatch implements Controller {
       if (now - sleep.since > DOZE_MS / 2)
         this.#notBefore.set(service.id, { at: now + AFTER_DOZE_MS, idleMs });
       return activity?.quietSleep === sleep.number
-        ? change(sleep, { phase: "asleep", since: now })
+        ? updateSleep(sleep, { phase: "asleep", since: now })
         : undefined;
     }
     const pause = activity?.isComplete ? Math.ceil(idleMs - activity.idleMs) : RETRY_MS;

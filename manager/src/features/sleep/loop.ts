@@ -3,17 +3,17 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
-import { endCause } from "../../diagnostics/causes/cause.ts";
+import { terminationCause } from "../../diagnostics/causes/cause.ts";
 import { progressTimeoutOf } from "../../diagnostics/causes/deadline.ts";
 import { Progress } from "../../diagnostics/causes/progress.ts";
 import { waitingCause } from "../../diagnostics/causes/waiting.ts";
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
-import { endedByItself, restartsBefore } from "../../orchestration/loops/restart-policy.ts";
+import { exitedOnItsOwn, restartsBefore } from "../../orchestration/loops/restart-policy.ts";
 import { isWanted, type StoreView } from "../../state/store/mod.ts";
 import { unlessLeased } from "./leases.ts";
-import { Needs } from "./needs.ts";
-import { awaitedBy, change, end, fail, fallAsleep, isUp, wake } from "./phases.ts";
+import { WakeReasons } from "./needs.ts";
+import { endSleep, failWake, fallAsleep, isUp, sleepingDependencies, updateSleep, wake } from "./phases.ts";
 import { type Sleeper, sleepersOf } from "./sleepers.ts";
 
 /** A doze is abandoned if the proxies do not confirm it within this time. */
@@ -25,7 +25,7 @@ const MAX_EXITS = 3;
 
 interface Round {
   view: StoreView;
-  needs: Needs;
+  needs: WakeReasons;
   now: Millis;
   /** Nodes could not report while there was no leader. */
   leadsSince: Millis;
@@ -45,8 +45,10 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
     const sleepers = sleepersOf(view);
     const records = view.of(SLEEPS);
     if (sleepers.size + records.size === 0) return { actions: [] };
-    const round: Round = { view, needs: new Needs(view), now, leadsSince };
-    const steps: Step[] = records.list().flatMap((sleep) => (sleepers.has(sleep.id) ? [] : [end(sleep)]));
+    const round: Round = { view, needs: new WakeReasons(view), now, leadsSince };
+    const steps: Step[] = records
+      .list()
+      .flatMap((sleep) => (sleepers.has(sleep.id) ? [] : [endSleep(sleep)]));
     for (const sleeper of sleepers.values()) {
       const sleep = records.get(sleeper.service.id);
       if (sleep) steps.push(advance(round, sleeper, sleep));
@@ -77,36 +79,37 @@ function advance(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
   if (phase === "due" || phase === "starting") {
     const { specVersion } = sleeper.service;
     if (specVersion !== sleep.specVersion)
-      return change(sleep, { specVersion, since: now, failure: undefined });
+      return updateSleep(sleep, { specVersion, since: now, failure: undefined });
     return phase === "due" ? awaitDependencies(round, sleeper, sleep) : awaitStart(round, sleeper, sleep);
   }
   const reason = needs.byChange(sleeper) ?? (phase === "failed" ? undefined : needs.byOthers(sleeper));
   if (reason !== undefined) return wake(view, sleeper, sleep, reason, now);
-  if (phase === "dozing") return now < sleep.since + DOZE_MS ? sleep.since + DOZE_MS : end(sleep);
+  if (phase === "dozing") return now < sleep.since + DOZE_MS ? sleep.since + DOZE_MS : endSleep(sleep);
   if (phase === "asleep") return undefined;
   const retryAt = sleep.failure?.retryAt ?? 0;
-  return now < retryAt ? retryAt : change(sleep, { phase: "asleep" });
+  return now < retryAt ? retryAt : updateSleep(sleep, { phase: "asleep" });
 }
 
 /** Needs no timeout, since each dependency eventually wakes or fails. */
 function awaitDependencies({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
-  const awaited = awaitedBy(view, sleeper);
+  const awaited = sleepingDependencies(view, sleeper);
   const failed = awaited.find(({ phase }) => phase === "failed");
   // During an update, start despite a failed dependency: the update may be the fix, and has its own checks.
   if (awaited.length === 0 || (failed && needs.isBeingChanged(sleeper.service)))
-    return change(sleep, { phase: "starting", since: now });
+    return updateSleep(sleep, { phase: "starting", since: now });
   if (!failed?.failure) return undefined;
   const text = `${view.service(failed.id)?.spec.name}, which it needs, has not woken: ${failed.failure.text}`;
-  return fail(view, sleep, { code: "wake-dependency", text, retryAt: failed.failure.retryAt }, now);
+  return failWake(view, sleep, { code: "wake-dependency", text, retryAt: failed.failure.retryAt }, now);
 }
 
 /** A preview's site may call any of the preview's services, so wait for them, for up to half of the request hold time. */
 function awaitCompanions({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
   const deadline = sleep.since + sleeper.waitMs / 2;
-  if (!sleep.awaitsPreview || now >= deadline || needs.isBeingChanged(sleeper.service)) return end(sleep);
+  if (!sleep.awaitsPreview || now >= deadline || needs.isBeingChanged(sleeper.service))
+    return endSleep(sleep);
   const isAwaited = (other: Sleeper): boolean =>
     !view.of(SLEEPS).get(other.service.id)?.failure && !isUp(view, other, now);
-  return sleeper.companions.some(isAwaited) ? deadline : end(sleep);
+  return sleeper.companions.some(isAwaited) ? deadline : endSleep(sleep);
 }
 
 function awaitStart(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
@@ -116,12 +119,12 @@ function awaitStart(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
   if (needs.isBeingChanged(service)) return undefined;
   const progress = new Progress(view, service, now);
   const tasks = progress.tasks.filter(({ createdAt }) => createdAt >= sleep.since);
-  const ended = tasks.findLast(endedByItself);
+  const ended = tasks.findLast(exitedOnItsOwn);
   if (ended && (restartsBefore(ended) + 1 >= MAX_EXITS || !tasks.some(isWanted)))
-    return fail(view, sleep, { code: "wake-crashed", text: endCause(view, ended).text }, now);
+    return failWake(view, sleep, { code: "wake-crashed", text: terminationCause(view, ended).text }, now);
   const timeout = Math.max(waitMs, progressTimeoutOf(service, tasks, 0));
   const deadline = Math.max(sleep.since, leadsSince) + timeout;
   if (now < deadline) return deadline;
   const text = `no task was ready after ${Math.round(timeout / 1000)} s: ${waitingCause(view, service, progress).text}`;
-  return fail(view, sleep, { code: "wake-timeout", text }, now);
+  return failWake(view, sleep, { code: "wake-timeout", text }, now);
 }

@@ -5,7 +5,7 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
-import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
+import { hasChangedDuringSleep, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { Progress } from "../../diagnostics/causes/progress.ts";
 import { lacksFirstTask } from "../../orchestration/loops/jobs/run.ts";
 import { isWokenByJob, sleepsEndedBy, wantedReplicas } from "../../state/feature-state/mod.ts";
@@ -24,7 +24,7 @@ import { isStopped } from "./phases.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 
 /** Evaluates those reasons for one store view. */
-export class Needs {
+export class WakeReasons {
   readonly #view: StoreView;
   /** The stacks with a deployment under way. */
   readonly #deploying = new Set<string | undefined>();
@@ -61,7 +61,7 @@ export class Needs {
   /** The reason to wake the service for a user's change, if any. Applies even after a failed wake. */
   byChange({ service }: Sleeper): string | undefined {
     const sleep = this.#view.of(SLEEPS).get(service.id);
-    if (sleep && hasChangedIn(sleep, service)) return "it was updated";
+    if (sleep && hasChangedDuringSleep(sleep, service)) return "it was updated";
     if (isRollingOut(this.#view, service.id)) return "it is on probation";
     return this.#deployed.get(service.id) ?? (isUpdating(service) ? "it is being updated" : undefined);
   }

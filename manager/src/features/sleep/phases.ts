@@ -29,12 +29,12 @@ export function fallAsleep(view: StoreView, sleeper: Sleeper, reason: string, no
 }
 
 /** The write fails if the record was changed concurrently. */
-export function change(sleep: Sleep, changes: Partial<Sleep>): ObjectWrite {
+export function updateSleep(sleep: Sleep, changes: Partial<Sleep>): ObjectWrite {
   return SLEEPS.put({ ...sleep, ...changes }, sleep.meta?.version);
 }
 
 /** Marks the service as awake by deleting its record. */
-export function end({ id, meta }: Sleep): ObjectWrite {
+export function endSleep({ id, meta }: Sleep): ObjectWrite {
   return SLEEPS.remove(id, meta?.version);
 }
 
@@ -46,10 +46,10 @@ export function wake(
   reason: string,
   now: Millis,
 ): ObjectWrite {
-  if (sleep.phase === "dozing") return end(sleep);
+  if (sleep.phase === "dozing") return endSleep(sleep);
   const { specVersion } = sleeper.service;
-  return change(sleep, {
-    phase: awaitedBy(view, sleeper).length > 0 ? "due" : "starting",
+  return updateSleep(sleep, {
+    phase: sleepingDependencies(view, sleeper).length > 0 ? "due" : "starting",
     since: now,
     specVersion,
     reason,
@@ -62,7 +62,7 @@ export function wake(
 }
 
 /** Marks a wake as failed. The sleep gets a new number, so that the requests that triggered this wake do not trigger another. */
-export function fail(
+export function failWake(
   view: StoreView,
   sleep: Sleep,
   { code, text, retryAt = 0 }: Pick<WakeFailure, "code" | "text"> & { retryAt?: Millis },
@@ -77,7 +77,7 @@ export function fail(
     retryAt: Math.max(retryAt, now + backoff(RETRY_MS.first, RETRY_MS.longest, attempts)),
   };
   // Drop the preferred node, which may be the cause.
-  return change(sleep, { phase: "failed", since: now, number: view.index, nodeId: "", failure });
+  return updateSleep(sleep, { phase: "failed", since: now, number: view.index, nodeId: "", failure });
 }
 
 /** Whether a service that wakes can be used. */
@@ -88,7 +88,7 @@ export function isUp(view: StoreView, { service }: Sleeper, now: Millis): boolea
 }
 
 /** The sleeps of the dependencies that have yet to wake. */
-export function awaitedBy(view: StoreView, { dependencies }: Sleeper): Sleep[] {
+export function sleepingDependencies(view: StoreView, { dependencies }: Sleeper): Sleep[] {
   return dependencies.flatMap(({ service }) => view.of(SLEEPS).get(service.id) ?? []);
 }
 

@@ -1,6 +1,6 @@
 import { write } from "@creel/shared/kind";
-import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
-import { floorOf } from "@creel/shared/policy";
+import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
+import { minAwakeReplicas } from "@creel/shared/policy";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { scaledOf, setReplicas } from "../scaling/replicas.ts";
 
@@ -11,11 +11,11 @@ export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
     .list()
     .flatMap((sleep) => {
       const scaled = scaledOf(view.service(sleep.id));
-      if (!scaled || scaled.replicas <= floorOf(scaled.rule)) return [];
-      if (!sleepsSoundly(view, scaled.service)) return [];
+      if (!scaled || scaled.replicas <= minAwakeReplicas(scaled.rule)) return [];
+      if (!isStablyAsleep(view, scaled.service)) return [];
       // Rewrite the sleep record too: a service change newer than the record would wake the service.
       return [
-        setReplicas(scaled, floorOf(scaled.rule), { cause: "sleep" }, now),
+        setReplicas(scaled, minAwakeReplicas(scaled.rule), { cause: "sleep" }, now),
         write([SLEEPS.put(sleep, sleep.meta.version)]),
       ];
     }),

@@ -1,13 +1,17 @@
 import { maxOf, type WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
-import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
 import { newCause } from "../../diagnostics/causes/format.ts";
+import {
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../../diagnostics/causes/problem.ts";
 import { nodeDownId } from "../../diagnostics/status/nodes.ts";
-import { ALERT_DELAY_MS, type Judgement } from "../../diagnostics/status/services.ts";
+import { ALERT_DELAY_MS, type HealthAssessment } from "../../diagnostics/status/services.ts";
 import { strandedSleepers } from "../../orchestration/scheduler/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
-import { awaitedBy } from "./phases.ts";
+import { sleepingDependencies } from "./phases.ts";
 import { sleepersOf, sleeplessText } from "./sleepers.ts";
 
 /** Why a service sleeps, wakes, has failed to, or never sleeps. */
@@ -20,7 +24,7 @@ export function sleepCauses(view: StoreView, service: Service): WhyCause[] {
   }
   const { phase, since, reason, failure } = sleep;
   if (phase === "due" || phase === "starting") {
-    const names = awaitedBy(view, sleeper).map(({ id }) => view.service(id)?.spec.name);
+    const names = sleepingDependencies(view, sleeper).map(({ id }) => view.service(id)?.spec.name);
     const waits = phase === "due" && names.length > 0 ? `; it waits for ${names.join(" and ")}` : "";
     return [newCause("sleep", since, `it is waking, because ${reason}${waits}`)];
   }
@@ -42,15 +46,15 @@ export function sleepCauses(view: StoreView, service: Service): WhyCause[] {
 }
 
 /** Reports a sleeping service as down if it could not wake, before a request discovers that. */
-export function judgeSleeper({ view }: Facts, service: Service): Judgement | undefined {
-  const stranded = sleepsSoundly(view, service) && strandedSleepers(view).get(service.id);
+export function judgeSleeper({ view }: DiagnosticContext, service: Service): HealthAssessment | undefined {
+  const stranded = isStablyAsleep(view, service) && strandedSleepers(view).get(service.id);
   if (!stranded) return undefined;
   const Subject = serviceSubject(service);
   const nodes = stranded.nodeIds.flatMap((id) => view.node(id) ?? []);
   const lost = nodes.find((node) => !isReady(node));
   // after an outage of the managers, nodes take a moment to connect
   const isPending = (nodes.length > 0 ? nodes : view.nodes()).some((node) => !isReady(node) && !isDown(node));
-  const finding: Finding = {
+  const finding: DetectedProblem = {
     ID: `service/${service.id}`,
     Kind: "replicas-missing",
     Severity: isPending ? "pending" : "critical",

@@ -15,7 +15,7 @@ import {
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
 import { sentParts } from "@creel/shared/stack";
-import { withRuledReplicas } from "../../state/feature-state/scaling-rule.ts";
+import { applyScalingRule } from "../../state/feature-state/scaling-rule.ts";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../state/secrets-and-configs.ts";
 import { isJob, type StoreView } from "../../state/store/mod.ts";
 import { updatedNetwork } from "./networks.ts";
@@ -46,7 +46,7 @@ export function valuesOf(content: StackContent): string[] {
 }
 
 /** Computes the deployment's changes against the current state. Its services must be in dependency order. */
-export function workOf(input: DiffInput, readValue: ReadValue): DeploymentDiff {
+export function diffDeployment(input: DiffInput, readValue: ReadValue): DeploymentDiff {
   const diff: DeploymentDiff = { changes: [], steps: [], warnings: [] };
   const newValues = addObjects(diff, input, readValue);
   addServices(diff, input, newValues);
@@ -54,7 +54,11 @@ export function workOf(input: DiffInput, readValue: ReadValue): DeploymentDiff {
 }
 
 /** Adds the changes of networks, secrets and configs. */
-function addObjects(diff: DeploymentDiff, { view, deployment, content }: DiffInput, readValue: ReadValue): NewValues {
+function addObjects(
+  diff: DeploymentDiff,
+  { view, deployment, content }: DiffInput,
+  readValue: ReadValue,
+): NewValues {
   const values: NewValues = new Map();
   const add = (change: Partial<StackChange>) => diff.changes.push(StackChange.fromPartial(change));
   for (const spec of content.networks) {
@@ -87,7 +91,11 @@ function addObjects(diff: DeploymentDiff, { view, deployment, content }: DiffInp
 }
 
 /** Adds the changes of services, including removals. */
-function addServices(diff: DeploymentDiff, { view, deployment, content }: DiffInput, newValues: NewValues): void {
+function addServices(
+  diff: DeploymentDiff,
+  { view, deployment, content }: DiffInput,
+  newValues: NewValues,
+): void {
   const { changes, steps, warnings } = diff;
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
@@ -98,7 +106,7 @@ function addServices(diff: DeploymentDiff, { view, deployment, content }: DiffIn
     steps.push(step);
     const current = view.serviceByName(step.service)?.spec ?? service.spec;
     if (!deployment.rollbackTo)
-      append(warnings, withRuledReplicas(service.spec, current, "declared").warnings);
+      append(warnings, applyScalingRule(service.spec, current, "declared").warnings);
     if (change) changes.push(StackChange.fromPartial({ kind: "service", name: step.service, ...change }));
   }
   const specs = services.map(({ spec }) => spec);

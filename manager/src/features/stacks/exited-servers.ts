@@ -6,7 +6,11 @@ import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
-import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import {
+  type DetectedProblem,
+  type DiagnosticContext,
+  serviceSubject,
+} from "../../diagnostics/causes/problem.ts";
 import { ALERT_DELAY_MS, type ServiceHealth } from "../../diagnostics/status/services.ts";
 import { endedWithin } from "../../orchestration/loops/restart-policy.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
@@ -42,8 +46,11 @@ export function exitedTasks(
 }
 
 /** Reports servers that exited with code 0, and marks their entries in `services` as down or degraded. */
-export function exitedServerFindings({ view }: Facts, services: ServiceHealth[]): Finding[] {
-  return services.flatMap((health): Finding[] => {
+export function exitedServerProblems(
+  { view }: DiagnosticContext,
+  services: ServiceHealth[],
+): DetectedProblem[] {
+  return services.flatMap((health): DetectedProblem[] => {
     const { service, replicas, findings } = health;
     if (replicas.completed === 0 || findings.length > 0 || isJob(service) || !restartsOnFailure(service))
       return [];

@@ -6,15 +6,15 @@ import { cancelDeployments } from "./cancel.ts";
 import { cleanup, leftovers } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
 import { changeStackEnv } from "./env.ts";
-import { exitedServerFindings } from "./exited-servers.ts";
+import { exitedServerProblems } from "./exited-servers.ts";
 import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
 import { compareVolumes, findPaths } from "./node-resources.ts";
 import { probes } from "./probes/controller.ts";
-import { remoteNodes } from "./probes/nodes.ts";
+import { grpcProbeClient } from "./probes/nodes.ts";
 import { recordWrites, stackRecords } from "./records.ts";
 import { deploy, forgetStack, storeStackValue } from "./requests.ts";
-import { deploymentFindings } from "./status.ts";
+import { deploymentProblems } from "./status.ts";
 import { deploymentCauses } from "./why.ts";
 
 /** Stacks and their deployments. */
@@ -43,11 +43,11 @@ export const stacks = {
   loops: () => [{ name: "stack records", run: stackRecords }],
   controllers: ({ peers }) => ({
     "kept images": keptImages(peers),
-    probations: probes(({ clock, logger }) => remoteNodes({ peers, clock, logger })),
+    probations: probes(({ clock, logger }) => grpcProbeClient({ peers, clock, logger })),
   }),
   serviceCauses: deploymentCauses,
-  firstFindings: deploymentFindings,
-  findings: exitedServerFindings,
+  firstFindings: deploymentProblems,
+  findings: exitedServerProblems,
   serve: ({ replica, peers }) => ({
     findPaths: (paths: string[]) => findPaths(replica.view(), peers, paths),
     compareVolumes: (volumes: WantedVolume[]) => compareVolumes(replica.view(), peers, volumes),

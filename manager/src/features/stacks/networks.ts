@@ -43,7 +43,9 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
     }
     const remedy = `give it another name in the file (name: ${name}-2), or stop the stack with creel down --project ${stack}, which keeps its volumes, and run creel up`;
     const earlier = before.find((each) => each.name === name);
-    const changed = earlier ? fixed.filter((key) => !immutableDifferences(network, earlier).includes(key)) : [];
+    const changed = earlier
+      ? fixed.filter((key) => !immutableDifferences(network, earlier).includes(key))
+      : [];
     if (changed.length > 0)
       throw invalid(`network ${name} exists, and its ${changed.join(", ")} cannot be changed: ${remedy}`);
     return fixed.length === 0

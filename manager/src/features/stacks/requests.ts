@@ -32,8 +32,8 @@ import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { checkObjectOwners } from "../users/checks.ts";
 import { cancel } from "./cancel.ts";
-import { filesOf, valuesOf, workOf } from "./changes.ts";
-import { goesFirst, waitOf } from "./deployments/queue.ts";
+import { diffDeployment, filesOf, valuesOf } from "./changes.ts";
+import { preemptsQueue, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
 import { isChangedManually } from "./manual-changes.ts";
 import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
@@ -101,16 +101,16 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     content: stored.id,
     state: "queued",
   });
-  const isFirst = goesFirst(view, deployment);
+  const isFirst = preemptsQueue(view, deployment);
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
-  const { changes, steps, warnings } = workOf({ view, deployment, content }, readValue);
+  const { changes, steps, warnings } = diffDeployment({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (
     isSame &&
     open.includes(last) &&
-    (!isFirst || (goesFirst(view, last) && last.immediate === immediate)) &&
+    (!isFirst || (preemptsQueue(view, last) && last.immediate === immediate)) &&
     !content.services.some((each) => isChangedManually(view, last, nameOf(each))) &&
     request.recreate.length === 0 &&
     isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
@@ -239,7 +239,7 @@ function scopeOfFiles(
       networks: [...given.networks, ...networks].sort((a, b) => byName(a.name, b.name)),
       secrets: sorted([...given.secrets, ...secrets]),
       configs: sorted([...given.configs, ...configs]),
-      services: inOrder([...given.services, ...others]),
+      services: sortByDependencies([...given.services, ...others]),
     },
     untouched: [
       ...others.map(nameOf),
@@ -285,7 +285,7 @@ function withCurrentCredentials(service: StackService, view: StoreView): StackSe
 }
 
 /** Sorts the services topologically, breaking ties by name. Throws on a cycle. */
-export function inOrder(services: StackService[]): StackService[] {
+export function sortByDependencies(services: StackService[]): StackService[] {
   const byName = new Map(services.map((each) => [nameOf(each), each]));
   if (byName.size < services.length) throw invalid("two services of the stack have the same name");
   const ordered = new Set<StackService>();

@@ -5,7 +5,7 @@ import type { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stac
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
-import { isUnderWay } from "../../orchestration/loops/jobs/run.ts";
+import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 
 /** A job with a task that is starting or running on a node. */
@@ -21,7 +21,11 @@ export function runningJobs(view: StoreView, stack: string): RunningJob[] {
   return view.services().flatMap((service) => {
     if (!isJob(service) || stackOf(service) !== stack || hasSchedule(service.spec)) return [];
     const tasks = view.recordsOfService(service.id);
-    if (!tasks.some((task) => task.desiredState === TaskState.TASK_STATE_RUNNING && isUnderWay(view, task)))
+    if (
+      !tasks.some(
+        (task) => task.desiredState === TaskState.TASK_STATE_RUNNING && mayStillBeRunning(view, task),
+      )
+    )
       return [];
     const { name } = service.spec;
     const stepIn = ({ steps }: Deployment) =>

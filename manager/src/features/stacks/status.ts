@@ -1,7 +1,7 @@
 import { commitText, toCommit } from "@creel/shared/commit";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
-import type { Facts, Finding } from "../../diagnostics/causes/finding.ts";
+import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHealth } from "../../diagnostics/status/services.ts";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { isUpdated } from "./round.ts";
@@ -12,18 +12,21 @@ const MAX_LINES = 4;
  * The stacks whose last deployment has failed or is under way. The failed updates and jobs of `services` that are part of such a
  * deployment are marked as its consequences.
  */
-export function deploymentFindings({ view }: Pick<Facts, "view">, services: ServiceHealth[]): Finding[] {
+export function deploymentProblems(
+  { view }: Pick<DiagnosticContext, "view">,
+  services: ServiceHealth[],
+): DetectedProblem[] {
   const failures = services
     .flatMap(({ findings }) => findings)
     .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
-  return latestDeployments(view).flatMap((deployment): Finding[] => {
+  return latestDeployments(view).flatMap((deployment): DetectedProblem[] => {
     const { stack, number, state, error, steps } = deployment;
     if (state === "completed") return [];
     const ID = `deployment/${stack}`;
     const commit = toCommit(deployment.commit);
     const hasFailed = hasEnded(deployment);
     // A deployment in progress may not have its steps yet.
-    const concerns = ({ ID, Name }: Finding["Subject"]) =>
+    const concerns = ({ ID, Name }: DetectedProblem["Subject"]) =>
       hasFailed
         ? steps.some((step) => step.changes && step.service === Name)
         : stackOf(view.service(ID)) === stack;

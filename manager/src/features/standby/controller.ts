@@ -3,12 +3,12 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { policyOf } from "@creel/shared/policy";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isReady } from "../../state/store/mod.ts";
-import { ask, type Refreshing } from "../backups/standby-steps.ts";
-import { type Fate, fateOf } from "./disposal.ts";
-import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
+import { type RefreshContext, runStandbyStep } from "../backups/standby-steps.ts";
+import { type Disposal, disposalOf } from "./disposal.ts";
+import { currentCopy, isCopyable, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 import { serveLastCopies } from "./shutdown.ts";
 
@@ -18,7 +18,7 @@ const MAX_CONCURRENT_JOBS = 8;
 
 /** Refreshes each standby copy at its interval, and disposes of those that are no longer needed. */
 export class StandbyController implements Controller {
-  readonly #parts: ManagerParts;
+  readonly #parts: ManagerContext;
   #leavingNodes: ReadonlySet<string> | undefined;
   /** The "NODE_ID NAME" keys of the volumes with a running job. */
   readonly #busy = new Set<string>();
@@ -26,7 +26,7 @@ export class StandbyController implements Controller {
   #startedAt = new Map<string, number>();
   #running = 0;
 
-  constructor(parts: ManagerParts) {
+  constructor(parts: ManagerContext) {
     this.#parts = parts;
   }
 
@@ -38,7 +38,7 @@ export class StandbyController implements Controller {
     const context = { ...given, peers: this.#parts.peers };
     this.#leavingNodes ??= serveLastCopies(this.#parts, context);
     const view = context.view();
-    const [groups, copies] = [groupsIn(view), view.of(STANDBY_COPIES).list()];
+    const [groups, copies] = [standbyGroups(view), view.of(STANDBY_COPIES).list()];
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
       // A refresh would interrupt the final copy of a node that is shutting down.
@@ -51,23 +51,26 @@ export class StandbyController implements Controller {
       jobs.push({ key: volumes.join(), volumes, everyMs, run: () => refresh(context, group) });
     }
     for (const copy of copies) {
-      const disposal = fateOf(view, copy, groups);
+      const disposal = disposalOf(view, copy, groups);
       const volumes = copy.sources.map(({ name }) => `${copy.sourceNodeId} ${name}`);
       const node = view.node(copy.nodeId);
       if (disposal !== "keep" && (!node || isReady(node)))
         jobs.push({ key: copy.id, volumes, everyMs: RETRY_MS, run: () => dispose(context, copy, disposal) });
     }
     this.#startedAt = new Map([...this.#startedAt].filter(([key]) => jobs.some((job) => job.key === key)));
-    for (const job of jobs.sort((a, b) => (this.#startedAt.get(a.key) ?? 0) - (this.#startedAt.get(b.key) ?? 0)))
+    for (const job of jobs.sort(
+      (a, b) => (this.#startedAt.get(a.key) ?? 0) - (this.#startedAt.get(b.key) ?? 0),
+    ))
       this.#startIfDue(context, job);
     return copies.length > 0 || view.services().some(({ spec }) => policyOf(spec).standby)
       ? context.clock.now() + TICK_MS
       : undefined;
   }
 
-  #startIfDue({ clock, logger, signal }: Refreshing, { key, volumes, everyMs, run }: Job): void {
+  #startIfDue({ clock, logger, signal }: RefreshContext, { key, volumes, everyMs, run }: Job): void {
     const isDue = elapsed(clock) >= (this.#startedAt.get(key) ?? -Infinity) + everyMs;
-    if (!isDue || this.#running >= MAX_CONCURRENT_JOBS || volumes.some((each) => this.#busy.has(each))) return;
+    if (!isDue || this.#running >= MAX_CONCURRENT_JOBS || volumes.some((each) => this.#busy.has(each)))
+      return;
     this.#startedAt.set(key, elapsed(clock));
     this.#running++;
     for (const each of volumes) this.#busy.add(each);
@@ -92,10 +95,11 @@ interface Job {
 }
 
 /** Empties the record before the node deletes the data, so that no restore reads a partly deleted copy. */
-async function dispose(context: Refreshing, copy: StandbyCopy, disposal: Fate): Promise<void> {
+async function dispose(context: RefreshContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
   const emptied = { ...copy, sources: [], generation: "" };
-  if (disposal === "set-aside") await ask(context, copy.nodeId, { action: "set-aside", copy });
+  if (disposal === "set-aside") await runStandbyStep(context, copy.nodeId, { action: "set-aside", copy });
   await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);
-  if (context.view().node(copy.nodeId)) await ask(context, copy.nodeId, { action: "prune", copy: emptied });
+  if (context.view().node(copy.nodeId))
+    await runStandbyStep(context, copy.nodeId, { action: "prune", copy: emptied });
   await context.propose([write([STANDBY_COPIES.remove(copy.id)])]);
 }

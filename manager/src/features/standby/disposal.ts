@@ -3,14 +3,14 @@
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { isCopyOf, operationsIn, replacementOf, standbyOf } from "../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
-import { allHoldings } from "../backups/inventory.ts";
-import { currentCopy, type Group } from "./groups.ts";
+import { allInstances } from "../backups/inventory.ts";
+import { currentCopy, type StandbyGroup } from "./groups.ts";
 
 /** "set-aside" drops the copy's record, but retains its data on the node. */
-export type Fate = "keep" | "set-aside" | "delete";
+export type Disposal = "keep" | "set-aside" | "delete";
 
 /** The most conservative disposal of any of the copy's source volumes. */
-export function fateOf(view: StoreView, copy: StandbyCopy, groups: Group[]): Fate {
+export function disposalOf(view: StoreView, copy: StandbyCopy, groups: StandbyGroup[]): Disposal {
   if (groups.some((group) => currentCopy(view, group)?.id === copy.id)) return "keep";
   if (copy.sources.some(({ name }) => replacementOf(view, name))) return "keep";
   if (copy.generation === "" || !view.node(copy.nodeId)) return "delete";
@@ -18,8 +18,13 @@ export function fateOf(view: StoreView, copy: StandbyCopy, groups: Group[]): Fat
   return (["keep", "set-aside"] as const).find((disposal) => disposals.includes(disposal)) ?? "delete";
 }
 
-function disposalOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: Group[]): Fate {
-  const named = allHoldings(view).filter((each) => each.name === name);
+function disposalOfSource(
+  view: StoreView,
+  copy: StandbyCopy,
+  name: string,
+  groups: StandbyGroup[],
+): Disposal {
+  const named = allInstances(view).filter((each) => each.name === name);
   const original = named.find((each) => isCopyOf(copy, each));
   if (original) {
     const isWanted = groups.some(({ holdings }) => holdings.includes(original));

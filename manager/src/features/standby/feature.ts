@@ -3,12 +3,12 @@ import type { Risk } from "@creel/shared/api/status";
 import { timeText } from "@creel/shared/cron";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { standbyOf } from "../../state/locations/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { StandbyController } from "./controller.ts";
-import { currentCopy, type Group, groupsIn, isCopyable } from "./groups.ts";
+import { currentCopy, isCopyable, type StandbyGroup, standbyGroups } from "./groups.ts";
 
 /**
  * A copy is stale after two intervals plus this slack. A failed refresh is shown at once, but alerts only when the copy is
@@ -19,11 +19,11 @@ const SLACK_MS = 60_000;
 const FIRST_COPY_MS = 3_600_000;
 const LONG_PAUSE_MS = 1_000;
 
-const serviceOf = ({ holdings }: Group): Service | undefined =>
+const serviceOf = ({ holdings }: StandbyGroup): Service | undefined =>
   holdings.flatMap(({ services }) => services).find(({ spec }) => policyOf(spec).standby);
 
-function staleCopies(view: StoreView, now: Millis): Finding[] {
-  return groupsIn(view).flatMap((group): Finding | [] => {
+function staleCopies(view: StoreView, now: Millis): DetectedProblem[] {
+  return standbyGroups(view).flatMap((group): DetectedProblem | [] => {
     const { holdings, intervalMs } = group;
     const copy = currentCopy(view, group);
     const service = serviceOf(group);
@@ -55,7 +55,7 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
 }
 
 function longPauses(view: StoreView): Risk[] {
-  return groupsIn(view).flatMap((group): Risk | [] => {
+  return standbyGroups(view).flatMap((group): Risk | [] => {
     const [service, pausedFor] = [serviceOf(group), currentCopy(view, group)?.pausedFor ?? 0];
     if (!service || pausedFor <= LONG_PAUSE_MS) return [];
     return {

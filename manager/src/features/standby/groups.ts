@@ -9,27 +9,27 @@ import { policyOf } from "@creel/shared/policy";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { isCopyOf, replacementOf } from "../../state/locations/mod.ts";
 import { isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
-import type { Holding } from "../backups/holding.ts";
-import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
+import { allInstances, isPerNodeInstance } from "../backups/inventory.ts";
 import { owningServices } from "../backups/labels.ts";
+import type { VolumeInstance } from "../backups/volume-instance.ts";
 
 /** The volumes and directories of one node that share tasks. They are captured at one instant, and restored together. */
-export interface Group {
-  holdings: NonEmpty<Holding>;
+export interface StandbyGroup {
+  holdings: NonEmpty<VolumeInstance>;
   intervalMs: number;
 }
 
 /** All standby groups, including those whose node is down. Previews get no copies. */
-export function groupsIn(view: StoreView): Group[] {
+export function standbyGroups(view: StoreView): StandbyGroup[] {
   if (!view.services().some(({ spec }) => policyOf(spec).standby)) return [];
-  return sharingTasks(view).flatMap(({ holdings, services }) => {
+  return colocationGroups(view).flatMap(({ holdings, services }) => {
     const intervals = services.flatMap(({ spec }) => policyOf(spec).standby?.intervalMs ?? []);
     return intervals.length > 0 ? { holdings, intervalMs: minOf(intervals) } : [];
   });
 }
 
 interface ColocationGroup {
-  holdings: NonEmpty<Holding>;
+  holdings: NonEmpty<VolumeInstance>;
   /** The services that own the data, excluding previews. */
   services: Service[];
 }
@@ -37,17 +37,17 @@ interface ColocationGroup {
 const colocationCache = new WeakMap<StoreView, ColocationGroup[]>();
 
 /** Partitions the volume instances into sets that must be on the same node. */
-export function sharingTasks(view: StoreView): ColocationGroup[] {
+export function colocationGroups(view: StoreView): ColocationGroup[] {
   return colocationCache.getOrInsertComputed(view, findColocationGroups);
 }
 
 function findColocationGroups(view: StoreView): ColocationGroup[] {
   const remaining = new Set(
-    allHoldings(view).filter((each) => !isPerNodeHolding(each) || !each.services.every(isPerNode)),
+    allInstances(view).filter((each) => !isPerNodeInstance(each) || !each.services.every(isPerNode)),
   );
   const groups: ColocationGroup[] = [];
   for (const first of remaining) {
-    const holdings: NonEmpty<Holding> = [first];
+    const holdings: NonEmpty<VolumeInstance> = [first];
     remaining.delete(first);
     for (const member of holdings)
       for (const other of remaining)
@@ -64,7 +64,7 @@ function findColocationGroups(view: StoreView): ColocationGroup[] {
 }
 
 /** A service that only reads another stack's data is grouped with that data only if both stacks have standby copies. */
-function belongTogether(a: Holding, b: Holding): boolean {
+function belongTogether(a: VolumeInstance, b: VolumeInstance): boolean {
   const shared =
     a.nodeId === b.nodeId ? a.services.filter((each) => !isPerNode(each) && b.services.includes(each)) : [];
   if (shared.length === 0) return false;
@@ -76,7 +76,7 @@ function belongTogether(a: Holding, b: Holding): boolean {
 }
 
 /** The group's newest copy, which is the one that gets refreshed. */
-export function currentCopy(view: StoreView, { holdings }: Group): WithMeta<StandbyCopy> | undefined {
+export function currentCopy(view: StoreView, { holdings }: StandbyGroup): WithMeta<StandbyCopy> | undefined {
   return view
     .of(STANDBY_COPIES)
     .list()
@@ -87,6 +87,6 @@ export function currentCopy(view: StoreView, { holdings }: Group): WithMeta<Stan
 }
 
 /** Whether the data is there, and is not about to be replaced. */
-export function isCopyable(view: StoreView, { holdings }: Group): boolean {
+export function isCopyable(view: StoreView, { holdings }: StandbyGroup): boolean {
   return holdings.every(({ name, state }) => state === "present" && !replacementOf(view, name));
 }

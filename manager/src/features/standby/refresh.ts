@@ -7,10 +7,17 @@ import { nodeName } from "../../diagnostics/task-texts.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { replacementOf } from "../../state/locations/mod.ts";
 import { hasFailedDisk, isDown, isDrained, type StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "../backups/holding.ts";
-import { ask, blankCopy, prepare, type Refreshing, store, transfer } from "../backups/standby-steps.ts";
+import {
+  blankCopy,
+  prepareStandby,
+  type RefreshContext,
+  runStandbyStep,
+  transferGeneration,
+  updateStandbyCopy,
+} from "../backups/standby-steps.ts";
 import { chooseTarget } from "../backups/targets.ts";
-import { currentCopy, type Group } from "./groups.ts";
+import type { VolumeInstance } from "../backups/volume-instance.ts";
+import { currentCopy, type StandbyGroup } from "./groups.ts";
 
 /** How long a standby node may be down before another is chosen. Long enough for a reboot. */
 const REPLACE_AFTER_MS = 5 * 60_000;
@@ -19,34 +26,34 @@ const REPLACE_AFTER_MS = 5 * 60_000;
  * Updates the group's copy, or records the error. `isLast` marks the final copy before a shutdown, which cancels a running
  * refresh.
  */
-export async function refresh(context: Refreshing, group: Group, isLast = false): Promise<void> {
+export async function refresh(context: RefreshContext, group: StandbyGroup, isLast = false): Promise<void> {
   const [{ nodeId: sourceNodeId }] = group.holdings;
   const blank = blankCopy(context, group.holdings);
   let copy = currentCopy(context.view(), group) ?? blank;
   try {
-    if (isLast) copy = await store(context, copy, {});
+    if (isLast) copy = await updateStandbyCopy(context, copy, {});
     else if (needsNode(context, copy, group))
-      copy = await store(context, blank, { nodeId: chooseNode(context, group) });
-    const prepared = await prepare(context, copy);
+      copy = await updateStandbyCopy(context, blank, { nodeId: chooseNode(context, group) });
+    const prepared = await prepareStandby(context, copy);
     copy = prepared.copy;
-    const update = await transfer(context, copy, { room: prepared.room });
+    const update = await transferGeneration(context, copy, { room: prepared.room });
     // A restore may have been planned from the current generation meanwhile, so do not replace it.
     if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
-    copy = await store(context, copy, { ...update, error: "" });
+    copy = await updateStandbyCopy(context, copy, { ...update, error: "" });
     if (isLast) return;
-    if (update.generation) await ask(context, copy.nodeId, { action: "prune", copy });
+    if (update.generation) await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
     const prefetch = [...new Set(group.holdings.flatMap(({ services }) => services))].map(
       ({ spec }) => spec.task.container,
     );
-    await ask(context, copy.nodeId, { action: "prefetch", copy, prefetch });
+    await runStandbyStep(context, copy.nodeId, { action: "prefetch", copy, prefetch });
   } catch (error) {
     // the receiving node knows the source only by its id
     const text = messageOf(error).replaceAll(sourceNodeId, nodeName(context.view(), sourceNodeId));
-    if (text !== copy.error) await store(context, copy, { error: text });
+    if (text !== copy.error) await updateStandbyCopy(context, copy, { error: text });
   }
 }
 
-function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, group: Group): boolean {
+function needsNode({ view, clock }: RefreshContext, { nodeId }: StandbyCopy, group: StandbyGroup): boolean {
   const node = view().node(nodeId);
   if (!node || isDrained(node) || hasFailedDisk(node)) return true;
   if (isDown(node)) return clock.now() > (node.status?.since ?? 0) + REPLACE_AFTER_MS;
@@ -54,16 +61,17 @@ function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, group: 
 }
 
 /** A service that is pinned to its node gets a copy too, which can be restored once its constraints are changed. */
-function chooseNode({ view, clock }: Refreshing, group: Group): string {
+function chooseNode({ view, clock }: RefreshContext, group: StandbyGroup): string {
   const [first, ...rest] = group.holdings;
-  const needs = (each: Holding): Holding => (isPinned(view(), group) ? { ...each, services: [] } : each);
+  const needs = (each: VolumeInstance): VolumeInstance =>
+    isPinned(view(), group) ? { ...each, services: [] } : each;
   return chooseTarget(view(), [needs(first), ...rest.map(needs)], clock.now());
 }
 
-function isPinned(view: StoreView, group: Group): boolean {
+function isPinned(view: StoreView, group: StandbyGroup): boolean {
   return !view.nodes().some((node) => node.id !== group.holdings[0].nodeId && fits(group, node));
 }
 
-function fits({ holdings }: Group, node: Node): boolean {
+function fits({ holdings }: StandbyGroup, node: Node): boolean {
   return holdings.every(({ services }) => services.every(({ spec }) => fitsSpec(spec.task, node)));
 }

@@ -5,24 +5,27 @@ import { CauseKind, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/obj
 import { type StandbysServer, StandbysService } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { isUnderLease } from "@creel/shared/leases";
 import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
 import { isReady, isShuttingDown, isWanted, occupiesNode } from "../../state/store/mod.ts";
-import type { Refreshing } from "../backups/standby-steps.ts";
-import { currentCopy, type Group, groupsIn, isCopyable } from "./groups.ts";
+import type { RefreshContext } from "../backups/standby-steps.ts";
+import { currentCopy, isCopyable, type StandbyGroup, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 
 const POLL_MS = 250;
 
 /** Serves requests for final copies during this leadership term. Returns the live set of node ids with a pending request. */
-export function serveLastCopies({ server, replica }: ManagerParts, context: Refreshing): ReadonlySet<string> {
+export function serveLastCopies(
+  { server, replica }: ManagerContext,
+  context: RefreshContext,
+): ReadonlySet<string> {
   const waiting = new Set<string>();
   const service: StandbysServer = {
     makeLastCopies: unaryMethod(
       () => replica.leaderAddr(),
       async (_, call) => {
         const { nodeId } = server.identityOf(call);
-        const groups = groupsIn(context.view()).filter(({ holdings }) => holdings[0].nodeId === nodeId);
+        const groups = standbyGroups(context.view()).filter(({ holdings }) => holdings[0].nodeId === nodeId);
         waiting.add(nodeId);
         await Promise.all(groups.map((group) => stopAndCopy(context, group))).finally(() =>
           waiting.delete(nodeId),
@@ -40,7 +43,7 @@ export function serveLastCopies({ server, replica }: ManagerParts, context: Refr
 }
 
 /** Has no timeout: the node enforces its own, and then shuts down without the copy. */
-async function stopAndCopy(context: Refreshing, group: Group): Promise<void> {
+async function stopAndCopy(context: RefreshContext, group: StandbyGroup): Promise<void> {
   const { view, clock, signal, propose } = context;
   const [{ nodeId }] = group.holdings;
   const volumes = group.holdings.map(({ name }) => name);

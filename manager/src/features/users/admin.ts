@@ -4,7 +4,7 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { directoryOf, USERS } from "@creel/shared/kinds/users";
-import type { ManagerParts } from "../../feature.ts";
+import type { ManagerContext } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { type NewUser, withGrants, withoutUser, withUser } from "./directory.ts";
 import { withoutImages } from "./names.ts";
@@ -19,7 +19,7 @@ export function usersAddress(addr: string): { host: string; port: number } {
 }
 
 /** Adds, changes and removes the cluster's users, on any manager. */
-export function userAdmin(parts: ManagerParts) {
+export function userAdmin(parts: ManagerContext) {
   const change = <T extends Change>(make: (view: StoreView) => T | Promise<T>): Promise<T> =>
     retryOutOfSequence(async () => {
       const view = await parts.replica.linearizableView();

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ABSENT, type Stored, write } from "@creel/shared/kind";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
-import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { OWNERSHIPS, outlivesStack, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import type { Loop } from "../../orchestration/loops/loop.ts";
@@ -38,7 +38,7 @@ export function owners(): Loop {
         ),
       ...records
         .list()
-        .filter((each) => isIdle && !present.has(each.id) && !isLasting(each.id) && isOld(each))
+        .filter((each) => isIdle && !present.has(each.id) && !outlivesStack(each.id) && isOld(each))
         .map(({ id, meta }) => OWNERSHIPS.remove(id, meta?.version)),
       ...limits
         .list()

@@ -5,7 +5,7 @@ import type { ManagerFeature } from "../../feature.ts";
 import { isDown } from "../../state/store/mod.ts";
 import { imagesOnlyOn } from "./images.ts";
 import { impactOf } from "./impact.ts";
-import { rehearseDeath } from "./rehearsal.ts";
+import { simulateNodeFailure } from "./rehearsal.ts";
 
 const MAX_QUEUED = 16;
 
@@ -29,7 +29,7 @@ export const whatIf = {
                 view,
                 node,
                 {
-                  ...(await rehearseDeath(view, rehearse(store.fork()), node, now)),
+                  ...(await simulateNodeFailure(view, rehearse(store.fork()), node, now)),
                   lostImages: await imagesOnlyOn(peers, view, node),
                 },
                 now,

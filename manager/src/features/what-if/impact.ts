@@ -10,25 +10,25 @@ import { restartConditionOf } from "@creel/shared/stack";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { standbyOf } from "../../state/locations/mod.ts";
 import { acceptsTraffic, isJob, isLive, isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { type Holding, holdingText } from "../backups/holding.ts";
-import { allHoldings } from "../backups/inventory.ts";
+import { allInstances } from "../backups/inventory.ts";
 import { continuousOf, writersOf } from "../backups/labels.ts";
+import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
 import { followedHost } from "../dns/hosts.ts";
-import { leaseOf, protectedIn } from "../failover/policy.ts";
+import { failoverGroups, leaseOf } from "../failover/policy.ts";
 import { type Blocker, bestSource } from "../failover/readiness.ts";
 import { type Claim, claimsOf } from "../sites/claims.ts";
-import { type Aftermath, NEEDS_CAPACITY } from "./rehearsal.ts";
+import { type FailureSimulation, NEEDS_CAPACITY } from "./rehearsal.ts";
 
 const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
 const MORE_MANAGERS = "run three managers: creel node promote, or creel node add --role manager";
 
 /** Compares the current cluster with its simulated state after the failure. */
-export function impactOf(view: StoreView, node: Node, after: Aftermath, now: Millis): NodeFailure {
-  const holdings = allHoldings(view).filter(
+export function impactOf(view: StoreView, node: Node, after: FailureSimulation, now: Millis): NodeFailure {
+  const holdings = allInstances(view).filter(
     (each) => each.nodeId === node.id && each.services.some((service) => !isPerNode(service)),
   );
   const leased = new Set(
-    protectedIn(view)
+    failoverGroups(view)
       .filter((group) => leaseOf(view, group))
       .flatMap((group) => group.holdings.flatMap(({ services, name }) => writersOf(services, name))),
   );
@@ -67,9 +67,9 @@ const bySeverity = (a: { Outcome: Outcome }, b: { Outcome: Outcome }): number =>
 function serviceImpact(
   view: StoreView,
   node: Node,
-  after: Aftermath,
+  after: FailureSimulation,
   service: Service,
-  data: Holding[],
+  data: VolumeInstance[],
 ): Omit<ServiceImpact, "Name"> | undefined {
   const tasks = view.recordsOfService(service.id).filter(isLive);
   if (data.length === 0 && !tasks.some(({ nodeId }) => nodeId === node.id)) return undefined;
@@ -100,9 +100,9 @@ function serviceImpact(
 
 /** Why some of the service's tasks would not be replaced, if any. */
 function replacementBlocker(
-  { view, hasMajority, failedOver, blockers, lostImages }: Aftermath,
+  { view, hasMajority, failedOver, blockers, lostImages }: FailureSimulation,
   service: Service,
-  data: Holding[],
+  data: VolumeInstance[],
 ): Blocker | undefined {
   if (!hasMajority) return { cause: "no majority of managers is left to replace it", fix: MORE_MANAGERS };
   if (isPerNode(service)) return { cause: "it runs on no other node", fix: "let it run on a second node" };
@@ -114,7 +114,7 @@ function replacementBlocker(
         : "labels creel.standby and creel.failover";
     return (
       blockers.get(stranded) ?? {
-        cause: `its data is on this node, in ${holdingText(stranded.name)}`,
+        cause: `its data is on this node, in ${formatVolumeName(stranded.name)}`,
         fix: `add the ${labels}`,
       }
     );
@@ -131,7 +131,7 @@ function replacementBlocker(
   return waiting && { cause: waiting.err || "no node can run it", fix: NEEDS_CAPACITY };
 }
 
-function dataImpact(view: StoreView, holding: Holding, now: Millis): DataImpact {
+function dataImpact(view: StoreView, holding: VolumeInstance, now: Millis): DataImpact {
   const source = bestSource(view, holding, now);
   const Fix =
     source && source.kind !== "backup"

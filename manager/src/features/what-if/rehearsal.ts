@@ -3,42 +3,42 @@
 import { type Millis, messageOf } from "@creel/shared";
 import { type Node, NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import type { Rehearsal } from "../../feature.ts";
+import type { ClusterSimulation } from "../../feature.ts";
 import { standbyOf } from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "../backups/holding.ts";
 import { chooseTarget, requireTarget } from "../backups/targets.ts";
 import { switchOver } from "../backups/volume-holds.ts";
-import { type Protected, protectedIn } from "../failover/policy.ts";
+import type { VolumeInstance } from "../backups/volume-instance.ts";
+import { type FailoverGroup, failoverGroups } from "../failover/policy.ts";
 import { type Blocker, blockerOf } from "../failover/readiness.ts";
 
 /** The cluster's state after it has reacted to the node failure. */
-export interface Aftermath {
+export interface FailureSimulation {
   view: StoreView;
   /** Whether a majority of the managers is left. Otherwise nothing reacts. */
   hasMajority: boolean;
   /** The node's data that fails over. */
-  failedOver: Set<Holding>;
+  failedOver: Set<VolumeInstance>;
   /** The instances that have the failover label but would not fail over, with the reason. */
-  blockers: Map<Holding, Blocker>;
+  blockers: Map<VolumeInstance, Blocker>;
   /** The images that no registry or other node has. */
   lostImages?: Set<string>;
 }
 
 /** Kills the node in `dryRun`, which has the state `before`. */
-export async function rehearseDeath(
+export async function simulateNodeFailure(
   before: StoreView,
-  dryRun: Rehearsal,
+  dryRun: ClusterSimulation,
   node: Node,
   now: Millis,
-): Promise<Aftermath> {
+): Promise<FailureSimulation> {
   const managers = before.nodes().filter(({ manager }) => manager);
   const hasMajority =
     2 * managers.filter((each) => each.id !== node.id && !isDown(each)).length > managers.length;
-  const result: Aftermath = { view: before, hasMajority, failedOver: new Set(), blockers: new Map() };
+  const result: FailureSimulation = { view: before, hasMajority, failedOver: new Set(), blockers: new Map() };
   if (!hasMajority) return result;
   await dryRun.loseNode(node);
-  for (const group of protectedIn(before).filter(({ nodeId }) => nodeId === node.id)) {
+  for (const group of failoverGroups(before).filter(({ nodeId }) => nodeId === node.id)) {
     const blocker = blockerOf(before, group, now) ?? (await failOver(dryRun, group, now));
     for (const holding of group.holdings)
       if (blocker) result.blockers.set(holding, blocker);
@@ -48,8 +48,8 @@ export async function rehearseDeath(
 }
 
 async function failOver(
-  dryRun: Rehearsal,
-  { holdings, nodeId: fromNodeId, volumes: names }: Protected,
+  dryRun: ClusterSimulation,
+  { holdings, nodeId: fromNodeId, volumes: names }: FailoverGroup,
   now: Millis,
 ): Promise<Blocker | undefined> {
   let toNodeId = standbyOf(dryRun.view, holdings[0])?.nodeId ?? "";

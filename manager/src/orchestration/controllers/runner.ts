@@ -1,6 +1,6 @@
 import { Backoff, isCreelError, type Millis, type Timer } from "@creel/shared";
 import type { ChangeSet } from "../../state/store/mod.ts";
-import type { Failures } from "../loops/isolation.ts";
+import type { FailureTracker } from "../loops/isolation.ts";
 import type { ControllerContext, NamedController } from "./controller.ts";
 
 const MIN_RETRY_MS = 200;
@@ -12,12 +12,12 @@ const MAX_RETRY_MS = 30_000;
 export class ControllerRunner {
   readonly #named: NamedController;
   readonly #context: ControllerContext;
-  readonly #failures: Failures;
+  readonly #failures: FailureTracker;
   #timer: Timer | undefined;
   #state: "idle" | "running" | "asked again" | "backing off" = "idle";
   readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
 
-  constructor(named: NamedController, context: Omit<ControllerContext, "wake">, failures: Failures) {
+  constructor(named: NamedController, context: Omit<ControllerContext, "wake">, failures: FailureTracker) {
     this.#named = named;
     const logger = context.logger.child({ controller: named.name });
     this.#context = { ...context, logger, wake: () => this.#wake() };

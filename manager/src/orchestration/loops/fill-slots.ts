@@ -37,7 +37,7 @@ export function maxWaitingTasks({ spec }: Service): number {
 }
 
 /** How many more tasks may be created now, given the service's existing `tasks`. */
-export function roomForTasks(service: Service, tasks: TaskRecord[]): number {
+export function remainingTaskQuota(service: Service, tasks: TaskRecord[]): number {
   let remaining = maxWaitingTasks(service);
   for (const task of tasks) if (task.state < TaskState.TASK_STATE_RUNNING && isWanted(task)) remaining--;
   return Math.max(0, remaining);

@@ -11,7 +11,7 @@ const MAX_RETRY_MS = 10_000;
 const MAX_ERROR = 500;
 
 /** The loops and controllers that are currently failing, within one leadership term. */
-export class Failures {
+export class FailureTracker {
   readonly #byName = new Map<string, LoopFailure>();
   readonly #log: Logger;
   readonly #onChange: () => void;
@@ -42,7 +42,7 @@ export class Failures {
  * Wraps the loops so that each fails independently. A loop that throws is skipped, then retried after a backoff with empty
  * caches on the full state. An extra final loop stores the failures in the cluster object, so that every manager can show them.
  */
-export function isolateLoops(create: () => NamedLoop[], failures: Failures): NamedLoop[] {
+export function isolateLoops(create: () => NamedLoop[], failures: FailureTracker): NamedLoop[] {
   const isolate = ({ name, run: first }: NamedLoop, position: number): NamedLoop => {
     let loop: Loop | undefined = first;
     let retryAt: Millis = 0;

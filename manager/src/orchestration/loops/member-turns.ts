@@ -26,7 +26,7 @@ export const SETTLE_MS = 3_000;
 const REASONS = ["move", "drain", "update"] as const;
 
 /** A healthy member that is queued to stop. */
-export interface Turn {
+export interface PendingMemberStop {
   task: TaskRecord;
   reason: (typeof REASONS)[number];
 }
@@ -37,7 +37,7 @@ export interface Roster {
   /** The slots without a healthy task. */
   missing: number[];
   /** Pending stops, in execution order. */
-  turns: Turn[];
+  turns: PendingMemberStop[];
   /** When the last member to start will have settled. */
   settledAt: Millis;
 }
@@ -62,7 +62,7 @@ function readRoster(view: StoreView, service: Service): Roster {
   for (const { slot } of healthy) slots.delete(slot);
 
   const addressed = new Set(hasMemberCheck(service) ? addressedTasks(view, service) : []);
-  const order = (a: Turn, b: Turn) =>
+  const order = (a: PendingMemberStop, b: PendingMemberStop) =>
     REASONS.indexOf(a.reason) - REASONS.indexOf(b.reason) ||
     drainOrder(view, a.task, b.task) ||
     Number(addressed.has(a.task)) - Number(addressed.has(b.task)) ||
@@ -90,7 +90,11 @@ function drainOrder(view: StoreView, a: TaskRecord, b: TaskRecord): number {
   return (first?.meta?.updatedAt ?? 0) - (second?.meta?.updatedAt ?? 0) || compareIds(a.nodeId, b.nodeId);
 }
 
-function reasonToStop(view: StoreView, service: Service, task: TaskRecord): Turn["reason"] | undefined {
+function reasonToStop(
+  view: StoreView,
+  service: Service,
+  task: TaskRecord,
+): PendingMemberStop["reason"] | undefined {
   const isMoved = (volume: string) => {
     const { kind, phase, fromNodeId } = replacementOf(view, volume) ?? {};
     return kind === "move" && phase === Phase.PHASE_STOPPING && fromNodeId === task.nodeId;
@@ -135,7 +139,7 @@ export function missingText(service: Service, slots: number[]): string {
 }
 
 /** A pending stop, with an explanation of its wait. */
-export interface ExplainedWait extends Turn {
+export interface ExplainedWait extends PendingMemberStop {
   wait: MemberWait;
   /** "the update of db-1 waits while db-2 is missing" */
   text: string;

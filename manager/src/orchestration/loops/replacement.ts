@@ -2,7 +2,7 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isLive, isWanted, type StoreView } from "../../state/store/mod.ts";
-import { endedByItself } from "./restart-policy.ts";
+import { exitedOnItsOwn } from "./restart-policy.ts";
 
 const START_SECONDS = 10;
 const MIN_HOLD_SECONDS = 30;
@@ -40,7 +40,7 @@ export function heldUntil(view: StoreView, service: Service): Millis | undefined
     0,
   );
   const isPlanned = served.some(
-    (task) => task.stoppedBy?.at === at && PLANNED_CAUSES.has(task.stoppedBy.kind) && !endedByItself(task),
+    (task) => task.stoppedBy?.at === at && PLANNED_CAUSES.has(task.stoppedBy.kind) && !exitedOnItsOwn(task),
   );
   return isPlanned ? at + hold : undefined;
 }

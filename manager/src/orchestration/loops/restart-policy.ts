@@ -42,7 +42,7 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
     (t) =>
       t.specVersion === ended.specVersion &&
       t.group.jobIteration === ended.group.jobIteration &&
-      endedByItself(t) &&
+      exitedOnItsOwn(t) &&
       t.updatedAt >= since,
   );
   return Math.max(exits.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
@@ -67,7 +67,7 @@ export function wasStopped(task: TaskRecord): boolean {
 }
 
 /** Whether the task ended without being stopped. */
-export function endedByItself(task: TaskRecord): boolean {
+export function exitedOnItsOwn(task: TaskRecord): boolean {
   return hasFailed(task) || task.state === TaskState.TASK_STATE_COMPLETE;
 }
 
@@ -76,7 +76,7 @@ export function endedByItself(task: TaskRecord): boolean {
  * version.
  */
 export function isRecycled({ spec }: Service, task: TaskRecord): boolean {
-  if (!endedByItself(task) || endedWithin(task, MIN_WORKER_LIFE) || restartConditionOf(spec) !== "any")
+  if (!exitedOnItsOwn(task) || endedWithin(task, MIN_WORKER_LIFE) || restartConditionOf(spec) !== "any")
     return false;
   const { role } = policyOf(spec);
   if (role.kind === "server" && !role.isGuess) return false;
@@ -92,7 +92,7 @@ export function isRecycled({ spec }: Service, task: TaskRecord): boolean {
  * failures at startup. It does not depend on the length of the task history.
  */
 export function backoffAfter(service: Service, ended: TaskRecord): number {
-  if (ended.specVersion !== service.specVersion || !endedByItself(ended)) return 0;
+  if (ended.specVersion !== service.specVersion || !exitedOnItsOwn(ended)) return 0;
   if (!failedAtStartup(ended)) return 1;
   const before = ended.madeBy?.kind === CauseKind.CAUSE_RESTART ? ended.madeBy.backoff : 0;
   return Math.max(before, 1) + 1;

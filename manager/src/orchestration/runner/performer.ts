@@ -20,7 +20,7 @@ interface Run {
 }
 
 /** Runs I/O steps concurrently. Retries each while it is due, and aborts it once it is not, as after a cancellation. */
-export class Performer {
+export class StepExecutor {
   readonly #findDueSteps: (context: ControllerContext) => DueStep[];
   readonly #runs = new Map<string, Run>();
 

@@ -43,7 +43,10 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
     };
   }
   const lowerKey = key.toLowerCase();
-  if (!KEYS.includes(lowerKey) && !PREFIXES.some((p) => lowerKey.startsWith(p) && lowerKey.length > p.length)) {
+  if (
+    !KEYS.includes(lowerKey) &&
+    !PREFIXES.some((p) => lowerKey.startsWith(p) && lowerKey.length > p.length)
+  ) {
     return { message: `key '${key}' is unknown`, position: 0, hint: keysHint() };
   }
   if (lowerKey === "node.ip" && parseIp(value) === undefined && !parseCidr(value)) {

@@ -21,7 +21,7 @@ import {
   pathUser,
   usersOfPath,
 } from "../../state/locations/directories.ts";
-import { isHolding, operationsIn, replacementText } from "../../state/locations/mod.ts";
+import { locksVolumes, operationsIn, replacementText } from "../../state/locations/mod.ts";
 import {
   acceptsTasks,
   hasLeft,
@@ -51,7 +51,7 @@ export class DirectoryPlacement {
     if (!task.spec.container?.mounts.some(hostPathOf)) return others;
     const hold = operationsIn(view).find(
       (each) =>
-        isHolding(each) && each.volumes.some(({ name }) => isFolder(name) && mountsFolder(task, name)),
+        locksVolumes(each) && each.volumes.some(({ name }) => isFolder(name) && mountsFolder(task, name)),
     );
     if (hold) return { ids: new Set(), text: replacementText(view, hold) };
     const recorded = commonNodes([others, this.recordedByStack(service, task)]);

@@ -36,7 +36,10 @@ export function placesForNewMember(
   const withUnsettledCopy = copies
     .filter((copy) => !copy.settled && isFree(copy))
     .flatMap(({ nodeId }) => view.node(nodeId) ?? []);
-  return { data: [...unowned, ...unrecorded.map(newCopy)].filter(isFree), nodes: [...nodes, ...withUnsettledCopy] };
+  return {
+    data: [...unowned, ...unrecorded.map(newCopy)].filter(isFree),
+    nodes: [...nodes, ...withUnsettledCopy],
+  };
 }
 
 const isOtherMember = (other: TaskRecord, task: TaskRecord): boolean =>

@@ -3,7 +3,7 @@ import { isLive, occupiesNode, type StoreView, type TaskRecord } from "../../sta
 import type { DataNodes } from "./requirements.ts";
 
 /** Narrows the nodes of a task to those with a task of each service whose namespaces it shares. */
-export function besideNeighbours(
+export function restrictToNamespaceOwners(
   view: StoreView,
   task: TaskRecord,
   nodes: DataNodes | undefined,

@@ -7,7 +7,7 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
-import { dataVolumes, isHolding } from "../../state/locations/mod.ts";
+import { dataVolumes, locksVolumes } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -22,7 +22,7 @@ import {
 } from "../../state/store/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
-import { besideNeighbours } from "./neighbours.ts";
+import { restrictToNamespaceOwners } from "./neighbours.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
 import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
@@ -83,7 +83,7 @@ function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
   if (changesOf(STACK_RECORDS, changed).length > 0) return true;
   if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
-  const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
+  const holds = (operation: Operation | undefined) => operation !== undefined && locksVolumes(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // volumes may have been relabelled as caches, which lifts their placement restriction
   for (const { before, after } of changed.services.values())
@@ -123,7 +123,7 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
     return assignEach(tasks, limit, (task) =>
       assignToPresetNode(
         round.usage,
-        { ...requirements, data: besideNeighbours(round.view, task, round.volumes.nodesFor(task)) },
+        { ...requirements, data: restrictToNamespaceOwners(round.view, task, round.volumes.nodesFor(task)) },
         task,
       ),
     );
@@ -234,7 +234,7 @@ function assignToVolumes(
 ): AssignmentBatch {
   const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
   const batch = assignEach(tasks, limit, (task) => {
-    const needs = { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) };
+    const needs = { ...requirements, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
     const migrated = assignToPresetNode(usage, needs, {
       id: task.id,
       nodeId: originalDockerNode(view, task) ?? "",

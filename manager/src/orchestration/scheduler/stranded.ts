@@ -8,7 +8,9 @@ import { requirementsOf } from "./requirements.ts";
 import { VolumePlacement } from "./volumes.ts";
 
 /** Excludes the resource and port filters, whose results may differ by the time the service wakes. */
-const PERSISTENT_FILTERS = filters.filter(({ name, stable }) => stable || name === "volume" || name === "disk");
+const PERSISTENT_FILTERS = filters.filter(
+  ({ name, stable }) => stable || name === "volume" || name === "disk",
+);
 
 /** A sleeping service that no node could run. */
 export interface Stranded {
@@ -31,7 +33,8 @@ export function strandedSleepers(view: StoreView): Map<string, Stranded> {
     for (const service of view.services().filter((each) => isAsleep(view, each))) {
       const task = nextTask(service);
       const requirements = { ...requirementsOf(view, task.group), data: volumes.nodesFor(task) };
-      if (infos.some((info) => PERSISTENT_FILTERS.every((filter) => filter.passes(requirements, info)))) continue;
+      if (infos.some((info) => PERSISTENT_FILTERS.every((filter) => filter.passes(requirements, info))))
+        continue;
       const nodeIds = [...(requirements.data?.ids ?? [])];
       stranded.set(service.id, { service, reason: noSuitableNode(requirements, infos), nodeIds });
     }

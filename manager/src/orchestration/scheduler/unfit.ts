@@ -29,7 +29,8 @@ export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   const needed = platformsOf(task);
   // a node that has not connected yet may turn out to fit
   const present = matching.flatMap(({ description }) => description?.platform ?? []);
-  if (present.length < matching.length || present.some((each) => fitsPlatform(needed, each))) return undefined;
+  if (present.length < matching.length || present.some((each) => fitsPlatform(needed, each)))
+    return undefined;
   const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(present)}`;
   return { isFault: true, text };
 }

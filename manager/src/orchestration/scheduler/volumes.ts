@@ -10,9 +10,9 @@ import {
   createdOn,
   dataVolumes,
   failsOver,
-  isHolding,
   isOnEachNode,
   Locations,
+  locksVolumes,
   newCopy,
   nodePathsOf,
   replacedCopies,
@@ -100,7 +100,7 @@ export class VolumePlacement {
    */
   #blockingOperation(name: string, service: Service, task: TaskRecord): Operation | undefined {
     const operation = replacementOf(this.#view, name);
-    if (!operation || !isHolding(operation)) return undefined;
+    if (!operation || !locksVolumes(operation)) return undefined;
     if (!task.spec.members) return operation;
     const copies = this.#copiesOf(name);
     const isOwn = (copy: VolumeCopy) => ownerOf(copy, service) === task.slot;
@@ -186,7 +186,10 @@ export class VolumePlacement {
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
-    const candidates = [...copies, ...(isFurtherReplica ? named : nodesWithOldestVolume(named, name, task)).map(newCopy)];
+    const candidates = [
+      ...copies,
+      ...(isFurtherReplica ? named : nodesWithOldestVolume(named, name, task)).map(newCopy),
+    ];
     return candidates.length === 0 ? undefined : toDataNodes(view, name, candidates);
   }
 
@@ -251,7 +254,10 @@ export class VolumePlacement {
       ...Locations.of(this.#view).servicesOf(source),
     ];
     for (const each of byName.values())
-      for (const other of [...policyOf(each.spec).data.volumes.flatMap(sharing), ...this.#namespacePeers(each)])
+      for (const other of [
+        ...policyOf(each.spec).data.volumes.flatMap(sharing),
+        ...this.#namespacePeers(each),
+      ])
         if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
     const found = [...byName.values()];
     this.#colocated.set(service.id, found);

@@ -7,11 +7,11 @@ export {
   hasSleepers,
   isAsleep,
   isAwake,
+  isStablyAsleep,
   isWokenByJob,
   sleepChanges,
   sleepOf,
   sleepsEndedBy,
-  sleepsSoundly,
   wantedReplicas,
 } from "./sleep-state.ts";
 export {

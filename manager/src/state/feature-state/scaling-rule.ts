@@ -10,7 +10,7 @@ import {
   type Service,
   type ServiceSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, goesOnText, policyOf, withinRule } from "@creel/shared/policy";
+import { clampToRule, manualScaleWarning, minAwakeReplicas, policyOf } from "@creel/shared/policy";
 
 /** The length of a service's scaling history. */
 const KEPT_CHANGES = 10;
@@ -35,12 +35,12 @@ export function withReplicas(spec: ServiceSpec, replicas: number): ServiceSpec {
 export function withKeptReplicas(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
   const rule = policyOf(spec).scaling;
   return rule && replicasIn(spec) > 0
-    ? withReplicas(spec, withinRule(rule, replicasIn(current ?? spec)))
+    ? withReplicas(spec, clampToRule(rule, replicasIn(current ?? spec)))
     : spec;
 }
 
 /** Applies the scaling rule to an update's replica count. Rejects an explicitly set count outside the rule's range. */
-export function withRuledReplicas(
+export function applyScalingRule(
   spec: ServiceSpec,
   current: ServiceSpec,
   intent: UpdateService["replicas"],
@@ -53,7 +53,7 @@ export function withRuledReplicas(
   const [{ name }, requested] = [spec, replicasIn(spec)];
   const range = `between ${rule.min} and ${rule.max}`;
   if (requested === 0) {
-    const text = `${name} is stopped, because it was scaled to 0: neither load nor a request starts it until you run creel service scale ${name}=${floorOf(rule)}`;
+    const text = `${name} is stopped, because it was scaled to 0: neither load nor a request starts it until you run creel service scale ${name}=${minAwakeReplicas(rule)}`;
     return { spec, warnings: [text] };
   }
   if (intent === "declared") {
@@ -63,11 +63,11 @@ export function withRuledReplicas(
     const text = `${name} has ${plural(replicasIn(kept), "replica")}, not ${requested}: its scaling rule decides, ${range}`;
     return { spec: kept, warnings: isOverruled ? [text] : [] };
   }
-  if (requested !== withinRule(rule, requested))
+  if (requested !== clampToRule(rule, requested))
     throw invalid(
       `${name} cannot have ${plural(requested, "replica")}, as its rule keeps it ${range}: change the rule with creel service scale ${name} ${requested > rule.max ? "--max" : "--min"} ${requested}, or remove it with --no-rule`,
     );
-  return { spec, warnings: [goesOnText(name, requested, rule)] };
+  return { spec, warnings: [manualScaleWarning(name, requested, rule)] };
 }
 
 /** Why the number of replicas changes. */

@@ -6,13 +6,13 @@ import type { ProxyBackends } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
-import { hasChangedIn, SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { hasChangedDuringSleep, isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { type ChangeSet, changesOf, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
 import { isPreview } from "./preview-state.ts";
 
-export { sleepsSoundly };
+export { isStablyAsleep };
 
 /** Whether the service neither sleeps, nor is falling asleep or waking. */
 export function isAwake(view: StoreView, { id }: Pick<Service, "id">): boolean {
@@ -46,7 +46,7 @@ export function sleepOf(
 /** The reason for a wake-up that failed after `since`. A failed wake-up leaves no tasks that would show it. */
 export function failedWake(view: StoreView, service: Service, since: Millis): string | undefined {
   const sleep = view.of(SLEEPS).get(service.id);
-  if (!sleep?.failure || sleep.since < since || hasChangedIn(sleep, service)) return undefined;
+  if (!sleep?.failure || sleep.since < since || hasChangedDuringSleep(sleep, service)) return undefined;
   return sleep.phase === "failed" || sleep.phase === "asleep" ? sleep.failure.text : undefined;
 }
 
@@ -80,7 +80,7 @@ export function wantedReplicas(view: StoreView, service: Service): number {
  */
 export function expectedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
-  return mode?.$case === "replicated" && !sleepsSoundly(view, service) ? mode.value.replicas : 0;
+  return mode?.$case === "replicated" && !isStablyAsleep(view, service) ? mode.value.replicas : 0;
 }
 
 /** The sleeps that a deployment ends: those of changed services, of their dependencies, and of services that failed to wake. */

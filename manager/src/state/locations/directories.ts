@@ -66,7 +66,7 @@ export function pathUser(service: Service, task: TaskRecord): string {
 }
 
 /** The actions that reassign a host directory's users after its data has moved to another node. */
-export function retieNodePath(view: StoreView, nodePath: string, from: string, to: string): Action[] {
+export function reassignNodePath(view: StoreView, nodePath: string, from: string, to: string): Action[] {
   const moved = (id: string) => (id === from ? to : id);
   const isAffected = (path: StackPath) =>
     from !== to &&

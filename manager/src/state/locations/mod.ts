@@ -5,11 +5,11 @@ export { isFenced, leasesOn } from "./leases.ts";
 export { Locations } from "./locations.ts";
 export { dataVolumes, isOnEachNode, userName } from "./names.ts";
 export {
-  concerns,
-  ended,
+  asFinishedOperation,
+  involvesVolume,
   isActive,
-  isHolding,
   leavesOriginals,
+  locksVolumes,
   notStartedText,
   operationsIn,
   replacedCopies,

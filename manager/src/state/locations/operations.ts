@@ -16,7 +16,7 @@ export function replacesData({ kind }: Operation): boolean {
 }
 
 /** Whether the operation works on the volume. */
-export function concerns({ volumes }: Operation, name: string): boolean {
+export function involvesVolume({ volumes }: Operation, name: string): boolean {
   return volumes.some((volume) => volume.name === name);
 }
 
@@ -33,7 +33,7 @@ export function replacementOf(view: StoreView, name: string): Operation | undefi
   return view
     .of(OPERATIONS)
     .list()
-    .find((operation) => isActive(operation) && replacesData(operation) && concerns(operation, name));
+    .find((operation) => isActive(operation) && replacesData(operation) && involvesVolume(operation, name));
 }
 
 /** Whether a restore has left the original volumes on another node, with the writes since their backup. */
@@ -42,7 +42,7 @@ export function leavesOriginals({ kind, fromNodeId, toNodeId }: Operation): bool
 }
 
 /** Whether no task may use the operation's volumes now. */
-export function isHolding({ phase }: Operation): boolean {
+export function locksVolumes({ phase }: Operation): boolean {
   return phase >= Phase.PHASE_STOPPING && phase <= Phase.PHASE_SWITCHING;
 }
 
@@ -70,7 +70,12 @@ export function notStartedText(view: StoreView, operation: Operation, problem: s
 }
 
 /** Returns the operation in its final phase. After a failure, the target node must clean up its scratch volume. */
-export function ended(operation: Operation, succeeded: boolean, message: string, now: number): Operation {
+export function asFinishedOperation(
+  operation: Operation,
+  succeeded: boolean,
+  message: string,
+  now: number,
+): Operation {
   const hasScratch = !succeeded && operation.phase > Phase.PHASE_WAITING && operation.toNodeId !== "";
   return {
     ...operation,

@@ -18,7 +18,7 @@ export { changesOf } from "./kinds.ts";
 export { hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,
-  canAskTasks,
+  canProbeTasks,
   hasFailedDisk,
   hasLeft,
   isAwaited,
@@ -42,12 +42,12 @@ export {
   stackOf,
 } from "./service-state.ts";
 export {
+  findPortFailures,
   fixedPorts,
   hasListened,
   mayServePort,
-  type PortFault,
+  type PortFailure,
   type PortRegression,
-  portFaults,
   portRegressions,
   preferListening,
   secondsToOpen,

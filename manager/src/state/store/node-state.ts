@@ -69,6 +69,6 @@ export function hasLeft(node: Node): boolean {
 }
 
 /** Whether the node can send Creel's probe requests to its tasks. */
-export function canAskTasks(node: Node | undefined): boolean {
+export function canProbeTasks(node: Node | undefined): boolean {
   return Boolean(node?.description?.proxyKey);
 }

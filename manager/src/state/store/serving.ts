@@ -8,7 +8,7 @@ import type { TaskRecord } from "./task-row.ts";
 const FIRST_EPHEMERAL_PORT = 32_768;
 
 /** A port that a task should serve, and does not. */
-export interface PortFault {
+export interface PortFailure {
   task: TaskRecord;
   port: number;
   /** Nothing suggests a wrong port or address, so the program may only be slow to start. */
@@ -16,7 +16,7 @@ export interface PortFault {
 }
 
 /** A port that the previous version served. */
-export interface PortRegression extends PortFault {
+export interface PortRegression extends PortFailure {
   /** Its number in that version. */
   oldPort: number;
 }
@@ -75,7 +75,7 @@ export function targetChanges(
  * The port failures of these running tasks, at most one per task. A port that no replica has ever opened is ignored if another
  * port is in use, since many services publish more ports than they need.
  */
-export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
+export function findPortFailures(service: Service, tasks: TaskRecord[]): PortFailure[] {
   if (isDeclaredWorker(service)) return [];
   const observed = tasks.filter(({ listeners }) => listeners);
   // versions may differ in their ports on purpose
@@ -86,7 +86,7 @@ export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
     const mayUseUdp = policyOf(spec).ports.some(({ protocol }) => !isTcp(protocol));
     const expected = inUse.length > 0 || mayUseUdp ? inUse : targets;
     const usual = new Set(replicas.flatMap(fixedPorts));
-    return replicas.flatMap((task): PortFault[] => {
+    return replicas.flatMap((task): PortFailure[] => {
       const port =
         targets.length > 0 ? expected.find((each) => !serves(task, each)) : abandonedPort(task, usual);
       if (port === undefined) return [];
@@ -98,7 +98,7 @@ export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
 /** Selects the tasks that should get new connections. Returns all of them if none is observably healthier than the others. */
 export function preferListening(service: Service, tasks: TaskRecord[]): TaskRecord[] {
   if (tasks.length < 2 || isDeclaredWorker(service)) return tasks;
-  const failures = portFaults(service, tasks);
+  const failures = findPortFailures(service, tasks);
   const excluded = new Set(failures.map(({ task }) => task));
   const healthy = tasks.filter((task) => !excluded.has(task));
   // a balancer has one list of backends for all ports
@@ -156,7 +156,7 @@ function portsBefore(task: TaskRecord, port: number, targets: number[]): number[
  * `usual` holds the ports of working replicas. A task with only those open may still be starting: a metrics port often opens
  * early.
  */
-function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFault {
+function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFailure {
   const mayBeStarting =
     portCondition(task, port) === "closed" && fixedPorts(task).every((each) => usual.has(each));
   return { task, port, mayBeStarting };

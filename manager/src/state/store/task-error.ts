@@ -47,7 +47,9 @@ function legacyCode({ state, message, err }: TaskRecord): TaskErrorCode {
   if (state === TaskState.TASK_STATE_RUNNING) return "unhealthy";
   if (message === "starting") return "not-started";
   const cause = err.replace(LEGACY_EXIT, "");
-  return LEGACY_PREFIXES.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited");
+  return (
+    LEGACY_PREFIXES.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited")
+  );
 }
 
 /**

@@ -12,7 +12,7 @@ import {
   nftablesNodeRules,
   ufwNodeRules,
 } from "./node-rules.ts";
-import type { Access, Visit } from "./rules.ts";
+import type { Access, SimulatedPacket } from "./rules.ts";
 
 export { PING_ADVICE, ufwNodeRules } from "./node-rules.ts";
 
@@ -32,7 +32,7 @@ export interface FirewallReport {
 
 interface Firewall {
   name: NonNullable<FirewallReport["firewall"]>;
-  access(packet: Visit): Access;
+  access(packet: SimulatedPacket): Access;
   command(ports: number[]): string;
   nodeRules(traffic: NodeTraffic): string;
 }
@@ -116,7 +116,7 @@ async function iptablesFirewalls(run: Run): Promise<Firewall[]> {
   const hasLegacy = (await run("cat", LEGACY_TABLES)).includes("filter");
   const read = async (program: string): Promise<Firewall> => {
     const listing = await run(program, "-w", "-S");
-    const access = (packet: Visit): Access => iptablesAccess(listing, packet);
+    const access = (packet: SimulatedPacket): Access => iptablesAccess(listing, packet);
     // A disabled ufw leaves empty chains behind.
     if (listing.includes("-j ufw-user-input"))
       return { name: "ufw", access, command: (ports) => `ufw allow ${ports}/tcp`, nodeRules: ufwNodeRules };
@@ -124,7 +124,12 @@ async function iptablesFirewalls(run: Run): Promise<Firewall[]> {
     const commandName = hasLegacy ? program : "iptables";
     const command = (ports: number[]): string =>
       `${commandName} -I INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT`;
-    return { name: "iptables", access, command, nodeRules: (traffic) => iptablesNodeRules(commandName, traffic) };
+    return {
+      name: "iptables",
+      access,
+      command,
+      nodeRules: (traffic) => iptablesNodeRules(commandName, traffic),
+    };
   };
   return await Promise.all(["iptables-nft", ...(hasLegacy ? ["iptables-legacy"] : [])].map(read));
 }
@@ -137,7 +142,7 @@ async function nftablesFirewalls(run: Run): Promise<Firewall[]> {
     chains.map(async (chain): Promise<Firewall> => {
       const { family, table, name } = chain;
       const listing = await run("nft", "-j", "--terse", "list", "table", family, table);
-      const access = (packet: Visit): Access => nftablesAccess(listing, chain, packet);
+      const access = (packet: SimulatedPacket): Access => nftablesAccess(listing, chain, packet);
       if (table === "firewalld") return firewalld(access);
       const command = (ports: number[]): string =>
         `nft 'insert rule ${family} ${table} ${name} tcp dport { ${ports} } accept'`;

@@ -1,12 +1,12 @@
 import {
   type Access,
-  accessBy,
   certain,
+  evaluateChain,
   interfaceMatch,
   type Match,
   negated,
   type Rule,
-  type Visit,
+  type SimulatedPacket,
 } from "./rules.ts";
 
 /** Terminating targets. With others, such as LOG, the packet continues to the next rule. */
@@ -19,7 +19,7 @@ const TARGETS: Record<string, Rule["action"]> = {
 };
 
 /** Evaluates the INPUT chain for a packet, from the output of `iptables -S`. */
-export function iptablesAccess(listing: string, packet: Visit): Access {
+export function iptablesAccess(listing: string, packet: SimulatedPacket): Access {
   const chains = new Map<string, Rule[]>();
   for (const line of listing.split("\n")) {
     const [command, chain = "", ...words] = line.match(/"(?:\\.|[^"\\])*"|\S+/g) ?? [];
@@ -28,10 +28,10 @@ export function iptablesAccess(listing: string, packet: Visit): Access {
     if (!chains.has(chain)) chains.set(chain, []);
     chains.get(chain)?.push(rule);
   }
-  return accessBy(chains, "INPUT", /^-P INPUT DROP/m.test(listing) ? "drop" : "accept");
+  return evaluateChain(chains, "INPUT", /^-P INPUT DROP/m.test(listing) ? "drop" : "accept");
 }
 
-function parseRule(words: string[], packet: Visit): Rule | undefined {
+function parseRule(words: string[], packet: SimulatedPacket): Rule | undefined {
   const matches: Match[] = [];
   for (const [i, option] of words.entries()) {
     const value = words[i + 1] ?? "";
@@ -45,7 +45,7 @@ function parseRule(words: string[], packet: Visit): Rule | undefined {
   return undefined;
 }
 
-function matchOf(option: string, value: string, packet: Visit): Match {
+function matchOf(option: string, value: string, packet: SimulatedPacket): Match {
   const values = value.split(",");
   switch (option) {
     case "-m":

@@ -1,13 +1,13 @@
 // Reads the JSON of `nft -j`, as described in libnftables-json(5).
 import {
   type Access,
-  accessBy,
   certain,
+  evaluateChain,
   interfaceMatch,
   type Match,
   negated,
   type Rule,
-  type Visit,
+  type SimulatedPacket,
 } from "./rules.ts";
 
 /** A chain in a listing. */
@@ -68,7 +68,7 @@ export function chainsAt(wanted: "input" | "forward", listing: string): NftChain
 }
 
 /** Evaluates a base chain for a packet, from the output of `nft -j list table`. */
-export function nftablesAccess(listing: string, base: NftChain, packet: Visit): Access {
+export function nftablesAccess(listing: string, base: NftChain, packet: SimulatedPacket): Access {
   const items = itemsOf(listing);
   if (items.length === 0 || items.some(({ table }) => table?.flags?.includes("dormant"))) return "open";
   const byChain = Map.groupBy(
@@ -78,11 +78,11 @@ export function nftablesAccess(listing: string, base: NftChain, packet: Visit): 
   const chains = new Map(
     [...byChain].map(([name, rules]) => [name, rules.flatMap(({ expr }) => parseRule(expr, packet))]),
   );
-  return accessBy(chains, base.name, base.policy ?? "accept");
+  return evaluateChain(chains, base.name, base.policy ?? "accept");
 }
 
 /** A verdict map becomes a rule for each of its entries. */
-function parseRule(statements: Statement[], packet: Visit, before: Match[] = []): Rule[] {
+function parseRule(statements: Statement[], packet: SimulatedPacket, before: Match[] = []): Rule[] {
   const matches = [...before];
   for (const statement of statements) {
     const { match, vmap, jump, goto } = statement;
@@ -104,7 +104,7 @@ function parseRule(statements: Statement[], packet: Visit, before: Match[] = [])
   return [];
 }
 
-function matchOf({ meta, ct, payload }: Field, right: Value, packet: Visit): Match {
+function matchOf({ meta, ct, payload }: Field, right: Value, packet: SimulatedPacket): Match {
   const field = meta?.key ?? (ct ? `ct ${ct.key}` : `${payload?.protocol} ${payload?.field}`);
   if (/^(udp|sctp|icmp|icmpv6|igmp|ip6) /.test(field)) return "no";
   if (packet.isForwarded && field !== "ct state") return "maybe";
@@ -132,7 +132,7 @@ function matchOf({ meta, ct, payload }: Field, right: Value, packet: Visit): Mat
   }
 }
 
-function portMatch(values: Value[], { port }: Visit): Match {
+function portMatch(values: Value[], { port }: SimulatedPacket): Match {
   const ranges = values.map((value) => {
     if (typeof value === "number") return [value, value] as const;
     return typeof value === "object" && "range" in value ? value.range : undefined;

@@ -1,7 +1,7 @@
 // Simulates a connection's first packet against firewall rules. If the result is uncertain, the port counts as open.
 
 /** The first packet of an IPv4 TCP connection from an unknown client. */
-export interface Visit {
+export interface SimulatedPacket {
   port: number;
   /** The packet is being forwarded to an arbitrary published container port. */
   isForwarded?: boolean;
@@ -28,7 +28,7 @@ export type Access = "open" | "restricted" | "closed";
 type Outcome = "accept" | "accept-port" | "restricted" | "drop" | "return";
 
 /** Collects every possible outcome of a base chain with this default policy, and returns the most permissive one. */
-export function accessBy(chains: Map<string, Rule[]>, base: string, policy: "accept" | "drop"): Access {
+export function evaluateChain(chains: Map<string, Rule[]>, base: string, policy: "accept" | "drop"): Access {
   const memo = new Map<string, Set<Outcome>>();
 
   function outcomesOf({ action }: Rule, namesPort: boolean): Outcome[] {
@@ -70,7 +70,7 @@ export function negated(match: Match): Match {
 }
 
 /** A condition on the incoming interface. Names may end with a wildcard. */
-export function interfaceMatch(names: string[], { uplink, interfaces }: Visit): Match {
+export function interfaceMatch(names: string[], { uplink, interfaces }: SimulatedPacket): Match {
   if (names.every((name) => name === "lo")) return "no";
   if (uplink === undefined) return "maybe";
   const isNamed = (link: string): boolean =>

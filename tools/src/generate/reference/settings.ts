@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { BUS_OPTIONS } from "../../../../bus/src/options.ts";
 import { command, type DaemonConfig, RELOADABLE, readConfig } from "../../../../daemon/src/config.ts";
 import { KEYS } from "../../../../daemon/src/config-file.ts";
-import { REFUSED, WITHOUT_EFFECT } from "../../../../daemon/src/dockerd-keys.ts";
+import { IGNORED_DOCKERD_KEYS, UNSUPPORTED_DOCKERD_KEYS } from "../../../../daemon/src/dockerd-keys.ts";
 import type { EngineOptions } from "../../../../daemon/src/engine-supervisor.ts";
 import { code, meanings, page, plain, table } from "./markdown.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "./variables.ts";
@@ -106,12 +106,12 @@ the *engine*. Containers keep running in all three cases. The settings of the wh
       "creeld also reads dockerd's file. It accepts these keys, and logs why they have no effect:",
       table(
         ["key", "why"],
-        Object.entries(WITHOUT_EFFECT).map(([key, why]) => [code(key), plain(why)]),
+        Object.entries(IGNORED_DOCKERD_KEYS).map(([key, why]) => [code(key), plain(why)]),
       ),
       "It rejects these keys unless they have a supported value, because containers would behave differently:",
       table(
         ["key", "supported values", "what to do instead"],
-        Object.entries(REFUSED).map(([key, { fits, instead }]) => [
+        Object.entries(UNSUPPORTED_DOCKERD_KEYS).map(([key, { fits, instead }]) => [
           code(key),
           fits.map((value) => code(JSON.stringify(value))).join(", "),
           plain(instead),

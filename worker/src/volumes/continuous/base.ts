@@ -12,23 +12,23 @@ import { join, posix } from "node:path";
 import type { LogChain } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { failure, type StepContext, watched } from "../environment.ts";
+import type { ConsistencyGroupWriter } from "../consistency-group.ts";
+import { withDiskReserve } from "../disk-space.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
 import { DATA } from "../mirror.ts";
-import type { Moment } from "../moment.ts";
 import { OWN_ENTRIES } from "../mount-points.ts";
 import { lastLines, runProgram } from "../programs.ts";
-import { withinRoom } from "../room.ts";
 import { EXACT_COPY, VANISHED } from "../rsync.ts";
 import type { Place } from "../volume.ts";
 import { PATHS } from "./database.ts";
-import { runBeside } from "./programs.ts";
-import { databaseOf, serverIn } from "./servers.ts";
+import { runInSandbox } from "./programs.ts";
+import { databaseOf, findDatabaseServer } from "./servers.ts";
 
 const METADATA_FILE = "base.json";
 const TIMEOUT_MS = 24 * 3_600_000;
 
 /** The metadata that WAL replay needs about a base backup. Stored next to its files. */
-export interface Recipe {
+export interface BaseBackupMetadata {
   chain: LogChain;
   /** The data directory, relative to the volume. */
   within: string;
@@ -38,13 +38,13 @@ export interface Recipe {
 }
 
 /** Reads the metadata from the directory of a restored base backup. */
-export function recipeIn(folder: string): Recipe {
+export function readBaseMetadata(folder: string): BaseBackupMetadata {
   return JSON.parse(readFileSync(join(folder, METADATA_FILE), "utf8"));
 }
 
 /** A base backup on this node's disk. */
-export interface Copied {
-  storeIn(group: Moment, as: RepositorySnapshot): Promise<void>;
+export interface LocalBaseBackup {
+  storeIn(group: ConsistencyGroupWriter, as: RepositorySnapshot): Promise<void>;
 }
 
 /** Writes a base backup to a temporary directory. Undefined if the database is not running. */
@@ -52,9 +52,9 @@ export async function copyBase(
   outer: StepContext,
   place: Place,
   chain: LogChain,
-): Promise<Copied | undefined> {
+): Promise<LocalBaseBackup | undefined> {
   const database = databaseOf(chain.database);
-  const server = await serverIn(outer, database, place);
+  const server = await findDatabaseServer(outer, database, place);
   if (!server) return undefined;
   const { within, container } = server;
   const { uid, gid, mode } = lstatSync(join(place.mountpoint, within));
@@ -68,7 +68,7 @@ export async function copyBase(
     beside: container.id,
   };
   const timeout = () => {
-    throw failure("the base backup has timed out after 24 hours");
+    throw permanentError("the base backup has timed out after 24 hours");
   };
   const copy = async (context: StepContext) => {
     context.progress("making a base backup");
@@ -77,17 +77,25 @@ export async function copyBase(
       chownSync(data, uid, gid);
       chmodSync(data, mode);
     } else await copyOthers(context, place.mountpoint, data, within);
-    const version = (await runBeside(context, sandbox, database.version)).trim();
+    const version = (await runInSandbox(context, sandbox, database.version)).trim();
     const program = database.backUp(server, posix.join(PATHS.volume, within), chain.id);
-    const base = database.baseOf(await runBeside(context, sandbox, program), chain.id);
+    const base = database.baseOf(await runInSandbox(context, sandbox, program), chain.id);
     // rounded up: restic stores whole seconds, and a base backup cannot be recovered to an earlier time
     const time = Math.ceil(context.clock.now() / 1000) * 1000;
-    const metadata: Recipe = { chain, within, owner: sandbox.owner, image: container.spec.image, version };
+    const metadata: BaseBackupMetadata = {
+      chain,
+      within,
+      owner: sandbox.owner,
+      image: container.spec.image,
+      version,
+    };
     writeFileSync(join(path, METADATA_FILE), JSON.stringify(metadata));
     return { base, time };
   };
   try {
-    const { base, time } = await watched(outer, TIMEOUT_MS, timeout, (inner) => withinRoom(inner, copy));
+    const { base, time } = await withPeriodicCheck(outer, TIMEOUT_MS, timeout, (inner) =>
+      withDiskReserve(inner, copy),
+    );
     return {
       async storeIn(group, as) {
         await group.store(outer, { as: { ...as, method: "base", base }, path, content: true, time });
@@ -107,5 +115,5 @@ async function copyOthers(context: StepContext, from: string, to: string, within
   );
   const command = ["rsync", ...EXACT_COPY, "-r", ...excluded, `${from}/`, `${to}/`];
   const { code, errors } = await runProgram(context, command, { lowPriority: true });
-  if (code !== 0 && code !== VANISHED) throw failure(`rsync has failed: ${lastLines(errors)}`);
+  if (code !== 0 && code !== VANISHED) throw permanentError(`rsync has failed: ${lastLines(errors)}`);
 }

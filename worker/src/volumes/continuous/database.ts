@@ -12,7 +12,7 @@ import type { StepContext } from "../environment.ts";
 import type { Program } from "./programs.ts";
 
 /** A database that runs on this node. */
-export interface Server {
+export interface DatabaseServer {
   container: Container;
   /** The data directory, as a path in the container. */
   dataDir: string;
@@ -22,7 +22,7 @@ export interface Server {
 }
 
 /** One sample of the WAL positions of a database and its receiver. */
-export interface Mark {
+export interface WalMark {
   /** By the database's clock. */
   time: number;
   /** Every transaction committed by `time` lies before this position. */
@@ -39,18 +39,18 @@ export const PATHS = { volume: "/creel/volume", log: "/creel/log", socket: "/cre
 /** The programs of a kind of database, which run in its own image. */
 export interface Database {
   /** Throws unless the container runs such a database. */
-  find(context: StepContext, container: Container): Promise<Server>;
+  find(context: StepContext, container: Container): Promise<DatabaseServer>;
   /** Makes the server retain WAL for the chain, with a limit that keeps it from using up the `free` bytes of its disk. */
-  keepLog(context: StepContext, server: Server, request: OfferLog, free: number): Promise<LogOffered>;
+  keepLog(context: StepContext, server: DatabaseServer, request: OfferLog, free: number): Promise<LogOffered>;
   /** The program that writes a base backup to `dataDir`. It runs in the server's network namespace. */
-  backUp(server: Server, dataDir: string, chainId: string): Program;
+  backUp(server: DatabaseServer, dataDir: string, chainId: string): Program;
   /** Parses the output of `backUp`. */
   baseOf(output: string, chainId: string): BaseBackup;
   /** The name of the socket in `PATHS.socket` by which the receiver reaches the database. */
   socketName: string;
   /** The program that streams WAL to `PATHS.log`, resuming from the last segment there, and prints a mark each second. */
   receive(access: DatabaseAccess): Program;
-  markOf(line: string): Mark | undefined;
+  markOf(line: string): WalMark | undefined;
   /** The name of the WAL segment that contains a position. */
   fileAt(layout: LogLayout, position: number): string;
   /** The start position of a WAL segment; undefined for other files. */

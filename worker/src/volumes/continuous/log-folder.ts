@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { writeDurablySync } from "@creel/shared/durable-file";
 import type { LogChain, LogLayout, LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import type { Database, Mark } from "./database.ts";
+import type { Database, WalMark } from "./database.ts";
 import { databaseOf } from "./servers.ts";
 
 /** The receiver's programs run as nobody. */
@@ -15,13 +15,13 @@ export const RECEIVER_OWNER = { uid: 65_534, gid: 65_534 };
  * Stored with the segments: one `TIME POSITION` line for the end of each interval without commits. Point-in-time recovery stops
  * only at the next commit, and DROP DATABASE deletes its files before it commits, so the WAL is truncated at such a position.
  */
-export const PAUSES_FILE = "pauses";
+export const IDLE_MARKS_FILE = "pauses";
 /** Size at which a new WAL range begins. Each upload contains the whole current range, and supersedes earlier uploads of it. */
 const MAX_RANGE_BYTES = 512 << 20;
 const MAX_WAITING_MARKS = 3_600;
 
 /** Identifies the chain, backup series and cluster that the WAL belongs to. */
-export interface LogOwner {
+export interface WalOwner {
   chain: LogChain & { layout: LogLayout };
   series: string;
   clusterId: string;
@@ -31,20 +31,20 @@ export interface LogOwner {
 interface State {
   /** Distinguishes this directory from an earlier one of the same chain on this node. */
   id: string;
-  owner: LogOwner;
+  owner: WalOwner;
   piece: LogPiece;
   /** The position and time up to which the WAL has been uploaded. */
   stored: { to: number; until: number };
 }
 
 /** One chain's WAL segments and state on the receiving node. */
-export class LogFolder {
+export class WalDirectory {
   readonly path: string;
   readonly state: State;
   readonly database: Database;
   /** This session's marks whose WAL has not fully arrived yet. */
-  #pendingMarks: Mark[] = [];
-  #last: { mark: Mark; isPause: boolean } | undefined;
+  #pendingMarks: WalMark[] = [];
+  #last: { mark: WalMark; isPause: boolean } | undefined;
 
   private constructor(path: string, state: State) {
     this.path = path;
@@ -53,19 +53,19 @@ export class LogFolder {
   }
 
   /** Undefined if the directory has no saved state. */
-  static open(path: string): LogFolder | undefined {
+  static open(path: string): WalDirectory | undefined {
     const file = join(path, "state.json");
     if (!fs.existsSync(file)) return undefined;
-    const folder = new LogFolder(path, JSON.parse(fs.readFileSync(file, "utf8")));
+    const folder = new WalDirectory(path, JSON.parse(fs.readFileSync(file, "utf8")));
     folder.endSession();
     return folder;
   }
 
   /** Creates an empty directory for the WAL from the segment that contains `position`. */
-  static create(path: string, owner: LogOwner, position: number, id: string): LogFolder {
+  static create(path: string, owner: WalOwner, position: number, id: string): WalDirectory {
     const from = position - (position % owner.chain.layout.segmentBytes);
     const piece = { chainId: owner.chain.id, from, to: from, sure: 0, until: 0 };
-    const folder = new LogFolder(path, { id, owner, piece, stored: { to: position, until: 0 } });
+    const folder = new WalDirectory(path, { id, owner, piece, stored: { to: position, until: 0 } });
     removeTreeSync(path);
     for (const each of [folder.log, folder.outgoing]) fs.mkdirSync(each, { recursive: true, mode: 0o700 });
     fs.chownSync(folder.log, RECEIVER_OWNER.uid, RECEIVER_OWNER.gid);
@@ -107,12 +107,12 @@ export class LogFolder {
     }
   }
 
-  note(mark: Mark): void {
+  note(mark: WalMark): void {
     const { piece } = this.state;
     const before = this.#last;
     const isPause = before?.mark.committed === mark.committed;
     if (before?.isPause && !isPause && before.mark.written <= mark.committed)
-      fs.appendFileSync(join(this.outgoing, PAUSES_FILE), `${before.mark.time} ${before.mark.written}\n`);
+      fs.appendFileSync(join(this.outgoing, IDLE_MARKS_FILE), `${before.mark.time} ${before.mark.written}\n`);
     this.#last = { mark, isPause };
     piece.to = Math.max(piece.to, mark.received ?? 0);
     if (this.#pendingMarks.length < MAX_WAITING_MARKS) this.#pendingMarks.push(mark);
@@ -120,14 +120,16 @@ export class LogFolder {
       if (committed <= piece.to) piece.until = Math.max(piece.until, time);
       if (written <= piece.to) piece.sure = Math.max(piece.sure, written);
     }
-    this.#pendingMarks = this.#pendingMarks.filter(({ committed, written }) => Math.max(committed, written) > piece.to);
+    this.#pendingMarks = this.#pendingMarks.filter(
+      ({ committed, written }) => Math.max(committed, written) > piece.to,
+    );
   }
 
   /** Discards pending marks: after a crash, the database reuses the positions of unflushed records. */
   endSession(): void {
     const last = this.#last;
     if (last?.isPause && last.mark.written <= this.state.piece.to)
-      fs.appendFileSync(join(this.outgoing, PAUSES_FILE), `${last.mark.time} ${last.mark.written}\n`);
+      fs.appendFileSync(join(this.outgoing, IDLE_MARKS_FILE), `${last.mark.time} ${last.mark.written}\n`);
     this.#pendingMarks = [];
     this.#last = undefined;
     this.state.piece.to = Math.max(this.state.piece.to, this.#segments().at(-1)?.start ?? 0);
@@ -159,9 +161,10 @@ export class LogFolder {
     this.save();
     if (!isFull) return;
     for (const folder of [this.log, this.outgoing])
-      for (const { file, start } of this.#segments(folder, 0)) if (start < next) fs.rmSync(join(folder, file));
-    const pauses = join(this.outgoing, PAUSES_FILE);
-    const kept = readPauses(this.outgoing).filter(({ time }) => time >= until);
+      for (const { file, start } of this.#segments(folder, 0))
+        if (start < next) fs.rmSync(join(folder, file));
+    const pauses = join(this.outgoing, IDLE_MARKS_FILE);
+    const kept = readIdleMarks(this.outgoing).filter(({ time }) => time >= until);
     fs.writeFileSync(pauses, kept.map(({ time, position }) => `${time} ${position}\n`).join(""));
   }
 
@@ -170,7 +173,10 @@ export class LogFolder {
   }
 
   /** The segments in order; `name` is the file name without the partial suffix. */
-  #segments(folder = this.log, from = this.state.piece.from): { file: string; name: string; start: number }[] {
+  #segments(
+    folder = this.log,
+    from = this.state.piece.from,
+  ): { file: string; name: string; start: number }[] {
     const { partialSuffix, startOf } = this.database;
     return fs
       .readdirSync(folder, { withFileTypes: true })
@@ -185,8 +191,8 @@ export class LogFolder {
 }
 
 /** Parses a directory's {@link IDLE_MARKS_FILE}, ignoring an incomplete last line. */
-export function readPauses(folder: string): { time: number; position: number }[] {
-  const file = join(folder, PAUSES_FILE);
+export function readIdleMarks(folder: string): { time: number; position: number }[] {
+  const file = join(folder, IDLE_MARKS_FILE);
   const text = fs.lstatSync(file, { throwIfNoEntry: false })?.isFile() ? fs.readFileSync(file, "utf8") : "";
   return [...text.matchAll(/^(\d{13}) (\d+)\n/gm)].map(([, time, position]) => ({
     time: Number(time),

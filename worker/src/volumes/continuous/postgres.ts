@@ -2,8 +2,8 @@
 
 import { CreelError, messageOf } from "@creel/shared";
 import { LogOffered, type OfferLog } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import { failure, type StepContext } from "../environment.ts";
-import { type Database, PATHS, type Server } from "./database.ts";
+import { permanentError, type StepContext } from "../environment.ts";
+import { type Database, type DatabaseServer, PATHS } from "./database.ts";
 import {
   BACK_UP,
   FIND,
@@ -62,15 +62,16 @@ export interface State {
 }
 
 const hex = (value: number, digits = 0): string => value.toString(16).toUpperCase().padStart(digits, "0");
-const lsnOf = (position: number): string => `${hex(Math.floor(position / LSN_HIGH_UNIT))}/${hex(position % LSN_HIGH_UNIT)}`;
+const lsnOf = (position: number): string =>
+  `${hex(Math.floor(position / LSN_HIGH_UNIT))}/${hex(position % LSN_HIGH_UNIT)}`;
 
 function positionOf(lsn: string | undefined): number {
   const [, high, low] = /^([\dA-F]{1,5})\/([\dA-F]{1,8})$/.exec(lsn ?? "") ?? [];
-  if (!high || !low) throw failure(`PostgreSQL returned no WAL position: ${lsn?.slice(0, 100)}`);
+  if (!high || !low) throw permanentError(`PostgreSQL returned no WAL position: ${lsn?.slice(0, 100)}`);
   return Number.parseInt(high, 16) * LSN_HIGH_UNIT + Number.parseInt(low, 16);
 }
 
-function sql(context: StepContext, { container }: Server, statements: string[]): Promise<string> {
+function sql(context: StepContext, { container }: DatabaseServer, statements: string[]): Promise<string> {
   return execute(context, container.id, {
     name: "psql",
     script: SQL,
@@ -78,14 +79,17 @@ function sql(context: StepContext, { container }: Server, statements: string[]):
   });
 }
 
-async function releaseCommits(context: StepContext, { container }: Server): Promise<void> {
+async function releaseCommits(context: StepContext, { container }: DatabaseServer): Promise<void> {
   const name = "switching synchronous commits off";
   const owner = await execute(context, container.id, { name, script: OWNER });
   await execute(context, container.id, { name, script: RELEASE_COMMITS }, owner.trim());
 }
 
 /** Why the server cannot stream its WAL; empty if it can. */
-function unsupportedReason({ version, level, tablespaces, limit, standbys }: State, synchronous: boolean): string {
+function unsupportedReason(
+  { version, level, tablespaces, limit, standbys }: State,
+  synchronous: boolean,
+): string {
   if (version < MIN_VERSION) return "it needs PostgreSQL 13 or newer";
   if (level === "minimal") return "it needs wal_level=replica or logical";
   if (tablespaces > 0) return "the database has tablespaces outside its folder";
@@ -100,7 +104,7 @@ function unsupportedReason({ version, level, tablespaces, limit, standbys }: Sta
 /**
  * The SQL statements that reconcile the server with the request. They never create a slot for an existing chain that has none.
  */
-export function changesFor(state: State, request: OfferLog, free: number): string[] {
+export function reconcileStatements(state: State, request: OfferLog, free: number): string[] {
   const { id, layout } = request.of.chain;
   const slot = SLOT_PREFIX + id;
   const drop = (name: string) => `select pg_drop_replication_slot('${name}')`;
@@ -155,11 +159,11 @@ export const postgres: Database = {
     const unsupported = request.end ? "" : unsupportedReason(state, request.synchronous);
     if (unsupported) {
       // without a stream, a slot would only waste disk space, and synchronous commits would block
-      const undo = changesFor(state, { ...request, end: true }, free);
+      const undo = reconcileStatements(state, { ...request, end: true }, free);
       if (undo.length > 0) await sql(context, server, undo);
-      throw failure(unsupported);
+      throw permanentError(unsupported);
     }
-    const changes = changesFor(state, request, free);
+    const changes = reconcileStatements(state, request, free);
     if (changes.length > 0) state = await read(changes);
     const { system, segmentBytes, file, oldest, slots } = state;
     const layout = { system, segmentBytes, timeline: Number.parseInt(file.slice(0, 8), 16) };
@@ -212,7 +216,10 @@ export const postgres: Database = {
 
   startOf({ timeline, segmentBytes }, name) {
     if (!/^[\dA-F]{24}$/.test(name) || !name.startsWith(hex(timeline, 8))) return undefined;
-    return Number.parseInt(name.slice(8, 16), 16) * LSN_HIGH_UNIT + Number.parseInt(name.slice(16), 16) * segmentBytes;
+    return (
+      Number.parseInt(name.slice(8, 16), 16) * LSN_HIGH_UNIT +
+      Number.parseInt(name.slice(16), 16) * segmentBytes
+    );
   },
 
   replay: (dataDir, time) => ({

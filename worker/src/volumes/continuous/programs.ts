@@ -9,7 +9,12 @@ import {
   type Mount,
 } from "@creel/shared/gen/engine/v1/container.ts";
 import { framesOf } from "../../engine/frames.ts";
-import { failure, type StepContext, type VolumeEnvironment, watched } from "../environment.ts";
+import {
+  permanentError,
+  type StepContext,
+  type VolumeEnvironment,
+  withPeriodicCheck,
+} from "../environment.ts";
 import { throwIfOomKilled } from "../out-of-memory.ts";
 import { lastLines } from "../programs.ts";
 
@@ -59,9 +64,9 @@ export async function execute(
   user = "",
 ): Promise<string> {
   const timeout = () => {
-    throw failure(`${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`);
+    throw permanentError(`${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`);
   };
-  return await watched(outer, EXEC_TIMEOUT_MS, timeout, async ({ engine, signal }) => {
+  return await withPeriodicCheck(outer, EXEC_TIMEOUT_MS, timeout, async ({ engine, signal }) => {
     const { id } = await engine.containers.execCreate(
       ExecCreateRequest.fromPartial({
         containerId,
@@ -77,7 +82,11 @@ export async function execute(
 }
 
 /** Runs a program in a temporary, unprivileged container, and returns the tail of its output. */
-export async function runBeside(context: StepContext, sandbox: Sandbox, program: Program): Promise<string> {
+export async function runInSandbox(
+  context: StepContext,
+  sandbox: Sandbox,
+  program: Program,
+): Promise<string> {
   const { engine, signal } = context;
   const { name, image, owner, folders, beside } = sandbox;
   const binds = Object.entries(folders).map(
@@ -146,7 +155,8 @@ async function readOutput(
     rest = (lines.pop() ?? "").slice(-MAX_OUTPUT);
     for (const line of lines) onLine?.(line);
   }
-  if (!output.endsWith(SUCCESS_MARKER)) throw failure(`${name} has failed: ${lastLines(errors) || "it was terminated"}`);
+  if (!output.endsWith(SUCCESS_MARKER))
+    throw permanentError(`${name} has failed: ${lastLines(errors) || "it was terminated"}`);
   return output.slice(0, -SUCCESS_MARKER.length);
 }
 

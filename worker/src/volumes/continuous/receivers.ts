@@ -10,8 +10,8 @@ import {
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "../environment.ts";
-import { storePiece } from "../log-pieces.ts";
-import { LogFolder } from "./log-folder.ts";
+import { uploadWalRange } from "../log-pieces.ts";
+import { WalDirectory } from "./log-folder.ts";
 import { runSession } from "./session.ts";
 import { SPOOL_FULL, spoolUse } from "./spool.ts";
 
@@ -25,7 +25,7 @@ const POLL_MS = 100;
 const MAX_QUEUED = 100;
 
 /** This node's WAL receivers, one per chain. */
-export class Receivers {
+export class WalReceivers {
   readonly #environment: VolumeEnvironment;
   readonly #receivers = new Map<string, Receiver>();
   readonly #locks = new Map<string, Semaphore>();
@@ -44,7 +44,11 @@ export class Receivers {
     const { piece } = receiver.folder.state;
     if (action === "receive") {
       const wasStreaming = receiver.streaming;
-      await waitFor(context, wasStreaming ? WATCH_MS.streaming : WATCH_MS.otherwise, () => receiver.streaming !== wasStreaming);
+      await waitFor(
+        context,
+        wasStreaming ? WATCH_MS.streaming : WATCH_MS.otherwise,
+        () => receiver.streaming !== wasStreaming,
+      );
     } else if (action === "store") {
       await waitFor(context, CATCH_UP_MS, () => !receiver.streaming || piece.until >= until);
       await receiver.store(context.signal);
@@ -69,7 +73,7 @@ export class Receivers {
     const { action, chain, series, clusterId, writer, stored } = request;
     const path = join(this.#environment.dir, "logs", chain.id);
     let receiver = this.#receivers.get(chain.id);
-    let folder = receiver?.folder ?? LogFolder.open(path);
+    let folder = receiver?.folder ?? WalDirectory.open(path);
     // another node has continued the chain meanwhile, and the database may no longer have the WAL in between
     const isOutdated =
       action === "receive" && folder && Math.max(folder.state.piece.to, folder.state.stored.to) < stored;
@@ -79,7 +83,7 @@ export class Receivers {
       receiver = undefined;
     }
     if (action === "receive" && chain.layout && (!folder || isOutdated))
-      folder = LogFolder.create(
+      folder = WalDirectory.create(
         path,
         { chain: { ...chain, layout: chain.layout }, series, clusterId, writer },
         stored,
@@ -108,7 +112,7 @@ async function waitFor({ clock, signal }: StepContext, ms: number, isDone: () =>
 
 /** Receives and uploads the WAL of one chain. */
 class Receiver {
-  readonly folder: LogFolder;
+  readonly folder: WalDirectory;
   repository: Repository;
   streaming = false;
   readonly #context: StepContext;
@@ -124,7 +128,7 @@ class Receiver {
   #error = "";
   #storeError = "";
 
-  constructor(environment: VolumeEnvironment, folder: LogFolder, repository: Repository) {
+  constructor(environment: VolumeEnvironment, folder: WalDirectory, repository: Repository) {
     this.folder = folder;
     this.repository = repository;
     const tempDir = join(folder.path, "temp");
@@ -143,9 +147,7 @@ class Receiver {
     this.#error = "";
     const abort = new AbortController();
     const signal = AbortSignal.any([abort.signal, this.#abort.signal]);
-    const ended = Promise.resolve(before?.ended).then(() =>
-      this.#receiveLoop({ ...this.#context, signal }),
-    );
+    const ended = Promise.resolve(before?.ended).then(() => this.#receiveLoop({ ...this.#context, signal }));
     this.#sessions = { ticket: access.ticket, abort, ended };
   }
 
@@ -172,7 +174,7 @@ class Receiver {
         if (piece.to > piece.from || piece.until > 0) {
           const { outgoing: path, state } = this.folder;
           const lockMarker = join(this.folder.path, "may-have-locks");
-          await storePiece(
+          await uploadWalRange(
             context,
             this.repository,
             { ...state.owner, folderId: state.id, path, lockMarker },

@@ -3,15 +3,15 @@ import { chmodSync, lstatSync, mkdirSync, renameSync, truncateSync } from "node:
 import { join, posix } from "node:path";
 import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { LogTail, Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { covers, joinPieces } from "@creel/shared/log-spans";
-import { failure, type StepContext, watched } from "../environment.ts";
-import { listPieces, type StoredPiece } from "../log-pieces.ts";
+import { covers, mergeWalRanges } from "@creel/shared/log-spans";
+import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
+import { listWalRanges, type StoredWalRange } from "../log-pieces.ts";
 import { restic } from "../restic.ts";
 import { rsync } from "../rsync.ts";
-import { type Recipe, recipeIn } from "./base.ts";
+import { type BaseBackupMetadata, readBaseMetadata } from "./base.ts";
 import { type Database, PATHS } from "./database.ts";
-import { readPauses } from "./log-folder.ts";
-import { runBeside, type Sandbox } from "./programs.ts";
+import { readIdleMarks } from "./log-folder.ts";
+import { runInSandbox, type Sandbox } from "./programs.ts";
 import { databaseOf } from "./servers.ts";
 
 const TIMEOUT_MS = 24 * 3_600_000;
@@ -19,12 +19,16 @@ const TIMEOUT_MS = 24 * 3_600_000;
 const LATE_COMMIT_MS = 5_000;
 
 /** Downloaded WAL ranges, each in a local directory, ordered by end position. */
-export type Downloaded = (StoredPiece & { folder: string })[];
+export type DownloadedWal = (StoredWalRange & { folder: string })[];
 
 /** Selects the WAL ranges that lead from the base backup to the recovery target; throws if there is a gap. */
-export function piecesFor(all: StoredPiece[], base: BaseBackup, { time, to }: Replay): StoredPiece[] {
-  const log = joinPieces(all).find((each) => covers(each, base));
-  if (!log || log.to < to) throw failure("part of the WAL is missing in the repository");
+export function selectWalRanges(
+  all: StoredWalRange[],
+  base: BaseBackup,
+  { time, to }: Replay,
+): StoredWalRange[] {
+  const log = mergeWalRanges(all).find((each) => covers(each, base));
+  if (!log || log.to < to) throw permanentError("part of the WAL is missing in the repository");
   const pieces = all
     .filter((each) => each.to >= base.start && each.from >= log.from && each.to <= log.to)
     .sort((a, b) => a.to - b.to || a.until - b.until);
@@ -35,15 +39,15 @@ export function piecesFor(all: StoredPiece[], base: BaseBackup, { time, to }: Re
 }
 
 /** Downloads the WAL for a replay, from the repository and from the receivers' spools (`tails`). */
-export async function downloadLog(
+export async function downloadWal(
   context: StepContext,
   repository: Repository,
   base: BaseBackup,
   replay: Replay,
   tails: LogTail[],
-): Promise<Downloaded> {
+): Promise<DownloadedWal> {
   // copy before listing the repository: a receiver deletes only uploaded segments, so none is missed
-  const received: StoredPiece[] = [];
+  const received: StoredWalRange[] = [];
   for (const { piece, copy } of tails) {
     if (!piece || !copy) continue;
     const id = `tail-${received.length}`;
@@ -51,8 +55,8 @@ export async function downloadLog(
     await rsync(context, copy, [], join(context.tempDir, id));
     received.push({ ...piece, id });
   }
-  const stored = await listPieces(context, repository, `chain=${base.chainId}`);
-  const pieces = piecesFor([...stored, ...received], base, replay);
+  const stored = await listWalRanges(context, repository, `chain=${base.chainId}`);
+  const pieces = selectWalRanges([...stored, ...received], base, replay);
   const downloaded = pieces.map((piece) => ({ ...piece, folder: join(context.tempDir, piece.id) }));
   for (const { id, folder } of downloaded)
     if (!received.some((each) => each.id === id))
@@ -61,45 +65,45 @@ export async function downloadLog(
 }
 
 /** Replays the WAL on the files in `data`. `unpacked` contains the rest of the snapshot. */
-export async function replayLog(
+export async function replayWal(
   outer: StepContext,
   request: Unpack & { replay: Replay; base: BaseBackup },
   { unpacked, data }: { unpacked: string; data: string },
-  pieces: Downloaded,
+  pieces: DownloadedWal,
 ): Promise<void> {
   const { replay, base } = request;
-  const metadata = recipeIn(unpacked);
+  const metadata = readBaseMetadata(unpacked);
   const database = databaseOf(metadata.chain.database);
   const { layout } = metadata.chain;
-  if (!layout) throw failure("the base backup belongs to no stream");
+  if (!layout) throw permanentError("the base backup belongs to no stream");
   const log = join(outer.tempDir, "log");
-  const requiredPosition = gather(database, layout, { base, time: replay.time, pieces }, log);
+  const requiredPosition = assembleWal(database, layout, { base, time: replay.time, pieces }, log);
   const timeout = () => {
-    throw failure("the WAL replay timed out after 24 hours");
+    throw permanentError("the WAL replay timed out after 24 hours");
   };
-  await watched(outer, TIMEOUT_MS, timeout, async (context) => {
+  await withPeriodicCheck(outer, TIMEOUT_MS, timeout, async (context) => {
     context.progress("replaying the WAL");
     const sandbox = await sandboxFor(context, database, metadata, request);
     const folders = { [PATHS.volume]: data, [PATHS.log]: log };
     const program = database.replay(posix.join(PATHS.volume, metadata.within), replay.time);
     const { position, atTime } = database.replayed(
-      await runBeside(context, { ...sandbox, folders, isUrgent: !request.trial }, program),
+      await runInSandbox(context, { ...sandbox, folders, isUrgent: !request.trial }, program),
     );
     // the database treats an unreadable record as the end of its WAL
     if (!atTime && position < requiredPosition)
-      throw failure(`the WAL is damaged: its replay ends ${requiredPosition - position} bytes early`);
+      throw permanentError(`the WAL is damaged: its replay ends ${requiredPosition - position} bytes early`);
   });
 }
 
 /** Moves the needed segments into the directory `log`. Returns the position that replay must reach, unless it stops at `time`. */
-export function gather(
+export function assembleWal(
   database: Database,
   layout: LogLayout,
-  { base, time, pieces }: { base: BaseBackup; time: number; pieces: Downloaded },
+  { base, time, pieces }: { base: BaseBackup; time: number; pieces: DownloadedWal },
   log: string,
 ): number {
   const size = layout.segmentBytes;
-  const idleMarks = pieces.flatMap(({ folder }) => readPauses(folder)).sort((a, b) => a.time - b.time);
+  const idleMarks = pieces.flatMap(({ folder }) => readIdleMarks(folder)).sort((a, b) => a.time - b.time);
   const cut = idleMarks.find((mark) => time > 0 && mark.time >= time && mark.position >= base.end)?.position;
   const end = Math.min(cut ?? Number.POSITIVE_INFINITY, pieces.at(-1)?.to ?? 0);
   mkdirSync(log, { mode: 0o755 });
@@ -112,7 +116,7 @@ export function gather(
         const stats = lstatSync(path, { throwIfNoEntry: false });
         return stats?.isFile() && stats.size === size;
       });
-    if (!from && at < end) throw failure(`the WAL file ${name} is missing in the repository`);
+    if (!from && at < end) throw permanentError(`the WAL file ${name} is missing in the repository`);
     if (!from) break;
     const file = join(log, name);
     renameSync(from, file);
@@ -129,24 +133,24 @@ export function gather(
 async function sandboxFor(
   context: StepContext,
   database: Database,
-  { image, owner, version }: Recipe,
+  { image, owner, version }: BaseBackupMetadata,
   { dump, prefetch, volume }: Unpack,
 ): Promise<Sandbox> {
   const sandbox = { name: `creel-replay-${context.operationId}`, owner, folders: {} };
   const versionOf = async (ref: string, auth = dump?.container.registryAuth) => {
     await context.ensureImage(ref, auth, context.signal);
-    return (await runBeside(context, { ...sandbox, image: ref }, database.version)).trim();
+    return (await runInSandbox(context, { ...sandbox, image: ref }, database.version)).trim();
   };
   const current = dump?.container.image;
   // an image without the database's programs has no version
   const found = current && (await versionOf(current).catch(() => ""));
   if (current && found === version) return { ...sandbox, image: current };
   if (found && prefetch.some((each) => each.image === current))
-    throw failure(
+    throw permanentError(
       `the backup is from version ${version} of the database, but the service of ${volume} has version ${found}: restore it into another volume with --to, or first give the service the image ${image}`,
     );
   if ((await versionOf(image)) !== version)
-    throw failure(
+    throw permanentError(
       `the backup is from version ${version} of the database, which the image ${image} no longer has`,
     );
   return { ...sandbox, image };

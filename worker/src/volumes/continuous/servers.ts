@@ -4,15 +4,15 @@ import { CreelError } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
-import { failure, type StepContext } from "../environment.ts";
+import { permanentError, type StepContext } from "../environment.ts";
 import { type Place, usersOf } from "../volume.ts";
-import type { Database, Server } from "./database.ts";
+import type { Database, DatabaseServer } from "./database.ts";
 import { postgres } from "./postgres.ts";
 
 const DATABASES = new Map<string, Database>([["postgres", postgres]]);
 
 /** A server with the location of its files. */
-export interface Found extends Server {
+export interface LocatedServer extends DatabaseServer {
   /** The data directory relative to the volume; empty for the volume's root. */
   within: string;
 }
@@ -28,11 +28,11 @@ export function databaseOf(kind: string): Database {
 }
 
 /** Undefined if no running task writes to the volume. Throws if some do, but none has its database there. */
-export async function serverIn(
+export async function findDatabaseServer(
   context: StepContext,
   database: Database,
   place: Place,
-): Promise<Found | undefined> {
+): Promise<LocatedServer | undefined> {
   const tasks = (await usersOf(context, place, true)).filter(
     ({ spec, state }) => spec.labels[SERVICE_LABEL] !== undefined && state.status === "running",
   );
@@ -49,7 +49,7 @@ export async function serverIn(
   return undefined;
 }
 
-function relativeDataDir({ container, dataDir }: Server, { name }: Place): string {
+function relativeDataDir({ container, dataDir }: DatabaseServer, { name }: Place): string {
   const targetOf = ({ target }: { target: string }) => posix.resolve(target);
   const [innermost] = [...container.spec.mounts, ...container.mounts]
     .filter((mount) => isWithin(targetOf(mount), dataDir))
@@ -57,7 +57,9 @@ function relativeDataDir({ container, dataDir }: Server, { name }: Place): strin
   const path = innermost && hostPathOf(innermost);
   const isInPlace = isFolder(name) ? isWithin(name, path ?? "") : innermost?.source === name;
   if (!innermost || !isInPlace || dataDir !== posix.resolve(dataDir))
-    throw failure(`the database has its files in ${dataDir}, which is not in ${name}: mount that there`);
+    throw permanentError(
+      `the database has its files in ${dataDir}, which is not in ${name}: mount that there`,
+    );
   const above = path === undefined ? innermost.subpath : path.slice(name.length);
   return posix.resolve("/", `./${above}`, posix.relative(targetOf(innermost), dataDir)).slice(1);
 }

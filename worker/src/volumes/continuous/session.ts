@@ -7,12 +7,12 @@ import { addAbortSignal, type Duplex } from "node:stream";
 import type { DatabaseAccess } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { connectForHandOver, connectForTransfer } from "@creel/shared/tls";
-import { failure, type StepContext, watched } from "../environment.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
 import { startRelay } from "../link.ts";
 import { PATHS } from "./database.ts";
-import { type LogFolder, RECEIVER_OWNER } from "./log-folder.ts";
-import { runBeside } from "./programs.ts";
-import { requireSpoolRoom } from "./spool.ts";
+import { RECEIVER_OWNER, type WalDirectory } from "./log-folder.ts";
+import { runInSandbox } from "./programs.ts";
+import { requireSpoolSpace } from "./spool.ts";
 
 const SILENCE_MS = 30_000;
 const MAX_CONNECTIONS = 4;
@@ -20,19 +20,19 @@ const MAX_CONNECTIONS = 4;
 /** Streams WAL until an error occurs. `onStream` is called at each mark that shows the receiver connected. */
 export async function runSession(
   outer: StepContext,
-  folder: LogFolder,
+  folder: WalDirectory,
   access: DatabaseAccess,
   onStream: () => void,
 ): Promise<void> {
   const { database, state } = folder;
   const { image, registryAuth } = access.container;
-  requireSpoolRoom(folder);
+  requireSpoolSpace(folder);
   await outer.ensureImage(image, registryAuth, outer.signal);
   let lastMarkAt = outer.clock.now();
   const check = () => {
-    requireSpoolRoom(folder);
+    requireSpoolSpace(folder);
     if (outer.clock.now() - lastMarkAt > SILENCE_MS)
-      throw failure(`the database did not respond within the timeout of ${SILENCE_MS / 1000} s`);
+      throw permanentError(`the database did not respond within the timeout of ${SILENCE_MS / 1000} s`);
   };
   const onLine = (line: string) => {
     const mark = database.markOf(line);
@@ -48,7 +48,7 @@ export async function runSession(
   const sockets = mkdtempSync(join(outer.runDir, "log-"));
   const listener = createServer({ pauseOnConnect: true });
   try {
-    await watched(scope, 500, check, async (context) => {
+    await withPeriodicCheck(scope, 500, check, async (context) => {
       // test the connection before creating a container
       (await dial(context, access)).destroy();
       const links = new Set<Socket>();
@@ -72,7 +72,7 @@ export async function runSession(
       folder.beginSession();
       const folders = { [PATHS.log]: folder.log, [PATHS.socket]: sockets };
       const name = `creel-receiver-${state.owner.chain.id}`;
-      await runBeside(
+      await runInSandbox(
         context,
         { name, image, owner: RECEIVER_OWNER, folders, onLine, isUrgent: true },
         database.receive(access),
@@ -80,7 +80,7 @@ export async function runSession(
     });
   } catch (error) {
     // prefer a full spool as the cause: the programs report only a closed connection
-    requireSpoolRoom(folder);
+    requireSpoolSpace(folder);
     throw error;
   } finally {
     ended.abort();
@@ -122,6 +122,6 @@ async function dial(
     socket.once("close", () => resolve(false));
   });
   signal.throwIfAborted();
-  if (!isConnected) throw failure("the database is not accepting connections");
+  if (!isConnected) throw permanentError("the database is not accepting connections");
   return socket;
 }

@@ -7,10 +7,10 @@ import { connectWithin } from "@creel/shared/connect-within";
 import { DatabaseAccess, type LogOffered, type OfferLog } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { acceptHandOver, type HandedOver } from "@creel/shared/tls";
 import type { StepContext, VolumeEnvironment } from "../environment.ts";
-import { placeNamed } from "../folders.ts";
+import { resolveDataPlace } from "../folders.ts";
 import { startRelay } from "../link.ts";
 import { TICKET_LENGTH } from "../offers.ts";
-import { databaseOf, serverIn } from "./servers.ts";
+import { databaseOf, findDatabaseServer } from "./servers.ts";
 
 /** The first byte of a connection that has reached the database. */
 export const CONNECTED = "+";
@@ -31,7 +31,7 @@ interface Source {
 }
 
 /** The databases that receivers may reach now, by their volumes. */
-export class Sources {
+export class WalSources {
   readonly #environment: VolumeEnvironment;
   readonly #sources = new Map<string, Source>();
 
@@ -44,8 +44,8 @@ export class Sources {
     const { volume, chain } = request.of;
     const { toNodeId, synchronous } = request;
     const database = databaseOf(chain.database);
-    const place = await placeNamed(context, volume, 0);
-    const server = await serverIn(context, database, place);
+    const place = await resolveDataPlace(context, volume, 0);
+    const server = await findDatabaseServer(context, database, place);
     if (!server || request.end) this.#withdraw(volume);
     if (!server) return undefined;
     const { bavail, bsize } = statfsSync(place.mountpoint);

@@ -1,9 +1,9 @@
 // Limits the disk space of the spool: the WAL that a node holds locally for all of its streams.
 import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { failure } from "../environment.ts";
-import { spareRoom } from "../room.ts";
-import type { LogFolder } from "./log-folder.ts";
+import { usableDiskBytes } from "../disk-space.ts";
+import { permanentError } from "../environment.ts";
+import type { WalDirectory } from "./log-folder.ts";
 
 /**
  * `share` refers to the space that would be free without the spool. A replication slot on the same disk may use as much again.
@@ -13,10 +13,10 @@ const LIMIT = { share: 0.25, bytes: 16 * 2 ** 30 };
 const MIN_FILES = 2;
 
 /** The error that aborts a receiver's session when the spool is full. */
-export const SPOOL_FULL: Error = failure("it has no disk space for more WAL");
+export const SPOOL_FULL: Error = permanentError("it has no disk space for more WAL");
 
 /** The spool's size as a fraction of its limit. */
-export function spoolUse({ path }: LogFolder): number {
+export function spoolUse({ path }: WalDirectory): number {
   const spool = dirname(path);
   const bytes = readdirSync(spool).reduce((sum, chain) => sum + bytesIn(join(spool, chain, "log")), 0);
   const { bavail, bsize } = statfsSync(spool);
@@ -24,8 +24,11 @@ export function spoolUse({ path }: LogFolder): number {
 }
 
 /** Throws {@link SPOOL_FULL} unless the folder may grow. */
-export function requireSpoolRoom(folder: LogFolder): void {
-  if (spareRoom(folder.path) < 0 || (spoolUse(folder) > 1 && readdirSync(folder.log).length > MIN_FILES))
+export function requireSpoolSpace(folder: WalDirectory): void {
+  if (
+    usableDiskBytes(folder.path) < 0 ||
+    (spoolUse(folder) > 1 && readdirSync(folder.log).length > MIN_FILES)
+  )
     throw SPOOL_FULL;
 }
 

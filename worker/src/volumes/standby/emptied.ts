@@ -1,7 +1,7 @@
 // An emptied source must not replace the last good copy.
 import type { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
-import { failure, type StepContext } from "../environment.ts";
+import { permanentError, type StepContext } from "../environment.ts";
 import { lastLines, runProgram } from "../programs.ts";
 
 /** The bytes of one source in the last generation and in the new one. */
@@ -34,6 +34,6 @@ export async function bytesIn(context: StepContext, path: string): Promise<numbe
   const { code, errors } = await runProgram(context, ["find", path, "-type", "f", "-printf", "%s\\n"], {
     onOutput,
   });
-  if (code !== 0) throw failure(`cannot measure the copy: ${lastLines(errors)}`);
+  if (code !== 0) throw permanentError(`cannot measure the copy: ${lastLines(errors)}`);
   return total;
 }

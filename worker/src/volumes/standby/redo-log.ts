@@ -11,7 +11,7 @@ import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { connectForTransfer } from "@creel/shared/tls";
 import { fetchBlocks, KEY_BYTES } from "../blocks.ts";
 import { isBtrfs } from "../btrfs.ts";
-import { failure, type StepContext } from "../environment.ts";
+import { permanentError, type StepContext } from "../environment.ts";
 import { DATA } from "../mirror.ts";
 import { writeAt } from "../patch.ts";
 import { flush, outputOf } from "../programs.ts";
@@ -142,7 +142,7 @@ async function unshare(context: StepContext, path: string, temporary: string): P
 async function applyRecords({ signal }: StepContext, records: FileHandle, file: FileHandle): Promise<void> {
   const read = async (bytes: number): Promise<Buffer> => {
     const { buffer, bytesRead } = await records.read(Buffer.alloc(bytes));
-    if (bytesRead < bytes) throw failure("the redo log of the standby copy is damaged");
+    if (bytesRead < bytes) throw permanentError("the redo log of the standby copy is damaged");
     return buffer;
   };
   for (let left = (await records.stat()).size; left > 0; ) {

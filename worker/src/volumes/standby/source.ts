@@ -8,15 +8,15 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { Captured, Offered, type StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { planSnapshots, removeSnapshots, takeSnapshots } from "../btrfs.ts";
 import { changesOf, diskUsage } from "../changes.ts";
-import { failure, type StepContext } from "../environment.ts";
-import { placeNamed } from "../folders.ts";
+import { abortOnLowDisk, withDiskReserve } from "../disk-space.ts";
+import { permanentError, type StepContext } from "../environment.ts";
+import { resolveDataPlace } from "../folders.ts";
 import { DATA, Mirror, STANDBY } from "../mirror.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
 import { isOwnEntry } from "../mount-points.ts";
 import type { Offers } from "../offers.ts";
 import { whilePaused } from "../pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram } from "../programs.ts";
-import { whileSpare, withinRoom } from "../room.ts";
 import { isActive, type Place, usersOf } from "../volume.ts";
 
 const MAX_PAUSE_MS = 60_000;
@@ -29,7 +29,7 @@ const LAST_COPY_MARGIN_MS = 10 * 60_000;
 
 const pathsOf = (places: Place[]): string[] => places.map(({ mountpoint }) => mountpoint);
 const placesOf = (context: StepContext, { sources }: StandbyCopy): Promise<Place[]> =>
-  Promise.all(sources.map(({ name, createdAt }) => placeNamed(context, name, createdAt)));
+  Promise.all(sources.map(({ name, createdAt }) => resolveDataPlace(context, name, createdAt)));
 
 /** Offers the standby's node a crash-consistent copy. It pauses nothing, and offers nothing, if that node is up to date. */
 export async function capture(
@@ -55,7 +55,7 @@ export async function capture(
   };
   const times = await keeper.using(
     paths,
-    (mirrors) => whileSpare(context, (spare) => withinRoom(spare, (inner) => fill(inner, mirrors))),
+    (mirrors) => abortOnLowDisk(context, (spare) => withDiskReserve(spare, (inner) => fill(inner, mirrors))),
     STANDBY,
   );
   const captured = Captured.fromPartial({ ...times, fingerprint, version: await versionOf(context, copy) });
@@ -81,7 +81,7 @@ async function requireSpace(
   if (bytes < standbyCapacity) return;
   // retain the mirrors, or each attempt would copy everything again
   for (const mirror of mirrors) await mirror.keep(true);
-  throw failure("the standby node has too little disk space for it");
+  throw permanentError("the standby node has too little disk space for it");
 }
 
 /**
@@ -143,10 +143,11 @@ export async function versionOfLast(context: StepContext, copy: StandbyCopy): Pr
   const places = await placesOf(context, copy);
   for (const place of places) {
     const writer = (await usersOf(context, place, true)).find(isActive);
-    if (writer) throw failure(`container ${writer.name} on ${hostname()} can still write to ${place.name}`);
+    if (writer)
+      throw permanentError(`container ${writer.name} on ${hostname()} can still write to ${place.name}`);
   }
   const fingerprint = await fingerprintOf(context, pathsOf(places), ["-false"]);
-  if (fingerprint === "") throw failure(`the data cannot be read on ${hostname()}`);
+  if (fingerprint === "") throw permanentError(`the data cannot be read on ${hostname()}`);
   return fingerprint;
 }
 
@@ -156,7 +157,7 @@ export async function versionOf(context: StepContext, copy: StandbyCopy): Promis
     new Mirror(context, mountpoint, STANDBY).version(),
   );
   if (versions.includes(undefined))
-    throw failure(`${hostname()} has removed its local copy of the data for lack of disk space`);
+    throw permanentError(`${hostname()} has removed its local copy of the data for lack of disk space`);
   return versions.join();
 }
 

@@ -3,7 +3,7 @@ import { statfsSync } from "node:fs";
 import { hostname } from "node:os";
 import { dropOldest, elapsed, messageOf } from "@creel/shared";
 import { diskUsage } from "../changes.ts";
-import { failure, type StepContext, watched } from "../environment.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
 
 /** Disk space reserved for the node's own tasks. */
 const RESERVE = { share: 0.1, maxBytes: 10e9 };
@@ -13,7 +13,7 @@ const CHECK_MS = 200;
  */
 const RETRY = { ms: 15 * 60_000, factor: 1.1 };
 const MAX_REMEMBERED = 1_000;
-const NO_SPACE: Error = failure(`${hostname()} has too little disk space for it`);
+const NO_SPACE: Error = permanentError(`${hostname()} has too little disk space for it`);
 
 /** By copy id: the spare bytes that were not enough for its last transfer. */
 const shortages = new Map<string, { spare: number; at: number }>();
@@ -37,7 +37,7 @@ export async function withinSpace(
   const spare = spareBytes(context);
   shortages.delete(id);
   try {
-    await watched(context, CHECK_MS, () => requireSpace(context), transfer);
+    await withPeriodicCheck(context, CHECK_MS, () => requireSpace(context), transfer);
   } catch (error) {
     // a small disk fills between two checks
     if (!/disk space|ENOSPC/.test(messageOf(error))) throw error;
@@ -48,7 +48,7 @@ export async function withinSpace(
 }
 
 /** The size to which the copy in this folder can grow. 0 if no refresh would fit. */
-export async function roomFor(context: StepContext, id: string, folder: string): Promise<number> {
+export async function capacityForCopy(context: StepContext, id: string, folder: string): Promise<number> {
   const [spare, shortage] = [spareBytes(context), shortages.get(id)];
   const isShort =
     shortage && spare < RETRY.factor * shortage.spare && elapsed(context.clock) < shortage.at + RETRY.ms;

@@ -20,18 +20,18 @@ import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder, REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import { applyChanges } from "../copy.ts";
-import { failure, type StepContext } from "../environment.ts";
-import { stageOf } from "../folders.ts";
-import { decoded, findLarge, largest } from "../large-files.ts";
+import { withDiskReserve } from "../disk-space.ts";
+import { permanentError, type StepContext } from "../environment.ts";
+import { stagingDirOf } from "../folders.ts";
+import { decodeRawPath, findLarge, selectLargeFiles } from "../large-files.ts";
 import { DATA } from "../mirror.ts";
 import { flush, outputOf, runProgram } from "../programs.ts";
-import { withinRoom } from "../room.ts";
 import { rsync } from "../rsync.ts";
 import { requireExchangeable, scratchFor } from "../scratch.ts";
 import { move } from "../volume.ts";
 import { bytesIn, findEmptied, type SourceChange } from "./emptied.ts";
 import { applyLog, type LogFolders, type LoggedFile, writeLog } from "./redo-log.ts";
-import { requireSpace, roomFor, withinSpace } from "./space.ts";
+import { capacityForCopy, requireSpace, withinSpace } from "./space.ts";
 
 const PENDING = ".pending";
 const LOGS = "logs";
@@ -105,7 +105,9 @@ async function findPatchable(context: StepContext, tree: string, offered: Offere
   if (offered.blockTicket === undefined) return [];
   const changed = new Set(entriesOf(offered));
   const files = await findLarge(context, join(tree, DATA));
-  return largest(files.filter(({ path }) => offered.allChanged || changed.has(entryFor(path)))).map(decoded);
+  return selectLargeFiles(files.filter(({ path }) => offered.allChanged || changed.has(entryFor(path)))).map(
+    decodeRawPath,
+  );
 }
 
 /** Writes the large files' changes to the redo log, copies the rest with rsync, and syncs both to disk. */
@@ -119,7 +121,7 @@ async function receiveSource(
   const logged = await writeLog(context, request, folders, large);
   const done = new Set(logged.map(({ name }) => entryFor(name)));
   const rest = entriesOf(request.offered).filter(
-    (entry) => entry.startsWith(entryFor("")) && !done.has(decoded(entry)),
+    (entry) => entry.startsWith(entryFor("")) && !done.has(decodeRawPath(entry)),
   );
   const changed = Buffer.from(rest.map((entry) => `${entry}\0`).join(""), "latin1");
   const filters = [...logged.map(({ name }) => `--exclude=/${join(DATA, name)}`), ...ONLY_DATA];
@@ -132,7 +134,7 @@ async function receiveSource(
 function rejectIfEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
   const name = copy.sources[findEmptied(changes)]?.name;
   if (name !== undefined)
-    throw failure(
+    throw permanentError(
       `${name} has been emptied, so the previous copy is kept: restore it with creel backup restore ${name} --snapshot standby, or accept the change with creel volume adopt ${name} ${copy.sourceNodeId}`,
     );
 }
@@ -143,7 +145,10 @@ const completions = new Semaphore(1, MAX_QUEUED);
 /**
  * Returns the recorded generation's directory. If it is still pending, first applies its redo log and deletes the previous one.
  */
-async function completeGeneration(context: StepContext, { id, generation, sources }: StandbyCopy): Promise<string> {
+async function completeGeneration(
+  context: StepContext,
+  { id, generation, sources }: StandbyCopy,
+): Promise<string> {
   const folder = folderOf(context, id, generation);
   const pending = folder + PENDING;
   const apply = async (): Promise<void> => {
@@ -166,17 +171,17 @@ export async function prune(context: StepContext, copy: StandbyCopy): Promise<Pa
   const folder = folderOf(context, copy.id);
   const ready = copy.generation !== "" && existsSync(await completeGeneration(context, copy));
   await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
-  return { ready, numbers: { room: await roomFor(context, copy.id, folder) } };
+  return { ready, numbers: { room: await capacityForCopy(context, copy.id, folder) } };
 }
 
 /** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */
 export async function unpackStandby(context: StepContext, { copy, volume }: StandbyStep): Promise<void> {
   const index = copy.sources.findIndex(({ name }) => name === volume);
   const from = join(await completeGeneration(context, copy), String(index), DATA);
-  if (!existsSync(from)) throw failure(`the standby copy of ${volume} is missing on ${hostname()}`);
+  if (!existsSync(from)) throw permanentError(`the standby copy of ${volume} is missing on ${hostname()}`);
   await requireExchangeable(context, volume);
   const scratch = await scratchFor(context, volume, { empty: true });
-  const to = isFolder(volume) ? join(stageOf(context, volume), DATA) : scratch.mountpoint;
+  const to = isFolder(volume) ? join(stagingDirOf(context, volume), DATA) : scratch.mountpoint;
   if (isFolder(volume)) {
     await removeTree(dirname(to));
     mkdirSync(dirname(dirname(to)), { recursive: true });
@@ -184,7 +189,7 @@ export async function unpackStandby(context: StepContext, { copy, volume }: Stan
   }
   // hard links fail if a host directory is on another file system
   if ((await runProgram(context, ["cp", "-alT", from, to])).code !== 0)
-    await withinRoom(
+    await withDiskReserve(
       context,
       (inner) => outputOf(inner, ["cp", "-aT", "--remove-destination", "--reflink=auto", from, to]),
       dirname(to),

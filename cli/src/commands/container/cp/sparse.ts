@@ -1,6 +1,6 @@
 import { open } from "node:fs/promises";
 import { ByteReader } from "./tar.ts";
-import { damaged, type Header, paddingOf } from "./tar-header.ts";
+import { damagedArchiveError, type Header, paddingOf } from "./tar-header.ts";
 
 const MAX_EXTENTS = 1 << 20;
 
@@ -40,7 +40,7 @@ export async function writeSparse(content: AsyncIterable<Buffer>, path: Buffer, 
   }
 }
 
-const invalidMap = (): Error => damaged("the map of a sparse file cannot be read");
+const invalidMap = (): Error => damagedArchiveError("the map of a sparse file cannot be read");
 
 /** Reads a line with a number. */
 async function readNumber(source: ByteReader): Promise<number> {

@@ -57,7 +57,7 @@ const SPACE = 0x20;
 export const paddingOf = (size: number): number => (BLOCK - (size % BLOCK)) % BLOCK;
 
 /** The error for an archive that cannot be read. */
-export const damaged = (reason: string): Error => invalid(`the archive is damaged: ${reason}`);
+export const damagedArchiveError = (reason: string): Error => invalid(`the archive is damaged: ${reason}`);
 
 function checksumOf(block: Buffer): number {
   const [start, length] = FIELDS.checksum;
@@ -120,7 +120,7 @@ export function decodeRecords(content: Buffer): Record<string, string> {
     const [space, equals] = [rest.indexOf(" "), rest.indexOf("=")];
     const length = Number(rest.toString("latin1", 0, space));
     if (!(space > 0 && space < equals && equals < length && length <= rest.length))
-      throw damaged("an extended header cannot be read");
+      throw damagedArchiveError("an extended header cannot be read");
     records.push([
       rest.toString("utf8", space + 1, equals),
       decodeName(rest.subarray(equals + 1, length - 1)),
@@ -147,15 +147,15 @@ export function decodeHeader(block: Buffer, pax: Record<string, string>): Header
         : `0o0${text(field).trim()}`;
     const value = Math.floor(Number(pax[field] ?? inBlock));
     if (!Number.isSafeInteger(value) || (value < 0 && field !== "mtime"))
-      throw damaged(`invalid ${field} in a header`);
+      throw damagedArchiveError(`invalid ${field} in a header`);
     return value;
   }
-  if (number("checksum") !== checksumOf(block)) throw damaged("wrong checksum in a header");
+  if (number("checksum") !== checksumOf(block)) throw damagedArchiveError("wrong checksum in a header");
   const prefix = text("magic") === USTAR ? text("prefix") : "";
   const name = pax.path ?? (prefix ? `${prefix}/${text("path")}` : text("path"));
   const flag = text("type") || TYPE_FLAGS.file;
   const type = (Object.keys(TYPE_FLAGS) as Header["type"][]).find((each) => TYPE_FLAGS[each] === flag);
-  if (type === undefined) throw damaged(`${name} has the unknown type ${flag}`);
+  if (type === undefined) throw damagedArchiveError(`${name} has the unknown type ${flag}`);
   return {
     name,
     type,

@@ -4,7 +4,7 @@ import { PassThrough, type Readable } from "node:stream";
 import { invalid } from "@creel/shared/errors";
 import {
   BLOCK,
-  damaged,
+  damagedArchiveError,
   decodeHeader,
   decodeRecords,
   encodeHeader,
@@ -67,7 +67,7 @@ export class ByteReader {
   async *stream(length: number): AsyncGenerator<Buffer> {
     const end = this.position + length;
     while (this.position < end) {
-      if (await this.isAtEnd()) throw damaged("it is incomplete");
+      if (await this.isAtEnd()) throw damagedArchiveError("it is incomplete");
       const part = this.#chunk.subarray(0, end - this.position);
       this.#chunk = this.#chunk.subarray(part.length);
       this.position += part.length;
@@ -105,7 +105,8 @@ export async function* readTar(archive: Readable): AsyncGenerator<[Header, Async
       const end = reader.position + header.size + paddingOf(header.size);
       pax = {};
       if (header.type !== "pax") yield [header, reader.stream(header.size)];
-      else if (header.size > MAX_EXTENDED_HEADER) throw damaged("an extended header is too large");
+      else if (header.size > MAX_EXTENDED_HEADER)
+        throw damagedArchiveError("an extended header is too large");
       else pax = decodeRecords(await reader.read(header.size));
       await reader.skip(end - reader.position);
     }

@@ -15,8 +15,8 @@ import { confirm } from "../../prune.ts";
 import type { WaitOptions } from "../../service/wait.ts";
 import { followDeployment } from "../follow.ts";
 import { findServices } from "../objects.ts";
-import type { Prepared } from "../prepared.ts";
-import { askOnTerminal } from "../summary.ts";
+import type { PreparedDeployment } from "../prepared.ts";
+import { confirmOnTerminal } from "../summary.ts";
 import type { MigrationOptions } from "./options.ts";
 import { type Takeover, takeoverOf } from "./takeover.ts";
 
@@ -26,7 +26,7 @@ type Options = MigrationOptions & WaitOptions & { isPlan?: boolean };
 export interface PreparedProject {
   name: string;
   takeover: Takeover;
-  prepared: Prepared;
+  prepared: PreparedDeployment;
   body: DeployBody;
 }
 
@@ -179,7 +179,7 @@ async function confirmPlan({ Risks }: MigrationResponse, { yes, acceptRisks }: O
   const text = "Nothing has changed yet.";
   if (Risks.length > 0 && !acceptRisks) {
     if (!(await confirm(`The plan has risks. ${text}`, "--accept-risks"))) throw new Exit(1);
-  } else if (!yes) await askOnTerminal(text);
+  } else if (!yes) await confirmOnTerminal(text);
 }
 
 async function followMigration(context: Context, name: string, id: string, o: Options): Promise<void> {
@@ -216,10 +216,10 @@ async function followMigration(context: Context, name: string, id: string, o: Op
  * On a terminal, a plain `up` asks for confirmation before creating empty volumes whose data is still in Docker. Returns the
  * warnings it printed.
  */
-export async function askAboutDocker(
+export async function confirmIgnoringDockerData(
   { client, warn }: Context,
   name: string,
-  prepared: Prepared,
+  prepared: PreparedDeployment,
   body: DeployBody,
   { yes }: Options,
 ): Promise<string[]> {
@@ -232,6 +232,6 @@ export async function askAboutDocker(
   if (yes || !hasNewVolume || !process.stdin.isTTY || !process.stderr.isTTY) return [];
   const { DockerData = [] } = await client.call("POST /creel/stacks/:name/plan", { params: { name }, body });
   for (const text of DockerData) warn(text);
-  if (DockerData.length > 0) await askOnTerminal("Nothing has changed yet.");
+  if (DockerData.length > 0) await confirmOnTerminal("Nothing has changed yet.");
   return DockerData;
 }

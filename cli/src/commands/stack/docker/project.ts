@@ -6,9 +6,9 @@ import type { DockerFiles } from "@creel/shared/api/docker";
 import { invalid } from "@creel/shared/errors";
 import { findFiles } from "../../../compose/find-files.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
-import { normalName } from "../../../compose/project.ts";
+import { normalizeStackName } from "../../../compose/project.ts";
 import type { Context } from "../../../context.ts";
-import { refuseToGuess } from "../../../environments/load.ts";
+import { throwIfEnvironmentsDefined } from "../../../environments/load.ts";
 import { unlessOlderDaemon } from "../../../error.ts";
 import { readFileOrStdin } from "../../../options/files.ts";
 import { loadWithEnv } from "../env-values.ts";
@@ -25,7 +25,7 @@ type Fetch = (path?: string) => Promise<DockerFiles | undefined>;
  */
 export async function loadAsStarted(context: Context, o: Options): Promise<LoadedStack> {
   if (context.environment) return await loadWithEnv(context, o, {});
-  if (!o.file && !o.filesOnNode) refuseToGuess(o.projectDirectory);
+  if (!o.file && !o.filesOnNode) throwIfEnvironmentsDefined(o.projectDirectory);
   const name = await defaultName(context, o);
   const fetch: Fetch = (Path) =>
     context.client
@@ -63,7 +63,7 @@ export async function loadAsStarted(context: Context, o: Options): Promise<Loade
 function defaultName(context: Context, o: Options): Promise<string> {
   // The directory may have only non-default file names. Any other error is reported when the stack is loaded.
   return uncheckedProjectOf({ ...context, warn: () => {} }, o).catch(
-    () => normalName(basename(resolve(o.projectDirectory ?? "."))) || "default",
+    () => normalizeStackName(basename(resolve(o.projectDirectory ?? "."))) || "default",
   );
 }
 

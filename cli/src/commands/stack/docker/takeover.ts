@@ -11,7 +11,7 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import type { Model } from "../../../compose/model.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 import { boundPaths, MountedPath } from "../../../compose/paths/mounted.ts";
-import type { Place } from "../../../compose/paths/places.ts";
+import type { ResolvedPath } from "../../../compose/paths/places.ts";
 import { applyScale } from "../../../compose/scale.ts";
 
 /** A Docker bind mount, with the corresponding path in the compose file. */
@@ -81,8 +81,8 @@ function bindOf({ path, shown, uses, isLocal }: MountedPath, replicas: DockerRep
 export function placeLikeDocker(
   { binds, risks }: Takeover,
   cluster: ClusterPaths,
-  place: (cluster: ClusterPaths) => Map<string, Place>,
-): Map<string, Place> {
+  place: (cluster: ClusterPaths) => Map<string, ResolvedPath>,
+): Map<string, ResolvedPath> {
   const kept = binds.filter(
     ({ isLocal, path, Source }) => isLocal || (Source === path && !isSystemPath(path)),
   );

@@ -9,7 +9,7 @@ import { elapsedText, ProgressLog } from "../../../live/progress-log.ts";
 import { ineffectiveLines } from "../../../output/policy.ts";
 import { nextCommand, onSameCluster } from "./next-command.ts";
 import type { Outcome, ReportOptions } from "./outcome.ts";
-import { type RunningService, readAftermath, runningLines, runningServices } from "./running.ts";
+import { type RunningService, readStateAfterFailure, runningLines, runningServices } from "./running.ts";
 import { type PublishedPort, portsOf, readStackState, type StackState, sitesOf } from "./sites.ts";
 
 const MAX_PORTS = 8;
@@ -156,7 +156,7 @@ function causeOf(error: unknown, { deployment }: Outcome): string {
 async function reportFailure(context: Context, outcome: Outcome): Promise<Partial<DeployResult>> {
   if (!outcome.deployment) return {};
   const deployment = outcome.isUnchanged ? { ...outcome.deployment, Steps: [] } : outcome.deployment;
-  const found = await readAftermath(context.client, deployment).catch((error: Error) => {
+  const found = await readStateAfterFailure(context.client, deployment).catch((error: Error) => {
     context.warn(`Running now: unknown (${error.message})`);
     return undefined;
   });

@@ -9,7 +9,7 @@ import { currentVerdicts } from "../../../live/verdicts.ts";
 import type { Client } from "../../../rest/client.ts";
 import { readStackState, type StackState, sitesOf } from "./sites.ts";
 
-export interface Aftermath extends StackState {
+export interface StateAfterFailure extends StackState {
   verdicts: ServiceVerdict[];
   tasks: Task[];
   /** The ids of the tasks that have their service's current spec. */
@@ -33,10 +33,10 @@ const VERSIONS = {
 };
 
 /** Sends all requests in parallel, to take one round trip. */
-export async function readAftermath(
+export async function readStateAfterFailure(
   client: Client,
   { Stack: stack, Number: failedNumber }: Deployment,
-): Promise<Aftermath> {
+): Promise<StateAfterFailure> {
   const wanted = { label: [`${STACK_LABEL}=${stack}`], "desired-state": ["running"] };
   const list = (filters: object) =>
     client.call("GET /tasks", { query: { filters: JSON.stringify(filters) } });
@@ -48,7 +48,9 @@ export async function readAftermath(
     client.call("GET /creel/deployments", { query: { stack } }),
   ]);
   const later = history.find(
-    (each) => each.Number > failedNumber && each.Steps.some(({ State }) => State !== "skipped" && State !== "waiting"),
+    (each) =>
+      each.Number > failedNumber &&
+      each.Steps.some(({ State }) => State !== "skipped" && State !== "waiting"),
   );
   return {
     ...state,
@@ -60,7 +62,7 @@ export async function readAftermath(
 }
 
 /** All services of the stack, sorted by name. */
-export function runningServices(deployment: Deployment, found: Aftermath): RunningService[] {
+export function runningServices(deployment: Deployment, found: StateAfterFailure): RunningService[] {
   return found.verdicts
     .map(({ ID, Name, Kind, Ready, Desired, Completed }) => {
       const service = found.services.find((each) => each.ID === ID);
@@ -78,7 +80,7 @@ function wasChanged({ Steps }: Deployment, name: string): boolean {
 function versionOf(
   deployment: Deployment,
   { ID, Spec, UpdateStatus }: Service,
-  found: Aftermath,
+  found: StateAfterFailure,
 ): RunningService["Version"] {
   if (!wasChanged(deployment, Spec.Name)) return "unchanged";
   const isRecent = (time = ""): boolean => Date.parse(time) >= Date.parse(deployment.CreatedAt);
@@ -94,7 +96,7 @@ function versionOf(
 }
 
 /** Formats one line per service, omitting jobs that did not run. Healthy, unchanged services without a URL share a line. */
-export function runningLines(deployment: Deployment, found: Aftermath): string[] {
+export function runningLines(deployment: Deployment, found: StateAfterFailure): string[] {
   const lines: string[] = [];
   const unchanged: string[] = [];
   for (const { Name, Kind, Ready, Desired, Completed, Version } of runningServices(deployment, found)) {

@@ -4,7 +4,7 @@ import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import type { Context } from "../../../context.ts";
 import { ImageLookups } from "../images.ts";
 import { commitOf } from "./commit.ts";
-import { type BuildOptions, type Built, buildImages } from "./compose-builds.ts";
+import { type BuildOptions, type BuiltImage, buildImages } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
 import { servicesKeepingImages, servicesKeepingMigratedImages } from "./kept-images.ts";
 import type { Project, Selection } from "./load.ts";
@@ -16,7 +16,7 @@ export interface Images {
   /** By service key: the image for the spec, and its `VOLUME` paths if known. */
   ofServices: Map<string, { image: string; volumes: string[] | undefined }>;
   /** By service key. */
-  built: Map<string, Built>;
+  built: Map<string, BuiltImage>;
   lookups: ImageLookups;
 }
 
@@ -78,7 +78,8 @@ export async function resolveImages(
       // Registry lookups run concurrently with the builds. Only images that a build may produce wait for them.
       const builtImage =
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
-      if (builtImage) return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(builtImage.id) });
+      if (builtImage)
+        return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(builtImage.id) });
       const kept = keeping.includes(key) ? lookups.deployedImage(clusterName(name, key), tag) : undefined;
       // Caches the image's volumes for `volumesOf` below.
       if (kept) await lookups.resolve(kept, "never");

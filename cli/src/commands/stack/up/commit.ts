@@ -33,7 +33,7 @@ export async function commitOf(folder: string): Promise<Commit | undefined> {
  * The commit to record in the history. Undefined if a service with `build` reuses an existing image that is not tagged with the
  * commit.
  */
-export function creditedCommit(
+export function commitToRecord(
   { warn }: Pick<Context, "warn">,
   commit: Commit | undefined,
   services: DeployedService[],

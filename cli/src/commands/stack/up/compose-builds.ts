@@ -28,7 +28,7 @@ export interface BuildOptions extends ImageOptions {
 }
 
 /** A built image's ID, and the digest of its build inputs if known. */
-export interface Built {
+export interface BuiltImage {
   id: string;
   inputs: string | undefined;
 }
@@ -48,7 +48,7 @@ export async function buildImages(
   keys: string[],
   lookups: ImageLookups,
   o: BuildOptions,
-): Promise<Map<string, Built>> {
+): Promise<Map<string, BuiltImage>> {
   const { services } = stack.model;
   const needed = await Promise.all(
     keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
@@ -58,11 +58,11 @@ export async function buildImages(
     keys.filter((_, i) => needed[i]),
     (key) => JSON.stringify([services[key]?.build, services[key]?.platform]),
   );
-  const builtByKey = new Map<string, Built>();
+  const builtByKey = new Map<string, BuiltImage>();
   const nodes = new BuildNodes(context, o.buildNodes);
   const pending = new Set<string>();
   /** Builds the image of a service's group, after building the services it uses as contexts. */
-  const buildService = async (key: string): Promise<Built> => {
+  const buildService = async (key: string): Promise<BuiltImage> => {
     const known = builtByKey.get(key);
     if (known) return known;
     const { build, platform } = services[key] ?? {};
@@ -108,19 +108,19 @@ export async function buildImages(
   for (const [key] of groups.values()) await buildService(key);
   for (const key of keys) {
     const { image } = services[key]!;
-    const built = image && builtAs(image, builtByKey, name, stack.model);
+    const built = image && findBuiltImage(image, builtByKey, name, stack.model);
     if (built && !builtByKey.has(key)) builtByKey.set(key, built);
   }
   return builtByKey;
 }
 
 /** Finds the build that produced the image with this name. */
-export function builtAs(
+export function findBuiltImage(
   image: string,
-  built: Map<string, Built>,
+  built: Map<string, BuiltImage>,
   stack: string,
   { services }: Model,
-): Built | undefined {
+): BuiltImage | undefined {
   const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]!.image));
   return [...built].find(([key]) => nameOf(key) === withDefaultTag(image))?.[1];
 }
@@ -158,7 +158,7 @@ async function buildOne(
   tag: string[],
   platform: string | undefined,
   o: BuildOptions & { attachables: Attachables; contexts: NamedContext[] },
-): Promise<Built> {
+): Promise<BuiltImage> {
   const { dockerfile, dockerfile_inline: inline } = build;
   const folder = inline === undefined ? undefined : mkdtempSync(join(tmpdir(), "creel-"));
   const file = folder

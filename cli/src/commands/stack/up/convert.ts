@@ -1,5 +1,5 @@
 import { withDefaultTag } from "@creel/shared/image-reference";
-import { handedOnVolume, handOnVolumes } from "../../../compose/convert/anonymous-volumes.ts";
+import { deployedAnonymousVolume, nameAnonymousVolumes } from "../../../compose/convert/anonymous-volumes.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../../compose/convert/deployment.ts";
 import { imageName } from "../../../compose/convert/names.ts";
 import { Values } from "../../../compose/convert/places.ts";
@@ -12,10 +12,10 @@ import { Credentials } from "../../../config/credentials.ts";
 import type { Context } from "../../../context.ts";
 import { registryAuthOf } from "../../image/pull.ts";
 import { dropHostAccess } from "../host-access.ts";
-import { checkNeighbours } from "../neighbours.ts";
-import type { Prepared } from "../prepared.ts";
+import { checkEnvironmentIsolation } from "../neighbours.ts";
+import type { PreparedDeployment } from "../prepared.ts";
 import type { Images } from "./build.ts";
-import { type Built, builtAs } from "./compose-builds.ts";
+import { type BuiltImage, findBuiltImage } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
 import type { Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
@@ -29,7 +29,7 @@ export async function convert(
   cluster: Inspection,
   images: Images,
   o: Options = {},
-): Promise<Prepared> {
+): Promise<PreparedDeployment> {
   const { name, stack, keys } = selection;
   const { objects, paths, places, foreign } = cluster;
   await shareImageVolumes(selection, cluster, images);
@@ -37,9 +37,9 @@ export async function convert(
 
   const preserveAnonymousVolumes = (spec: StackServiceSpec, key: string): void => {
     const deployed = paths.mountsOf(key);
-    const alreadyPreserves = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
+    const alreadyPreserves = deployed.some(({ Target }) => deployedAnonymousVolume(deployed, Target ?? ""));
     if (alreadyPreserves || !o.isLikeDocker)
-      handOnVolumes(spec, { stack: name, key }, images.ofServices.get(key)?.volumes, deployed);
+      nameAnonymousVolumes(spec, { stack: name, key }, images.ofServices.get(key)?.volumes, deployed);
   };
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
@@ -54,7 +54,7 @@ export async function convert(
   // Do not upload chunks that the managers already have.
   for (const id of paths.Memory.Sent.flatMap(({ Parts }) => Parts)) values.delete(id);
   const used = { services, places: [...places.values()], objects };
-  await checkNeighbours(context, stack, used);
+  await checkEnvironmentIsolation(context, stack, used);
   return { ...used, body, values, memory: paths.Memory, lookups: images.lookups };
 }
 
@@ -83,7 +83,7 @@ async function shareImageVolumes(
   shareVolumes(
     model,
     (key) => volumes.get(key) ?? [],
-    (key, target) => handedOnVolume(paths.mountsOf(key), target),
+    (key, target) => deployedAnonymousVolume(paths.mountsOf(key), target),
   );
 }
 
@@ -99,7 +99,7 @@ async function withImagesAndHooks(
   const ownImages = Object.keys(model.services)
     .filter((key) => model.services[key]?.build)
     .map(nameOfImage);
-  const setImage = (service: DeployedService, image: string, build: Built | undefined): void => {
+  const setImage = (service: DeployedService, image: string, build: BuiltImage | undefined): void => {
     service.Spec.TaskTemplate.ContainerSpec.Image = image;
     service.ImageID = build?.id;
     service.OwnImage = ownImages.includes(nameOfImage(service.key)) || undefined;
@@ -112,9 +112,13 @@ async function withImagesAndHooks(
   for (const { ownImage, ...job } of declared.flatMap((each) => takePreStartJobs(each, model, name))) {
     services.push(job);
     if (!ownImage) continue;
-    const builtImage = builtAs(ownImage, built, name, model);
+    const builtImage = findBuiltImage(ownImage, built, name, model);
     const policy = model.services[job.key]?.pull_policy;
-    setImage(job, builtImage ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy), builtImage);
+    setImage(
+      job,
+      builtImage ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy),
+      builtImage,
+    );
   }
   return services;
 }
@@ -127,7 +131,7 @@ async function pinMountedImages(
   for (const { key, Spec } of services)
     for (const mount of Spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
       if (mount.Type !== "image" || !mount.Source) continue;
-      mount.Source = builtAs(mount.Source, built, name, model)
+      mount.Source = findBuiltImage(mount.Source, built, name, model)
         ? await lookups.pinBuilt(mount.Source)
         : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
     }

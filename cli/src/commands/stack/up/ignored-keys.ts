@@ -53,7 +53,11 @@ export async function checkIgnoredKeys(
         all.some((option) => options?.[option]) ? each : [],
       ),
       ...(hooks.length > 0 && !pre_start ? ["pre_start"] : []),
-      ...(deployedDependencies.some((other) => !hooks.includes(other) && !declaredDependencies.includes(other)) ? ["depends_on"] : []),
+      ...(deployedDependencies.some(
+        (other) => !hooks.includes(other) && !declaredDependencies.includes(other),
+      )
+        ? ["depends_on"]
+        : []),
       ...conditions
         .filter((other) => deployedDependencies.includes(clusterName(stack, other)))
         .map((other) => `depends_on.${other}`),

@@ -7,8 +7,12 @@ import { joinedBy } from "../../../compose/dependencies.ts";
 import { checkExternal, type StackObjects } from "../../../compose/existing.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
-import { boundPaths, type Mounting } from "../../../compose/paths/mounted.ts";
-import { type Place, type PlaceOptions, placePaths } from "../../../compose/paths/places.ts";
+import { boundPaths, type StackMounts } from "../../../compose/paths/mounted.ts";
+import {
+  type ResolvedPath,
+  type ResolvePathsOptions,
+  resolveBindPaths,
+} from "../../../compose/paths/places.ts";
 import { applyScale } from "../../../compose/scale.ts";
 import type { Context } from "../../../context.ts";
 import { fetchStackPaths } from "../../../rest/stack-paths.ts";
@@ -33,7 +37,7 @@ export interface Inspection {
   paths: ClusterPaths;
   buildNodes?: StackPaths["BuildNodes"];
   /** Where each bind mount will be stored. */
-  places: Map<string, Place>;
+  places: Map<string, ResolvedPath>;
   /** The services of other stacks whose namespaces are joined. */
   foreign: Map<string, string>;
   /** With `--from-docker`. */
@@ -50,7 +54,7 @@ export async function inspect(
 ): Promise<Inspection | "already migrated"> {
   const { name, stack, source, prefetched } = project;
   const requests = prefetched?.name === name ? prefetched : prefetch(context, name);
-  const paths = await askForPaths(context, name, stack, requests.paths);
+  const paths = await queryNodePaths(context, name, stack, requests.paths);
   const heading = headingOf(name, await requests.cluster, source);
   if (o.strict && !paths.SupportsStrict)
     throw invalid("--strict needs Creel 0.6.0 on the managers: run creel cluster upgrade");
@@ -72,13 +76,13 @@ export async function inspectServices(
   context: Context,
   { name, stack, keys }: Selection,
   found: { paths: StackPaths; objects: StackObjects; takeover?: Takeover | undefined },
-  o: PlaceOptions = {},
+  o: ResolvePathsOptions = {},
 ): Promise<Inspection> {
   const { objects, takeover } = found;
   // A migration would not copy volumes that are labelled as caches.
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);
-  const place = (cluster: ClusterPaths) => placePaths(name, stack, cluster, { ...o, keys });
+  const place = (cluster: ClusterPaths) => resolveBindPaths(name, stack, cluster, { ...o, keys });
   const places = takeover ? placeLikeDocker(takeover, paths, place) : place(paths);
   const names = keys.map((key) => clusterName(name, key));
   // A migration creates the external objects itself.
@@ -92,10 +96,10 @@ export async function inspectServices(
 }
 
 /** Queries which of the stack's bind mount paths exist on the nodes. Throws if a node's release is too old to deploy. */
-export async function askForPaths(
+export async function queryNodePaths(
   context: Context,
   name: string,
-  stack: Mounting,
+  stack: StackMounts,
   withoutPaths?: Promise<StackPaths>,
 ): Promise<StackPaths> {
   const bound = [...boundPaths(stack).keys()];

@@ -1,4 +1,4 @@
-import type { PlaceOptions } from "../../../compose/paths/places.ts";
+import type { ResolvePathsOptions } from "../../../compose/paths/places.ts";
 import type { MigrationOptions } from "../docker/options.ts";
 import type { FileOptions } from "../files.ts";
 import type { ReportOptions } from "../report/outcome.ts";
@@ -7,7 +7,7 @@ import type { BuildOptions } from "./compose-builds.ts";
 /** The options of `creel up`, `creel plan up` and `creel stack deploy`. */
 export type UpOptions = FileOptions &
   ReportOptions &
-  PlaceOptions &
+  ResolvePathsOptions &
   BuildOptions &
   MigrationOptions & {
     prune?: boolean;

@@ -9,7 +9,7 @@ import { IMAGE, type StackServiceSpec } from "../../../compose/convert/specs.ts"
 import { isTrue } from "../../../compose/find-files.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
-import type { Prepared } from "../prepared.ts";
+import type { PreparedDeployment } from "../prepared.ts";
 
 const DATABASE_FOLDER =
   /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;
@@ -20,7 +20,7 @@ const DATABASE_IMAGE =
 export function orphansOf(
   name: string,
   { model, inactive }: LoadedStack,
-  { objects }: Prepared,
+  { objects }: PreparedDeployment,
 ): StackServiceSpec[] {
   const declared = [...Object.keys(model.services), ...inactive].map((key) => clusterName(name, key));
   return objects.services
@@ -31,11 +31,11 @@ export function orphansOf(
 }
 
 /** The request fields that remove orphans but retain the services of inactive profiles. */
-export function pruning(
+export function pruneFields(
   { warn }: Context,
   name: string,
   stack: LoadedStack,
-  prepared: Prepared,
+  prepared: PreparedDeployment,
 ): Partial<DeployBody> {
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
   const retained = stack.inactive.filter((key) => deployed.includes(clusterName(name, key)));
@@ -55,7 +55,7 @@ export function checkOrphans(
   { warn }: Context,
   name: string,
   stack: LoadedStack,
-  prepared: Prepared,
+  prepared: PreparedDeployment,
 ): string[] {
   if (isTrue(stack.lookup("COMPOSE_IGNORE_ORPHANS"))) return [];
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
@@ -81,7 +81,9 @@ export function checkOrphans(
       throw invalid(
         `${conflict}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
       );
-    warnings.push(`${conflict}. The new service ${renamed.Name} runs the same program on that data. ${advice}`);
+    warnings.push(
+      `${conflict}. The new service ${renamed.Name} runs the same program on that data. ${advice}`,
+    );
   }
   return warnings;
 }

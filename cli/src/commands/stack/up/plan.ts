@@ -5,20 +5,20 @@ import { localProxyWarnings } from "../../../compose/proxies.ts";
 import type { Context } from "../../../context.ts";
 import { author } from "../author.ts";
 import { targetOf } from "../files.ts";
-import type { Prepared } from "../prepared.ts";
+import type { PreparedDeployment } from "../prepared.ts";
 import { previewBody } from "../preview.ts";
 import { recordOf, type Summary, summaryOf } from "../summary.ts";
 import type { Release } from "./build.ts";
-import { creditedCommit } from "./commit.ts";
+import { commitToRecord } from "./commit.ts";
 import { convert } from "./convert.ts";
 import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
-import { checkOrphans, orphansOf, pruning } from "./orphans.ts";
+import { checkOrphans, orphansOf, pruneFields } from "./orphans.ts";
 
 /** A deployment request, and the summary to show before it is sent. */
 export interface Plan {
-  prepared: Prepared;
+  prepared: PreparedDeployment;
   /** Excludes `Values`, which may need separate uploads. */
   body: DeployBody;
   summary: Summary;
@@ -48,7 +48,7 @@ export async function plan(
   const recreated = o.forceRecreate ? (named.length > 0 ? named : keys) : [];
   const body: DeployBody = {
     ...prepared.body,
-    ...(prune && pruning(context, name, stack, prepared)),
+    ...(prune && pruneFields(context, name, stack, prepared)),
     Recreate: recreated.map((key) => clusterName(name, key)),
     ExternalVolumes: Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
       volume.external ? (volume.name ?? key) : [],
@@ -61,7 +61,7 @@ export async function plan(
     Strict: o.strict,
     AcceptOutdated: o.acceptRisks,
     Author: author(),
-    Commit: cluster.takeover ? undefined : creditedCommit(context, release.commit, prepared.services),
+    Commit: cluster.takeover ? undefined : commitToRecord(context, release.commit, prepared.services),
     Preview: previewBody(context, { expires: o.expires, isOpen: !o.isPlan }),
   };
   return { prepared, body, summary };
@@ -70,7 +70,7 @@ export async function plan(
 /** If the stack keeps its old name although `.env` sets another, records that in a label for `stackName` to find. */
 function recordKeptName(
   { name, stack: { nameInEnvFile } }: Project,
-  { services }: Prepared,
+  { services }: PreparedDeployment,
   o: UpOptions,
 ): void {
   const isChosen = o.project !== undefined || process.env.COMPOSE_PROJECT_NAME;

@@ -56,7 +56,12 @@ export async function promote(
     const name = withDefaultTag(imageName(environment.stack, key, stack.model.services[key]?.image));
     const id = `${withoutDigest(name)}@${digestOf(image)}`;
     const before = await imageOnManager(client, name);
-    await copyImageIfMissing(async () => (await imageOnManager(client, id)) !== undefined, image, source, target);
+    await copyImageIfMissing(
+      async () => (await imageOnManager(client, id)) !== undefined,
+      image,
+      source,
+      target,
+    );
     // An existing tag may be the user's, so it must not become subject to the stack's cleanup.
     const hadTag = before !== undefined && before.Id === (await imageOnManager(client, id))?.Id;
     if (!o.isPlan && !hadTag) await tagForStack(client, id, name, environment.stack);

@@ -8,11 +8,11 @@ import { policyOfSpec } from "../../../policy.ts";
 import { showPlan } from "../../plan/planned.ts";
 import { waitFor } from "../../service/wait.ts";
 import { changeLine, plannedLine } from "../changes.ts";
-import { askAboutDocker } from "../docker/migrate.ts";
+import { confirmIgnoringDockerData } from "../docker/migrate.ts";
 import { followDeployment } from "../follow.ts";
-import type { Prepared } from "../prepared.ts";
+import type { PreparedDeployment } from "../prepared.ts";
 import { readStackState } from "../report/sites.ts";
-import { announce, summaryLines } from "../summary.ts";
+import { confirmSummary, summaryLines } from "../summary.ts";
 import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
@@ -27,7 +27,7 @@ export async function submit(
   planned: Plan,
   o: UpOptions,
 ): Promise<void> {
-  if (!o.isPlan) await announce(context, heading, planned.summary, o);
+  if (!o.isPlan) await confirmSummary(context, heading, planned.summary, o);
   const Values = await sendValues(context, planned.prepared.values);
   const complete = { ...planned, body: { ...planned.body, Values } };
   if (o.isPlan) await dryRun(context, project, complete, o);
@@ -74,7 +74,7 @@ async function deploy(
   o: UpOptions,
 ): Promise<void> {
   const { client, print, warn } = context;
-  const printedWarnings = await askAboutDocker(context, name, prepared, body, o);
+  const printedWarnings = await confirmIgnoringDockerData(context, name, prepared, body, o);
   const [response, earlyState] = await Promise.all([
     client.call("POST /creel/stacks/:name/deploy", { params: { name }, body }),
     // Saves a round trip if nothing changes. After an error, the state is read again below.
@@ -112,15 +112,15 @@ async function deploy(
 /** Prints where the images and bind mounts of the changed services come from. */
 function printSources(
   { warn }: Context,
-  { services, places, lookups, objects }: Prepared,
+  { services, places, lookups, objects }: PreparedDeployment,
   changes: StackChange[],
   { verbose }: UpOptions,
 ): void {
   const changing = services.filter(({ Spec }) => changes.some(({ Name }) => Name === Spec.Name));
   for (const { Spec } of changing) {
     const { Image } = Spec.TaskTemplate.ContainerSpec;
-    const deployedImage = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate.ContainerSpec
-      .Image;
+    const deployedImage = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate
+      .ContainerSpec.Image;
     const hasTagMoved = deployedImage !== undefined && withoutDigest(deployedImage) === withoutDigest(Image);
     if (Image !== deployedImage && (verbose || hasTagMoved)) lookups.tellSource(Image);
   }
@@ -132,7 +132,7 @@ function printSources(
 }
 
 /** The IDs of the services with a wrong task count or an unfinished update. Optional services only cause a warning. */
-function unreadyServiceIds({ warn }: Context, all: Service[], { services }: Prepared): string[] {
+function unreadyServiceIds({ warn }: Context, all: Service[], { services }: PreparedDeployment): string[] {
   const found = all
     .filter(({ Spec }) => services.some((each) => each.Spec.Name === Spec.Name))
     .filter(({ Spec }) => !Spec.Mode.ReplicatedJob && !Spec.Mode.GlobalJob)

@@ -3,10 +3,10 @@ import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { type ChangeSet, changesOf } from "../../../state/store/mod.ts";
-import { includedHoldings } from "../inventory.ts";
+import { backedUpInstances } from "../inventory.ts";
 import { StreamKeeper } from "./keeper.ts";
-import { StreamNodes } from "./nodes.ts";
-import { wantedFor } from "./streams.ts";
+import { WalStreamClient } from "./nodes.ts";
+import { desiredStreamFor } from "./streams.ts";
 
 /** Runs a {@link StreamKeeper} for each WAL stream that is configured or still has a record. */
 export class StreamController implements Controller {
@@ -39,7 +39,7 @@ export class StreamController implements Controller {
         .map(({ id }) => id),
     );
     const wanted =
-      this.#labelled.size > 0 ? includedHoldings(view).filter((each) => wantedFor(view, each)) : [];
+      this.#labelled.size > 0 ? backedUpInstances(view).filter((each) => desiredStreamFor(view, each)) : [];
     for (const keeper of this.#keepers.values()) keeper.nudge();
     for (const series of [
       ...wanted.map((each) => each.series),
@@ -49,7 +49,7 @@ export class StreamController implements Controller {
         .map(({ id }) => id),
     ]) {
       if (this.#keepers.has(series)) continue;
-      const keeper = new StreamKeeper(context, new StreamNodes(this.#peers, context.signal), series);
+      const keeper = new StreamKeeper(context, new WalStreamClient(this.#peers, context.signal), series);
       this.#keepers.set(series, keeper);
       void keeper.run().finally(() => {
         this.#keepers.delete(series);

@@ -15,18 +15,25 @@ import { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
-import { START_MS } from "../../../diagnostics/causes/shortfall.ts";
+import { START_GRACE_MS } from "../../../diagnostics/causes/shortfall.ts";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { concerns, isActive, operationsIn } from "../../../state/locations/mod.ts";
+import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
-import type { Holding } from "../holding.ts";
-import { allHoldings } from "../inventory.ts";
-import type { Continuous } from "../labels.ts";
-import { numbered, operationsOn, refusal } from "../requests.ts";
-import type { StreamNodes } from "./nodes.ts";
-import { hasBase, isCurrent, lastRestoreOf, receiverFor, wantedFor, withReceiver } from "./streams.ts";
-import { breakIn, lateBaseText, unstoredText } from "./troubles.ts";
+import { allInstances } from "../inventory.ts";
+import type { ContinuousBackupSettings } from "../labels.ts";
+import { assignOperationIds, conflictError, operationsOn } from "../requests.ts";
+import type { VolumeInstance } from "../volume-instance.ts";
+import type { WalStreamClient } from "./nodes.ts";
+import { describeLateBaseBackup, describeUploadProblem, detectChainBreak } from "./stream-problems.ts";
+import {
+  desiredStreamFor,
+  hasBaseBackup,
+  isChainCurrent,
+  lastRestoreOf,
+  receiverFor,
+  withReceiver,
+} from "./streams.ts";
 
 /** Failures shorter than this are not reported, which covers a restart of the database or creeld. */
 const GRACE_MS = 20_000;
@@ -44,7 +51,7 @@ const BASE_RETRY_MS = { first: 60_000, longest: 4 * 3_600_000 };
 /** Maintains the WAL stream of one backup series until it is disabled and cleaned up. */
 export class StreamKeeper {
   readonly #context: ControllerContext;
-  readonly #nodes: StreamNodes;
+  readonly #nodes: WalStreamClient;
   readonly #series: string;
   /** Ends the current wait. */
   #nudge = new AbortController();
@@ -60,7 +67,7 @@ export class StreamKeeper {
   #baseBackupAttempts = { tried: 0, at: 0 };
   #closing: Promise<void> | undefined;
 
-  constructor(context: ControllerContext, nodes: StreamNodes, series: string) {
+  constructor(context: ControllerContext, nodes: WalStreamClient, series: string) {
     this.#context = context;
     this.#nodes = nodes;
     this.#series = series;
@@ -74,8 +81,8 @@ export class StreamKeeper {
     return this.#view.of(LOG_STREAMS).get(this.#series);
   }
 
-  get #instance(): Holding | undefined {
-    return allHoldings(this.#view).find(({ series }) => series === this.#series);
+  get #instance(): VolumeInstance | undefined {
+    return allInstances(this.#view).find(({ series }) => series === this.#series);
   }
 
   /** Shortens the current backoff after a relevant store change. */
@@ -85,7 +92,7 @@ export class StreamKeeper {
 
   async run(): Promise<void> {
     const { clock, signal, logger } = this.#context;
-    for (let idle = 0; !signal.aborted && (this.#stream || wantedFor(this.#view, this.#instance)); ) {
+    for (let idle = 0; !signal.aborted && (this.#stream || desiredStreamFor(this.#view, this.#instance)); ) {
       this.#nudge = new AbortController();
       const hasWaited = await this.#reconcile().catch((error: unknown) => {
         if (!signal.aborted) logger.info({ volume: this.#series, error: messageOf(error) }, "a stream waits");
@@ -103,18 +110,19 @@ export class StreamKeeper {
   /** Returns whether the next round may follow at once. */
   async #reconcile(): Promise<boolean> {
     const [stream, holding] = [this.#stream, this.#instance];
-    const wanted = wantedFor(this.#view, holding);
+    const wanted = desiredStreamFor(this.#view, holding);
     this.#closing ??= this.#closeFormerReceivers().finally(() => {
       this.#closing = undefined;
     });
     if (!holding || !wanted) return stream ? await this.#disable(stream, holding) : true;
-    if (!stream || !isCurrent(this.#view, stream, holding)) return await this.#beginChain(holding, wanted);
+    if (!stream || !isChainCurrent(this.#view, stream, holding))
+      return await this.#beginChain(holding, wanted);
     const { nodeId, createdAt } = holding;
     await this.#update((old) => ({
       ...old,
       nodeId,
       createdAt,
-      baseless: old.baseless && !hasBase(this.#view, old),
+      baseless: old.baseless && !hasBaseBackup(this.#view, old),
     }));
     try {
       return await this.#maintainStream(holding, wanted);
@@ -156,7 +164,7 @@ export class StreamKeeper {
     return offered;
   }
 
-  async #maintainStream(holding: Holding, wanted: Continuous): Promise<boolean> {
+  async #maintainStream(holding: VolumeInstance, wanted: ContinuousBackupSettings): Promise<boolean> {
     // If the database is lost, its receiver has the only copy of the latest WAL and must not be replaced.
     if (holding.state !== "present") return await this.#drainReceiver();
     await this.#update((old) =>
@@ -175,8 +183,8 @@ export class StreamKeeper {
       const offered = await this.#offer(stream, { synchronous, end: false });
       if (!offered) return await this.#drainReceiver();
       const current = this.#instance;
-      if (!current || !isCurrent(this.#view, stream, current)) return true;
-      const broken = breakIn(stream, offered, report);
+      if (!current || !isChainCurrent(this.#view, stream, current)) return true;
+      const broken = detectChainBreak(stream, offered, report);
       if (broken) return await this.#beginChain(holding, wanted, broken.gap);
       const { layout, start, position } = offered;
       const seen = { chainId: stream.chain.id, from: position, to: position, sure: 0, until: now };
@@ -200,13 +208,18 @@ export class StreamKeeper {
     const { receiverId } = stream;
     const received = await this.#receive(stream, access).catch((error: unknown) => {
       this.#trackReceiverHealth(receiverId, false);
-      throw refusal(`${nodeName(this.#view, receiverId)} is not receiving its WAL: ${messageOf(error)}`);
+      throw conflictError(
+        `${nodeName(this.#view, receiverId)} is not receiving its WAL: ${messageOf(error)}`,
+      );
     });
     // A disk that is full because the repository is unreachable is no receiver failure: any other node would fill up too.
-    this.#trackReceiverHealth(receiverId, received.streaming || Boolean(received.full && received.storeError));
+    this.#trackReceiverHealth(
+      receiverId,
+      received.streaming || Boolean(received.full && received.storeError),
+    );
     const problem = this.#describeProblem(stream, received);
     this.#isFull =
-      received.full === true || (this.#isFull && (problem !== "" || !hasBase(this.#view, stream)));
+      received.full === true || (this.#isFull && (problem !== "" || !hasBaseBackup(this.#view, stream)));
     const suspended =
       this.#isFull && wanted.synchronous ? "synchronous commits are off until it has caught up" : "";
     if (received.streaming) await this.#ensureBase(holding);
@@ -240,7 +253,7 @@ export class StreamKeeper {
   #accessOf(
     { access }: LogOffered,
     { nodeId }: LogStream,
-    { container }: Continuous,
+    { container }: ContinuousBackupSettings,
   ): DatabaseAccess | undefined {
     const node = this.#view.node(nodeId);
     const image = ContainerSpec.fromPartial({ image: container.image, registryAuth: container.registryAuth });
@@ -259,11 +272,14 @@ export class StreamKeeper {
   #progress(stream: LogStream, { streaming, stored, storedUntil }: LogReceived): Partial<LogStream> {
     const hasAdvanced =
       stored > stream.stored || (stored === stream.stored && storedUntil - stream.storedUntil > REFRESH_MS);
-    return { streaming, ...(hasAdvanced && { stored, storedUntil: Math.max(storedUntil, stream.storedUntil) }) };
+    return {
+      streaming,
+      ...(hasAdvanced && { stored, storedUntil: Math.max(storedUntil, stream.storedUntil) }),
+    };
   }
 
   #describeUploadProblem(received: LogReceived): string {
-    return unstoredText(this.#view, received, this.#context.clock.now());
+    return describeUploadProblem(this.#view, received, this.#context.clock.now());
   }
 
   #describeProblem(stream: LogStream, received: LogReceived): string {
@@ -279,12 +295,13 @@ export class StreamKeeper {
     if (stream.receiverId === stream.nodeId && view.nodes().length > 1)
       return "no other node can receive it, so only the repository has a copy";
     const last = operationsIn(view).findLast(
-      (each) => each.kind === "backup" && concerns(each, stream.volume) && !isActive(each),
+      (each) => each.kind === "backup" && involvesVolume(each, stream.volume) && !isActive(each),
     );
-    const hasTried = last && this.#baseBackupAttempts.tried > 0 && last.phaseSince >= this.#baseBackupAttempts.at;
-    return hasTried && !hasBase(view, stream)
+    const hasTried =
+      last && this.#baseBackupAttempts.tried > 0 && last.phaseSince >= this.#baseBackupAttempts.at;
+    return hasTried && !hasBaseBackup(view, stream)
       ? `it has no base backup: ${last.message}`
-      : lateBaseText(view, stream, this.#context.clock.now());
+      : describeLateBaseBackup(view, stream, this.#context.clock.now());
   }
 
   /** Stores a change. A failure `message` is stored only after the grace period. */
@@ -294,10 +311,10 @@ export class StreamKeeper {
     const since = this.#failingSince;
     if (change.streaming) this.#isStarting = false;
     await this.#update((old) => {
-      const grace = this.#isStarting && !old.synchronous ? START_MS : GRACE_MS;
+      const grace = this.#isStarting && !old.synchronous ? START_GRACE_MS : GRACE_MS;
       const isShown = since !== undefined && (old.trouble || this.#isFull || now - since >= grace);
       const isHealed =
-        change.streaming && hasBase(this.#view, old) && now - (old.gap?.since ?? 0) > MIN_GAP_REPORT_MS;
+        change.streaming && hasBaseBackup(this.#view, old) && now - (old.gap?.since ?? 0) > MIN_GAP_REPORT_MS;
       return {
         ...old,
         ...change,
@@ -308,14 +325,14 @@ export class StreamKeeper {
   }
 
   async #beginChain(
-    { name, nodeId, createdAt }: Holding,
-    { database }: Continuous,
+    { name, nodeId, createdAt }: VolumeInstance,
+    { database }: ContinuousBackupSettings,
     gap = "",
   ): Promise<boolean> {
     const { random, clock, propose } = this.#context;
     const old = this.#stream;
     const isUseless = ({ chainId }: Receiver) =>
-      gap !== "" && old?.baseless && !hasBase(this.#view, old) && chainId === old.chain.id;
+      gap !== "" && old?.baseless && !hasBaseBackup(this.#view, old) && chainId === old.chain.id;
     const stream = LogStream.fromPartial({
       ...{ id: this.#series, volume: name, nodeId, createdAt },
       chain: { id: Buffer.from(random.bytes(8)).toString("hex"), database },
@@ -335,25 +352,25 @@ export class StreamKeeper {
     return true;
   }
 
-  async #ensureBase(holding: Holding): Promise<void> {
+  async #ensureBase(holding: VolumeInstance): Promise<void> {
     const { clock, propose } = this.#context;
     const [view, stream, now] = [this.#view, this.#stream, clock.now()];
-    if (!stream || hasBase(view, stream)) {
+    if (!stream || hasBaseBackup(view, stream)) {
       this.#baseBackupAttempts = { tried: 0, at: 0 };
       return;
     }
     const { tried, at } = this.#baseBackupAttempts;
     const isEarly = tried > 0 && now < at + backoff(BASE_RETRY_MS.first, BASE_RETRY_MS.longest, tried);
     const isUnderWay = operationsIn(view).some(
-      (each) => each.kind === "backup" && isActive(each) && concerns(each, holding.name),
+      (each) => each.kind === "backup" && isActive(each) && involvesVolume(each, holding.name),
     );
     if (isEarly || isUnderWay) return;
-    await propose([write(numbered(view, operationsOn(view, "backup", [holding]), now).writes)]);
+    await propose([write(assignOperationIds(view, operationsOn(view, "backup", [holding]), now).writes)]);
     this.#baseBackupAttempts = { tried: tried + 1, at: now };
   }
 
   /** Disables the stream. The record stays until the database has dropped its replication state, or its volume is gone. */
-  async #disable(stream: LogStream, holding: Holding | undefined): Promise<boolean> {
+  async #disable(stream: LogStream, holding: VolumeInstance | undefined): Promise<boolean> {
     await this.#update((old) => ({ ...withReceiver(old, ""), streaming: false, gap: undefined }));
     if (holding && stream.nodeId !== "") {
       let problem = "";

@@ -12,12 +12,12 @@ import type { NodeConnector } from "@creel/shared/tls";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { writerOf } from "../recovery.ts";
 import { requireConfig } from "../settings.ts";
-import { doStep } from "../steps.ts";
+import { runVolumeStep } from "../steps.ts";
 
 const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 30_000, store: 600_000, close: 3_600_000 };
 
 /** Client for the WAL streaming steps on database nodes and receivers. These steps are not part of a volume operation. */
-export class StreamNodes {
+export class WalStreamClient {
   readonly #peers: NodeConnector;
   readonly #signal: AbortSignal | undefined;
 
@@ -41,7 +41,14 @@ export class StreamNodes {
   receive(view: StoreView, stream: LogStream, access: DatabaseAccess | undefined): Promise<LogReceived> {
     const { id: series, chain, stored, receiverId } = stream;
     const owner = { series, clusterId: view.cluster().id, writer: writerOf(view) };
-    return this.#callReceiver(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
+    return this.#callReceiver(view, receiverId, {
+      action: "receive",
+      chain,
+      stored,
+      access,
+      until: 0,
+      ...owner,
+    });
   }
 
   /** Queries a receiver ("look"), uploads its WAL ("store") or closes it. For `until`, see `ReceiveLog.until`. */
@@ -62,7 +69,12 @@ export class StreamNodes {
   offerTail(view: StoreView, { nodeId, chainId }: Receiver, offerTo: string): Promise<StepResult> {
     const value = ReceiveLog.fromPartial({ action: "look", chain: { id: chainId }, offerTo });
     const { repository } = requireConfig(view);
-    return this.#runStep(view, nodeId, { repository, kind: { $case: "receiveLog", value } }, TIMEOUT_MS.offer);
+    return this.#runStep(
+      view,
+      nodeId,
+      { repository, kind: { $case: "receiveLog", value } },
+      TIMEOUT_MS.offer,
+    );
   }
 
   async #callReceiver(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
@@ -80,7 +92,7 @@ export class StreamNodes {
   ): Promise<StepResult> {
     const node = view.node(id);
     if (!node) throw new CreelError("no_such_node", { id });
-    return await doStep(this.#peers, node, step, {
+    return await runVolumeStep(this.#peers, node, step, {
       timeoutMs,
       ...(this.#signal && { signal: this.#signal }),
     });

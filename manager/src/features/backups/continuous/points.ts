@@ -6,11 +6,11 @@ import { timeText } from "@creel/shared/cron";
 import type { LogPiece, LogStream, Receiver, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { baseFor, type Span, spansOf } from "@creel/shared/log-spans";
+import { baseFor, type RecoveryWindow, recoveryWindowsOf } from "@creel/shared/log-spans";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
-import { holdingText } from "../holding.ts";
-import { isOwn, isRehearsal } from "../recovery.ts";
-import type { StreamNodes } from "./nodes.ts";
+import { isOwnSnapshot, isRehearsal } from "../recovery.ts";
+import { formatVolumeName } from "../volume-instance.ts";
+import type { WalStreamClient } from "./nodes.ts";
 
 const DAY_MS = 24 * 3_600_000;
 /** Number of recovery windows that an error lists on each side of an unrecoverable time. */
@@ -18,13 +18,13 @@ const LISTED_WINDOWS = 2;
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
 
 /** A base backup, and how far to replay WAL on top of it. */
-export interface Point {
+export interface RecoveryPoint {
   snapshot: RepositorySnapshot;
   replay: Replay;
 }
 
 /** The available WAL segments and the time to recover to. */
-export interface Logs {
+export interface ReplayOptions {
   pieces: LogPiece[];
   /** 0 means the latest recoverable time. */
   time: Millis;
@@ -61,7 +61,7 @@ export function receiversOf({ chain, receiverId, formers }: LogStream): Receiver
  * Empty segments that extend each recovery window: only the stream record knows that nothing was committed since the last
  * upload.
  */
-export function recordedPieces(view: StoreView): LogPiece[] {
+export function recordedWalSegments(view: StoreView): LogPiece[] {
   return view
     .of(LOG_STREAMS)
     .list()
@@ -75,13 +75,13 @@ export function recordedPieces(view: StoreView): LogPiece[] {
 }
 
 /** The recorded segments plus the receivers' WAL. Unresponsive receivers are skipped, as a restore could not read them either. */
-export async function receivedPieces(view: StoreView, nodes: StreamNodes): Promise<LogPiece[]> {
+export async function receivedWalSegments(view: StoreView, nodes: WalStreamClient): Promise<LogPiece[]> {
   const ready = streamsIn(view)
     .flatMap(receiversOf)
     .filter(({ nodeId }) => isReady(view.node(nodeId)));
   const responses = await Promise.allSettled(ready.map((receiver) => nodes.ask(view, receiver, "look")));
   return [
-    ...recordedPieces(view),
+    ...recordedWalSegments(view),
     ...responses.flatMap((each) => (each.status === "fulfilled" && each.value.piece) || []),
   ];
 }
@@ -92,28 +92,28 @@ export function streamsIn(view: StoreView): LogStream[] {
 }
 
 /** "from 2027-03-01T03:00:12Z to 2027-03-02T14:05:30Z" */
-export function spanText({ from, until }: Pick<Span, "from" | "until">): string {
-  return `from ${secondText(from)} to ${secondText(until)}`;
+export function formatRecoveryWindow({ from, until }: Pick<RecoveryWindow, "from" | "until">): string {
+  return `from ${formatToSecond(from)} to ${formatToSecond(until)}`;
 }
 
 /** RFC 3339, rounded down to a second. */
-export function secondText(time: Millis): string {
+export function formatToSecond(time: Millis): string {
   return `${timeText(time).slice(0, 19)}Z`;
 }
 
 /** Returns undefined if no WAL is replayed: the user named a snapshot, or the latest snapshot is newer than all WAL. */
-export function pointFor(
+export function findRecoveryPoint(
   view: StoreView,
   { Volume: name, From: from, Snapshot: id }: RestoreVolumeRequest,
   all: RepositorySnapshot[],
-  { pieces, time }: Logs,
-): Point | undefined {
+  { pieces, time }: ReplayOptions,
+): RecoveryPoint | undefined {
   if (id && time) throw invalid("give either a snapshot or a time");
   if (id) return undefined;
   const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
-  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
+  const own = ofVolume.filter((snapshot) => isOwnSnapshot(view, snapshot));
   const snapshots = own.length > 0 ? own : ofVolume;
-  const spans = spansOf(snapshots, pieces);
+  const spans = recoveryWindowsOf(snapshots, pieces);
   const last = snapshots.at(-1);
   const span = time
     ? spans.findLast((each) => each.from <= time && time <= each.until)
@@ -128,19 +128,20 @@ export function pointFor(
   if (!time) return undefined;
   const message =
     spans.length === 0
-      ? `${holdingText(name)} has no continuous backup, which point-in-time recovery needs: pick a backup from creel backup ls, and pass it with --snapshot`
-      : `${holdingText(name)} cannot be restored to ${secondText(time)}: its recovery window is ${describeNearbyWindows(spans, time)}`;
+      ? `${formatVolumeName(name)} has no continuous backup, which point-in-time recovery needs: pick a backup from creel backup ls, and pass it with --snapshot`
+      : `${formatVolumeName(name)} cannot be restored to ${formatToSecond(time)}: its recovery window is ${describeNearbyWindows(spans, time)}`;
   throw new CreelError("no_such_backup", { message });
 }
 
 /** Lists the recovery windows nearest to `time`, and counts the rest. */
-function describeNearbyWindows(spans: Span[], time: Millis): string {
+function describeNearbyWindows(spans: RecoveryWindow[], time: Millis): string {
   const named = [
     ...spans.filter(({ until }) => until < time).slice(-LISTED_WINDOWS),
     ...spans.filter(({ from }) => from > time).slice(0, LISTED_WINDOWS),
   ];
   const others = spans.length - named.length;
-  return [...named.map(spanText), ...(others > 0 ? [`in ${plural(others, "other window")}`] : [])].join(
-    ", and ",
-  );
+  return [
+    ...named.map(formatRecoveryWindow),
+    ...(others > 0 ? [`in ${plural(others, "other window")}`] : []),
+  ].join(", and ");
 }

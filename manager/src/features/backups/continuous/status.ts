@@ -4,14 +4,14 @@ import type { BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { policyOf } from "@creel/shared/policy";
-import { type Finding, serviceSubject } from "../../../diagnostics/causes/finding.ts";
+import { type DetectedProblem, serviceSubject } from "../../../diagnostics/causes/problem.ts";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { isLive, type StoreView } from "../../../state/store/mod.ts";
-import { holdingText } from "../holding.ts";
-import { allHoldings, includedHoldings } from "../inventory.ts";
+import { allInstances, backedUpInstances } from "../inventory.ts";
 import { continuousOf, writersOf } from "../labels.ts";
 import type { BackupProblem } from "../problems.ts";
-import { hasBase, isCurrent, wantedFor } from "./streams.ts";
+import { formatVolumeName } from "../volume-instance.ts";
+import { desiredStreamFor, hasBaseBackup, isChainCurrent } from "./streams.ts";
 
 /** The streams that lag, and those that have a gap. */
 export function streamProblems(view: StoreView): BackupProblem[] {
@@ -19,9 +19,9 @@ export function streamProblems(view: StoreView): BackupProblem[] {
     .of(LOG_STREAMS)
     .list()
     .flatMap(({ id, volume, trouble, gap }) => {
-      const holding = (trouble || gap) && includedHoldings(view).find(({ series }) => series === id);
+      const holding = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
       if (!holding) return [];
-      const subject = `the continuous backup of ${holdingText(volume)}`;
+      const subject = `the continuous backup of ${formatVolumeName(volume)}`;
       return [
         ...(gap
           ? [
@@ -38,11 +38,15 @@ export function streamProblems(view: StoreView): BackupProblem[] {
 }
 
 /** Returns `Stream` if current commits are recoverable, `StreamWaitsFor` if not yet, and neither if no stream applies. */
-export function streamOf(view: StoreView, series: string): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
+export function streamStatusOf(
+  view: StoreView,
+  series: string,
+): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
   const stream = view.of(LOG_STREAMS).get(series);
-  const holding = stream && allHoldings(view).find((each) => each.series === series);
-  if (!stream || holding?.state !== "present" || !wantedFor(view, holding)) return {};
-  if (!isCurrent(view, stream, holding) || !hasBase(view, stream)) return { StreamWaitsFor: "base" };
+  const holding = stream && allInstances(view).find((each) => each.series === series);
+  if (!stream || holding?.state !== "present" || !desiredStreamFor(view, holding)) return {};
+  if (!isChainCurrent(view, stream, holding) || !hasBaseBackup(view, stream))
+    return { StreamWaitsFor: "base" };
   if (!stream.streaming) return { StreamWaitsFor: "log" };
   return {
     Stream: {
@@ -54,13 +58,13 @@ export function streamOf(view: StoreView, series: string): Pick<BackupResult, "S
 }
 
 /** Reports running databases whose synchronous commits are blocked because no node receives their WAL. */
-export function waitingCommits(view: StoreView): Finding[] {
+export function blockedCommitProblems(view: StoreView): DetectedProblem[] {
   return view
     .of(LOG_STREAMS)
     .list()
-    .flatMap(({ id, volume, synchronous, streaming, trouble }): Finding[] => {
+    .flatMap(({ id, volume, synchronous, streaming, trouble }): DetectedProblem[] => {
       if (!synchronous || streaming || !trouble) return [];
-      const holding = allHoldings(view).find(({ series, state }) => series === id && state === "present");
+      const holding = allInstances(view).find(({ series, state }) => series === id && state === "present");
       const writers = writersOf(holding?.services ?? [], volume);
       const service = writers.find(({ spec }) => policyOf(spec).backup.continuous) ?? writers[0];
       if (!service || !view.recordsOfService(service.id).some(isLive)) return [];

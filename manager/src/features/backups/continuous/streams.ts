@@ -5,15 +5,18 @@ import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuou
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { concerns, isActive, operationsIn } from "../../../state/locations/mod.ts";
+import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
 import { acceptsTasks, isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
-import type { Holding } from "../holding.ts";
-import { type Continuous, continuousOf } from "../labels.ts";
+import { type ContinuousBackupSettings, continuousOf } from "../labels.ts";
 import { isRehearsal } from "../recovery.ts";
 import { configIn } from "../settings.ts";
+import type { VolumeInstance } from "../volume-instance.ts";
 
 /** The instance's continuous backup settings, or undefined if it should have no stream. */
-export function wantedFor(view: StoreView, holding: Holding | undefined): Continuous | undefined {
+export function desiredStreamFor(
+  view: StoreView,
+  holding: VolumeInstance | undefined,
+): ContinuousBackupSettings | undefined {
   if (!holding?.included || !configIn(view) || isRehearsal(view)) return undefined;
   return continuousOf(holding.services, holding.name);
 }
@@ -23,7 +26,7 @@ export function lastRestoreOf(view: StoreView, name: string): number {
   const last = operationsIn(view).findLast(
     (each) =>
       each.kind === "restore" &&
-      concerns(each, name) &&
+      involvesVolume(each, name) &&
       (isActive(each)
         ? each.phase >= Phase.PHASE_INSTALLING
         : each.volumes.some(({ toCreatedAt }) => toCreatedAt !== 0)),
@@ -32,10 +35,14 @@ export function lastRestoreOf(view: StoreView, name: string): number {
 }
 
 /** Whether the chain still matches the instance's data. A move preserves the chain; a restore invalidates it. */
-export function isCurrent(view: StoreView, stream: LogStream, { name, nodeId, createdAt }: Holding): boolean {
+export function isChainCurrent(
+  view: StoreView,
+  stream: LogStream,
+  { name, nodeId, createdAt }: VolumeInstance,
+): boolean {
   if (lastRestoreOf(view, name) > stream.afterOperation) return false;
   if (stream.nodeId === nodeId && stream.createdAt === createdAt) return true;
-  const move = operationsIn(view).findLast((each) => each.kind === "move" && concerns(each, name));
+  const move = operationsIn(view).findLast((each) => each.kind === "move" && involvesVolume(each, name));
   const moved = move?.volumes.find((each) => each.name === name);
   return (
     move?.fromNodeId === stream.nodeId &&
@@ -48,16 +55,16 @@ export function isCurrent(view: StoreView, stream: LogStream, { name, nodeId, cr
 }
 
 /** Whether the last backup is a base of the stream's chain. */
-export function hasBase(view: StoreView, { id, chain }: LogStream): boolean {
+export function hasBaseBackup(view: StoreView, { id, chain }: LogStream): boolean {
   return view.of(BACKUP_RECORDS).get(id)?.last?.base?.chainId === chain.id;
 }
 
 /** The chain that a new base backup belongs to. Its id is empty if no valid chain exists yet. Undefined for ordinary backups. */
-export function chainFor(view: StoreView, holding: Holding): LogChain | undefined {
+export function chainFor(view: StoreView, holding: VolumeInstance): LogChain | undefined {
   const wanted = continuousOf(holding.services, holding.name);
   if (!wanted) return undefined;
   const stream = view.of(LOG_STREAMS).get(holding.series);
-  const isUsable = stream?.chain.layout && isCurrent(view, stream, holding);
+  const isUsable = stream?.chain.layout && isChainCurrent(view, stream, holding);
   return isUsable ? stream.chain : { id: "", database: wanted.database, layout: undefined };
 }
 

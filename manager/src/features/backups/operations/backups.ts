@@ -6,18 +6,18 @@ import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { allows, placeOn, placeText } from "@creel/shared/places";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { ended } from "../../../state/locations/mod.ts";
+import { asFinishedOperation } from "../../../state/locations/mod.ts";
 import { chainFor } from "../continuous/streams.ts";
 import { homeOn } from "../folders.ts";
-import { type Holding, holdingText } from "../holding.ts";
-import { holdingsNamed } from "../inventory.ts";
+import { instancesNamed } from "../inventory.ts";
 import { dumpOf, isWholeDump } from "../labels.ts";
-import { requireWriting, writerOf } from "../recovery.ts";
+import { requireWritableRepository, writerOf } from "../recovery.ts";
 import { hasSize } from "../results.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
+import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
 import { backUpState, prune } from "./repository.ts";
 import { verify } from "./verify.ts";
-import { failure, type Outcome, type Work } from "./work.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
 
 const METHODS: Record<string, string> = {
   snapshot: "from a snapshot of its file system",
@@ -28,7 +28,7 @@ const METHODS: Record<string, string> = {
 };
 
 /** Runs a backup, verification or prune, then stores the result and finishes the operation in one write. */
-export async function runAndRecord(work: Work): Promise<void> {
+export async function runAndRecord(work: OperationContext): Promise<void> {
   const { kind, volumes, accept } = work.operation;
   const { clock } = work.context;
   const holdings = instancesOf(work);
@@ -37,16 +37,18 @@ export async function runAndRecord(work: Work): Promise<void> {
   const found = holdings.filter((holding) => holding !== undefined);
   if (accept && isNonEmpty(found) && found.every(({ name, state }) => isFolder(name) && state !== "present"))
     return await acceptLoss(work, found);
-  const attempt = async (): Promise<Outcome> => {
+  const attempt = async (): Promise<OperationOutcome> => {
     const gone = volumes.find((_, i) => !holdings[i]);
-    if (gone) throw failure(`${holdingText(gone.name)} is gone`);
+    if (gone) throw permanentError(`${formatVolumeName(gone.name)} is gone`);
     if (kind === "verify") return await verify(work, found);
-    requireWriting(work.view);
+    requireWritableRepository(work.view);
     if (kind === "prune") return await prune(work);
     return await (isNonEmpty(found) ? backUp(work, found) : backUpState(work));
   };
   const field = kind === "verify" ? "verifyFailure" : "failure";
-  const outcome = await work.persist(attempt).catch((error: unknown): Outcome => ({ error, message: "" }));
+  const outcome = await work
+    .persist(attempt)
+    .catch((error: unknown): OperationOutcome => ({ error, message: "" }));
   const message = [outcome.message, outcome.error ? messageOf(outcome.error) : ""]
     .filter(Boolean)
     .join(", but ");
@@ -58,38 +60,41 @@ export async function runAndRecord(work: Work): Promise<void> {
     }),
     ...(outcome.writes?.() ?? []),
   ];
-  await work.update((operation) => ended(operation, !outcome.error, message, clock.now()), writes);
+  await work.update(
+    (operation) => asFinishedOperation(operation, !outcome.error, message, clock.now()),
+    writes,
+  );
 }
 
-function failureOf({ context }: Work, error: unknown, before: Failure | undefined): Failure {
+function failureOf({ context }: OperationContext, error: unknown, before: Failure | undefined): Failure {
   const damaged = isCreelError(error, "backup_damaged") || before?.damaged === true;
   return { at: context.clock.now(), message: messageOf(error), count: (before?.count ?? 0) + 1, damaged };
 }
 
 /** The operation's volumes, which may have moved while it waited. */
-function instancesOf({ operation, view }: Work): (Holding | undefined)[] {
+function instancesOf({ operation, view }: OperationContext): (VolumeInstance | undefined)[] {
   return operation.volumes.map(({ name }) => {
-    const holdings = holdingsNamed(view, name);
+    const holdings = instancesNamed(view, name);
     return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
   });
 }
 
 /** Deletes the backup records of lost directories. Their backups stay in the repository. */
-async function acceptLoss(work: Work, holdings: NonEmpty<Holding>): Promise<void> {
+async function acceptLoss(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<void> {
   const message = `the loss of its data on ${holdings[0].hostname} is accepted`;
   await work.update(
-    (operation) => ended(operation, true, message, work.context.clock.now()),
+    (operation) => asFinishedOperation(operation, true, message, work.context.clock.now()),
     () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)),
   );
 }
 
-async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome> {
+async function backUp(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<OperationOutcome> {
   const { nodeId } = holdings[0];
-  const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
+  const recordOf = ({ series }: VolumeInstance) => work.view.of(BACKUP_RECORDS).get(series);
   for (const { name, state, hostname, nodeId: other } of holdings) {
-    if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
+    if (other !== nodeId) throw permanentError(`${formatVolumeName(name)} has moved meanwhile`);
     const place = placeOn(work.view.node(nodeId), name);
-    if (place && !allows(place, "read")) throw failure(placeText(place, hostname));
+    if (place && !allows(place, "read")) throw permanentError(placeText(place, hostname));
     if (isFolder(name) && ["missing", "node removed"].includes(state))
       throw new CreelError("operation_failed", {
         message: `the data of ${name} was on ${hostname}, whose disk is no longer in the cluster: run creel backup restore ${name}, or accept the loss with creel backup run --accept ${name}`,
@@ -102,7 +107,7 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
   const records = new Map<string, Partial<BackupRecord>>();
   for (const [i, holding] of holdings.entries()) {
     const last = snapshots[i]!;
-    const shrink = work.operation.accept ? undefined : shrinkOf(recordOf(holding), last);
+    const shrink = work.operation.accept ? undefined : detectShrink(recordOf(holding), last);
     const node = work.view.node(nodeId);
     records.set(holding.series, {
       last,
@@ -119,14 +124,14 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
     return { records, message: `${message}; ${result}` };
   } catch (error) {
     const text = `it cannot be restored: ${messageOf(error)}${advice && `; ${advice}`}`;
-    return { records, message, error: failure(text) };
+    return { records, message, error: permanentError(text) };
   }
 }
 
 /** Backs up the instances on their node. Returns the snapshots in the same order. */
 async function createSnapshots(
-  work: Work,
-  holdings: NonEmpty<Holding>,
+  work: OperationContext,
+  holdings: NonEmpty<VolumeInstance>,
 ): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
   const { view } = work;
   const { maxPause, keepAll } = requireConfig(view);
@@ -156,7 +161,10 @@ async function createSnapshots(
 }
 
 /** Detects a backup that is nearly empty compared with the last large one. Dump and file sizes are not comparable. */
-export function shrinkOf(record: BackupRecord | undefined, next: RepositorySnapshot): BackupRecord["shrink"] {
+export function detectShrink(
+  record: BackupRecord | undefined,
+  next: RepositorySnapshot,
+): BackupRecord["shrink"] {
   const from = record?.shrink?.from ?? record?.last;
   if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
   if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;

@@ -3,7 +3,7 @@ import { valuesInUse } from "@creel/shared/kinds/stack-env";
 import { type StoreView, stackOf } from "../../../state/store/mod.ts";
 
 /** The `creel env` values to redact from an operation's errors, which may quote the output of a service's commands. */
-export function valuesOfOperation(view: StoreView, { volumes }: Pick<Operation, "volumes">): string[] {
+export function valuesToRedact(view: StoreView, { volumes }: Pick<Operation, "volumes">): string[] {
   // Match a templated name such as db-{{.Task.Slot}} up to its first placeholder.
   const isOperationVolume = ({ source }: { source: string }) =>
     source !== "" && volumes.some(({ name }) => name.startsWith(source.split("{{")[0] ?? ""));

@@ -5,19 +5,32 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isDone, type Step, type Workflow } from "../../../orchestration/runner/workflow.ts";
-import { ended, isActive, replacesData } from "../../../state/locations/mod.ts";
-import { awaitStart, type OperationProgress, type OperationTurn, stop, switchOver } from "../volume-holds.ts";
+import { asFinishedOperation, isActive, replacesData } from "../../../state/locations/mod.ts";
+import {
+  awaitStart,
+  type OperationProgress,
+  type OperationTurn,
+  stopVolumeTasks,
+  switchOver,
+} from "../volume-holds.ts";
 import { runAndRecord } from "./backups.ts";
 import { promote } from "./promotion.ts";
-import { fill, install, pass, release } from "./replacements.ts";
-import type { Work } from "./work.ts";
+import {
+  completeReplacement,
+  fillScratchVolumes,
+  installScratchVolumes,
+  runCopyPass,
+} from "./replacements.ts";
+import type { OperationContext } from "./work.ts";
 
-type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, Work>;
+type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, OperationContext>;
 
 /** Wraps a step that runs on nodes. `run` returns its changes to the operation; the last step finishes the operation itself. */
 const onNodes =
-  (run: (work: Work) => Promise<Partial<Operation>> | Promise<void>) =>
-  async (_: OperationTurn, work: Work): Promise<OperationProgress> => ({ data: (await run(work)) || {} });
+  (run: (work: OperationContext) => Promise<Partial<Operation>> | Promise<void>) =>
+  async (_: OperationTurn, work: OperationContext): Promise<OperationProgress> => ({
+    data: (await run(work)) || {},
+  });
 
 /** It lasts until the controller admits the operation. */
 const WAIT: PhaseStep = {
@@ -30,16 +43,20 @@ const BACKUP: PhaseStep[] = [
   { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(runAndRecord) },
 ];
 /** Tasks are stopped from a control loop, the only time at which the scheduler has no assignment in flight. */
-const STOP: PhaseStep = { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop };
+const STOP: PhaseStep = { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stopVolumeTasks };
 const MOVE: PhaseStep[] = [
   WAIT,
-  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(fill) },
+  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(fillScratchVolumes) },
   STOP,
-  { phase: Phase.PHASE_FINISHING, text: "copying the rest", perform: onNodes((work) => pass(work, true)) },
-  { phase: Phase.PHASE_INSTALLING, text: "switching over", perform: onNodes(install) },
+  {
+    phase: Phase.PHASE_FINISHING,
+    text: "copying the rest",
+    perform: onNodes((work) => runCopyPass(work, true)),
+  },
+  { phase: Phase.PHASE_INSTALLING, text: "switching over", perform: onNodes(installScratchVolumes) },
   { phase: Phase.PHASE_SWITCHING, text: "switching over", advance: switchOver },
   { phase: Phase.PHASE_STARTING, text: "starting the tasks", advance: awaitStart },
-  { phase: Phase.PHASE_RELEASING, text: "cleaning up", perform: onNodes(release) },
+  { phase: Phase.PHASE_RELEASING, text: "cleaning up", perform: onNodes(completeReplacement) },
 ];
 const RESTORE = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
 /** The standby has most of the data already, so nothing is copied while the tasks run. */
@@ -61,7 +78,7 @@ export function stepsLeft({ kind, phase, lastCopy }: Operation): PhaseStep[] {
 
 /** The operation after a step that is done or has failed. */
 function advanced(operation: Operation, { failure, data }: OperationProgress, now: Millis): Operation {
-  if (failure !== undefined) return ended(operation, false, failure, now);
+  if (failure !== undefined) return asFinishedOperation(operation, false, failure, now);
   const phase = stepsLeft(operation)[1]?.phase ?? Phase.PHASE_SUCCEEDED;
   return { ...operation, ...data, phase, phaseSince: now, message: "" };
 }
@@ -84,7 +101,7 @@ export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
 };
 
 /** The current step, if it runs on nodes. A failure terminates a move or restore, so that its tasks can start again. */
-export function stepOnNodes(operation: Operation): ((work: Work) => Promise<void>) | undefined {
+export function stepOnNodes(operation: Operation): ((work: OperationContext) => Promise<void>) | undefined {
   const [step, next] = stepsLeft(operation);
   if (!step || !("perform" in step)) return undefined;
   return async (work) => {

@@ -5,20 +5,20 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
-import { concerns, isCopyOf } from "../../../state/locations/mod.ts";
+import { involvesVolume, isCopyOf } from "../../../state/locations/mod.ts";
 import { isDown } from "../../../state/store/mod.ts";
-import type { Holding } from "../holding.ts";
-import { allHoldings } from "../inventory.ts";
+import { allInstances } from "../inventory.ts";
 import { planOfCopy } from "../plan/standby.ts";
-import { blankCopy, prepare, store, transfer } from "../standby-steps.ts";
-import { fill } from "./replacements.ts";
-import { failure, type Work } from "./work.ts";
+import { blankCopy, prepareStandby, transferGeneration, updateStandbyCopy } from "../standby-steps.ts";
+import type { VolumeInstance } from "../volume-instance.ts";
+import { fillScratchVolumes } from "./replacements.ts";
+import { type OperationContext, permanentError } from "./work.ts";
 
 /** Fills the scratch volumes from a final copy. If that fails and is optional, falls back to the planned source. */
-export async function promote(work: Work): Promise<void> {
+export async function promote(work: OperationContext): Promise<void> {
   const { operation } = work;
-  const holdings = allHoldings(work.view).filter(
-    ({ name, nodeId }) => nodeId === operation.fromNodeId && concerns(operation, name),
+  const holdings = allInstances(work.view).filter(
+    ({ name, nodeId }) => nodeId === operation.fromNodeId && involvesVolume(operation, name),
   );
   let volumes = operation.volumes;
   try {
@@ -26,7 +26,7 @@ export async function promote(work: Work): Promise<void> {
     volumes = holdings.map((holding) => OperationVolume.fromPartial(planOfCopy(copy, holding)));
   } catch (error) {
     const shortfall = `the last copy failed: ${messageOf(error)}`;
-    if (operation.lastCopy === "required") throw failure(shortfall);
+    if (operation.lastCopy === "required") throw permanentError(shortfall);
     volumes = volumes.map((each) => ({ ...each, points: each.points && { ...each.points, shortfall } }));
   }
   await work.update((latest) => ({
@@ -35,22 +35,25 @@ export async function promote(work: Work): Promise<void> {
     snapshot: volumes[0]?.snapshot,
     replay: volumes[0]?.replay,
   }));
-  await fill(work);
+  await fillScratchVolumes(work);
 }
 
 /** Refreshes the standby copy, or creates it for a database that has only streamed WAL so far. */
-async function makeLastCopy(work: Work, holdings: Holding[]): Promise<StandbyCopy> {
+async function makeLastCopy(work: OperationContext, holdings: VolumeInstance[]): Promise<StandbyCopy> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   const from = nodeName(work.view, fromNodeId);
-  if (isDown(work.view.node(fromNodeId))) throw failure(`${from} is down`);
-  if (!isNonEmpty(holdings) || holdings.length < volumes.length) throw failure(`${from} lacks a volume`);
+  if (isDown(work.view.node(fromNodeId))) throw permanentError(`${from} is down`);
+  if (!isNonEmpty(holdings) || holdings.length < volumes.length)
+    throw permanentError(`${from} lacks a volume`);
   const context = { ...work.context, peers: work.peers, signal: work.signal };
   const existing = work.view
     .of(STANDBY_COPIES)
     .list()
     .find((copy) => copy.nodeId === toNodeId && holdings.every((each) => isCopyOf(copy, each)));
   // Bumping the record's version cancels any refresh in progress.
-  const claimed = await store(context, existing ?? blankCopy(context, holdings), { nodeId: toNodeId });
-  const { copy } = await prepare(context, claimed);
-  return await store(context, copy, await transfer(context, copy, { last: true }));
+  const claimed = await updateStandbyCopy(context, existing ?? blankCopy(context, holdings), {
+    nodeId: toNodeId,
+  });
+  const { copy } = await prepareStandby(context, claimed);
+  return await updateStandbyCopy(context, copy, await transferGeneration(context, copy, { last: true }));
 }

@@ -7,16 +7,21 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { unmanagedTasks } from "../../../orchestration/loops/lost-tasks.ts";
-import { concerns, ended, Locations, operationsIn } from "../../../state/locations/mod.ts";
+import {
+  asFinishedOperation,
+  involvesVolume,
+  Locations,
+  operationsIn,
+} from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { holdingText } from "../holding.ts";
-import { holdingsNamed, recordedHoldings } from "../inventory.ts";
+import { consistencyGroupsOf } from "../consistency-groups.ts";
+import { instancesNamed, recordedInstances } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
-import { momentsOf } from "../moments.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
+import { formatVolumeName } from "../volume-instance.ts";
 import { planNewest, unpack, unpackStandby } from "./unpack.ts";
-import type { Work } from "./work.ts";
+import type { OperationContext } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
 const SHORT_PASS_MS = 2_000;
@@ -25,7 +30,7 @@ const MAX_PASSES = 6;
 const INSTALLED_FOLDER = -1;
 
 /** Fills scratch volumes on the new node while the tasks run. */
-export async function fill(work: Work): Promise<Partial<Operation>> {
+export async function fillScratchVolumes(work: OperationContext): Promise<Partial<Operation>> {
   if (work.operation.unplanned) await work.persist(() => plan(work));
   const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
@@ -42,7 +47,7 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
     await work.persist(() => unpack(work, toNodeId, value));
   }
-  if (kind === "move") await repeatPasses(clock, () => pass(work, false));
+  if (kind === "move") await repeatPasses(clock, () => runCopyPass(work, false));
   return { stoppedAt: clock.now() };
 }
 
@@ -63,7 +68,7 @@ export function replacedAt(time: Millis): string {
 }
 
 /** Plans a preview's copy. It overwrites nothing, so a shortfall is acceptable. */
-async function plan(work: Work): Promise<void> {
+async function plan(work: OperationContext): Promise<void> {
   const { toNodeId, volumes } = work.operation;
   const plans = await planNewest(
     work,
@@ -80,7 +85,7 @@ async function plan(work: Work): Promise<void> {
 }
 
 /** Copies each volume's changes since the previous pass. */
-export async function pass(work: Work, last: boolean): Promise<void> {
+export async function runCopyPass(work: OperationContext, last: boolean): Promise<void> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
     const copiedAt = await work.persist(async () => {
@@ -115,14 +120,14 @@ function replacedSuffix(view: StoreView, operation: Operation): string {
     (each) =>
       Number(each.id) < Number(operation.id) &&
       each.kept !== "" &&
-      operation.volumes.some(({ name }) => concerns(each, name)) &&
+      operation.volumes.some(({ name }) => involvesVolume(each, name)) &&
       timeOf(each) === time,
   );
   return `${time}${isTaken ? `-${operation.id}` : ""}`;
 }
 
 /** Swaps the scratch volumes into place. */
-export async function install(work: Work): Promise<Partial<Operation>> {
+export async function installScratchVolumes(work: OperationContext): Promise<Partial<Operation>> {
   const { kind, toNodeId, volumes } = work.operation;
   const names = volumes.map(({ name }) => name);
   const suffix = replacedSuffix(work.view, work.operation);
@@ -154,21 +159,21 @@ export async function install(work: Work): Promise<Partial<Operation>> {
 /** The members of the restored volumes' consistency groups that were not restored with them. */
 function unrestoredGroupMembers(view: StoreView, operation: Operation): string[] {
   const restored = operation.volumes
-    .flatMap(({ name }) => holdingsNamed(view, name))
+    .flatMap(({ name }) => instancesNamed(view, name))
     .filter(({ nodeId }) => nodeId === operation.toNodeId);
-  return momentsOf(view, restored)
+  return consistencyGroupsOf(view, restored)
     .flat()
     .map(({ name }) => name)
-    .filter((name) => !concerns(operation, name));
+    .filter((name) => !involvesVolume(operation, name));
 }
 
 /** Cleans up and completes the operation. The new data is already in use, so cleanup errors do not fail it. */
-export async function release(work: Work): Promise<void> {
+export async function completeReplacement(work: OperationContext): Promise<void> {
   const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
   const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
   const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
-  const notes = kept ? [`the previous data is in ${holdingText(kept)} on ${to}`] : [];
+  const notes = kept ? [`the previous data is in ${formatVolumeName(kept)} on ${to}`] : [];
   const left = nodeLeftBy(work.view, work.operation);
   const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
   if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
@@ -197,20 +202,20 @@ export async function release(work: Work): Promise<void> {
         ? `restored on ${to} from ${snapshotText(work.view, snapshot, work.operation.replay)}`
         : `undid the restore on ${to}`;
   await work.update((operation) => ({
-    ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
+    ...asFinishedOperation(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
     cleanupNodeIds: cleanupProblem ? [toNodeId] : [],
   }));
 }
 
 /** Deletes a finished operation's temporary data on a node. */
-export async function tidy(work: Work, nodeId: string): Promise<void> {
+export async function cleanUpOperation(work: OperationContext, nodeId: string): Promise<void> {
   const { id, kind, phase, volumes } = work.operation;
   const later = operationsIn(work.view).filter(
     (each) => Number(each.id) > Number(id) && each.phase > Phase.PHASE_WAITING,
   );
   const isUnwanted = (name: string) =>
     isSafeWithout(work.view, name, nodeId) &&
-    !later.some((each) => each.toNodeId === nodeId && concerns(each, name));
+    !later.some((each) => each.toNodeId === nodeId && involvesVolume(each, name));
   const uninstall =
     kind === "move" && phase === Phase.PHASE_FAILED ? volumes.map(({ name }) => name).filter(isUnwanted) : [];
   await work.step(nodeId, { $case: "tidy", value: { uninstall } });
@@ -222,20 +227,20 @@ export async function tidy(work: Work, nodeId: string): Promise<void> {
 
 /** Whether the volume's data is on other nodes, which are up and have it. */
 function isSafeWithout(view: StoreView, name: string, nodeId: string): boolean {
-  const holdings = recordedHoldings(view, name);
+  const holdings = recordedInstances(view, name);
   return holdings.length > 0 && holdings.every((each) => each.nodeId !== nodeId && each.state === "present");
 }
 
 function servicesOf(view: StoreView, name: string) {
   return [
     ...new Set([
-      ...holdingsNamed(view, name).flatMap(({ services }) => services),
+      ...instancesNamed(view, name).flatMap(({ services }) => services),
       ...Locations.of(view).servicesOf(name),
     ]),
   ];
 }
 
-function containersOf({ view, operation }: Work) {
+function containersOf({ view, operation }: OperationContext) {
   const services = new Set(operation.volumes.flatMap(({ name }) => servicesOf(view, name)));
   return [...services].flatMap(({ spec }) => spec?.task?.container ?? []);
 }

@@ -9,16 +9,16 @@ import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPreview } from "../../../state/feature-state/mod.ts";
 import { isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
-import { twinAmong, writerOf } from "../recovery.ts";
+import { detectDuplicateCluster, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
 import { surveyNodes } from "../survey.ts";
-import { failure, type Outcome, type Work } from "./work.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
 
 /** Backs up the state with the images of its services and of the deployments in their history. */
-export async function backUpState(work: Work): Promise<Outcome> {
+export async function backUpState(work: OperationContext): Promise<OperationOutcome> {
   const { view } = work;
-  const node = aManager(view);
+  const node = pickBackupManager(view);
   const [clusterId, writer] = [view.cluster().id, writerOf(view)];
   const as = RepositorySnapshot.fromPartial({
     series: STATE_SERIES,
@@ -58,21 +58,21 @@ export async function backUpState(work: Work): Promise<Outcome> {
 }
 
 /** Throws unless the password that encrypts the cluster's state also opens the repository: a recovery needs one for both. */
-export async function checkPassword(work: Work): Promise<void> {
+export async function checkPassword(work: OperationContext): Promise<void> {
   const { repository, password } = requireConfig(work.view);
   const kind = { $case: "openRepository", value: { userPassword: "", formerPassword: "" } } as const;
   await work
-    .step(aManager(work.view).id, kind, { ...repository, password, keyId: "" })
+    .step(pickBackupManager(work.view).id, kind, { ...repository, password, keyId: "" })
     .catch((error: unknown) => {
       if (!isCreelError(error, "repository_password_wrong")) throw error;
-      throw failure(
+      throw permanentError(
         "the password that encrypts the cluster's state does not open the repository, so a recovery would fail: set the repository's password with creel backup password",
       );
     });
 }
 
 /** Applies the retention, and looks for another cluster with this id. */
-export async function prune(work: Work): Promise<Outcome> {
+export async function prune(work: OperationContext): Promise<OperationOutcome> {
   const { view } = work;
   const { keep, keepAll } = requireConfig(view);
   const spared = view
@@ -81,7 +81,7 @@ export async function prune(work: Work): Promise<Outcome> {
     .flatMap(({ id, shrink, verifyFailure, lostImages }) =>
       shrink || verifyFailure || lostImages.length > 0 ? id : [],
     );
-  const { id } = aManager(view);
+  const { id } = pickBackupManager(view);
   const value = {
     clusterId: view.cluster().id,
     keep: keepAll ? undefined : keep,
@@ -89,7 +89,9 @@ export async function prune(work: Work): Promise<Outcome> {
     spared,
   };
   const { snapshots, appendOnly } = await work.step(id, { $case: "prune", value });
-  const records = new Map([[PRUNE_RECORD, { twin: twinAmong(view, snapshots, work.context.clock.now()) }]]);
+  const records = new Map([
+    [PRUNE_RECORD, { twin: detectDuplicateCluster(view, snapshots, work.context.clock.now()) }],
+  ]);
   if (!appendOnly)
     return {
       records,
@@ -102,7 +104,7 @@ export async function prune(work: Work): Promise<Outcome> {
 }
 
 /** Picks the oldest ready manager. A stable choice reuses restic's cache and the images. */
-export function aManager(view: StoreView): Node {
+export function pickBackupManager(view: StoreView): Node {
   const managers = view.nodes().filter((node) => node.manager && isReady(node));
   const [first] = managers.sort((a, b) => (a.meta?.createdAt ?? 0) - (b.meta?.createdAt ?? 0));
   if (!first) throw new CreelError("no_leader");
@@ -120,7 +122,7 @@ function imagesOf(view: StoreView): string[] {
 }
 
 function changeConfig(
-  work: Work,
+  work: OperationContext,
   change: (config: BackupConfig) => Partial<BackupConfig>,
 ): () => ObjectWrite[] {
   return () => {

@@ -9,15 +9,15 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
-import { StreamNodes } from "../continuous/nodes.ts";
+import { WalStreamClient } from "../continuous/nodes.ts";
 import { readCatalog } from "../plan/catalog.ts";
 import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
-import type { Work } from "./work.ts";
-import { failure } from "./work.ts";
+import type { OperationContext } from "./work.ts";
+import { permanentError } from "./work.ts";
 
 /** Plans a restore of the newest data for each snapshot's volume. */
 export async function planNewest(
-  work: Work,
+  work: OperationContext,
   nodeId: string,
   snapshots: RepositorySnapshot[],
 ): Promise<VolumePlan[]> {
@@ -25,7 +25,7 @@ export async function planNewest(
   const sources = {
     view: () => work.view,
     clock,
-    nodes: new StreamNodes(work.peers, work.signal),
+    nodes: new WalStreamClient(work.peers, work.signal),
     list: () => work.step(nodeId, { $case: "listSnapshots", value: {} }),
   };
   const catalog = await readCatalog(
@@ -37,8 +37,12 @@ export async function planNewest(
 }
 
 /** Fills a scratch volume. The node fails unless the files match the snapshot, and the replay reaches its planned end. */
-export async function unpack(work: Work, nodeId: string, request: Omit<Unpack, "tails">): Promise<void> {
-  const nodes = new StreamNodes(work.peers, work.signal);
+export async function unpack(
+  work: OperationContext,
+  nodeId: string,
+  request: Omit<Unpack, "tails">,
+): Promise<void> {
+  const nodes = new WalStreamClient(work.peers, work.signal);
   const tails: LogTail[] = [];
   for (const receiver of request.replay?.tails ?? []) {
     const { offered, logReceived } = await nodes.offerTail(work.view, receiver, nodeId);
@@ -57,12 +61,15 @@ export async function unpack(work: Work, nodeId: string, request: Omit<Unpack, "
 }
 
 /** Fills a scratch volume from the standby copy on the restore's node. */
-export async function unpackStandby(work: Work, { id, volume }: RepositorySnapshot): Promise<void> {
+export async function unpackStandby(
+  work: OperationContext,
+  { id, volume }: RepositorySnapshot,
+): Promise<void> {
   const copy = work.view
     .of(STANDBY_COPIES)
     .list()
     .find(({ generation }) => generation === id);
-  if (!copy) throw failure(`the standby copy of ${volume} has changed: restore it again`);
+  if (!copy) throw permanentError(`the standby copy of ${volume} has changed: restore it again`);
   await work.step(work.operation.toNodeId, {
     $case: "standby",
     value: StandbyStep.fromPartial({ action: "unpack", copy, volume }),

@@ -7,39 +7,40 @@ import { hostPathOf } from "@creel/shared/volume-mounts";
 import { assignedData } from "../../../dispatcher/secrets.ts";
 import { specWithHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isJob, isReady, type StoreView } from "../../../state/store/mod.ts";
-import { secondText } from "../continuous/points.ts";
+import { formatToSecond } from "../continuous/points.ts";
 import { isNodeInterface } from "../folders.ts";
-import { type Holding, holdingText } from "../holding.ts";
 import { restorerOf, writersOf } from "../labels.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
-import { aManager, checkPassword } from "./repository.ts";
+import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
+import { checkPassword, pickBackupManager } from "./repository.ts";
 import { planNewest, unpack } from "./unpack.ts";
-import { failure, type Outcome, type Work } from "./work.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
 
 /**
  * Test-restores backups into scratch volumes and, if safe, starts the service on them. With no instances, verifies the cluster
  * state. `given` overrides the last recorded snapshots.
  */
 export async function verify(
-  work: Work,
-  holdings: Holding[],
+  work: OperationContext,
+  holdings: VolumeInstance[],
   given?: RepositorySnapshot[],
-): Promise<Outcome> {
+): Promise<OperationOutcome> {
   const ids = holdings.length > 0 ? holdings.map(({ series }) => series) : [STATE_SERIES];
   const records = ids.map((id) => work.view.of(BACKUP_RECORDS).get(id));
   const snapshots = given ?? records.flatMap((record) => record?.last ?? []);
-  if (snapshots.length < ids.length) throw failure("it has no backup");
+  if (snapshots.length < ids.length) throw permanentError("it has no backup");
   const home = holdings[0]?.nodeId ?? "";
   // Record the node first, so that it is cleaned up after a failure.
-  const toNodeId = work.operation.toNodeId || (isReady(work.view.node(home)) ? home : aManager(work.view).id);
+  const toNodeId =
+    work.operation.toNodeId || (isReady(work.view.node(home)) ? home : pickBackupManager(work.view).id);
   await work.update((operation) => ({ ...operation, toNodeId }));
   const planned = holdings.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
   requireNewest(planned ?? []);
   const plans = planned ?? snapshots.map((snapshot) => ({ snapshot, replay: undefined }));
   let recovered = "";
   for (const [i, { snapshot, replay }] of plans.entries()) {
-    if (replay) recovered = `, and recovers to ${secondText(replay.until)}`;
+    if (replay) recovered = `, and recovers to ${formatToSecond(replay.until)}`;
     const holding = holdings[i];
     const dump = holding && restorerOf(holding.services, holding.name);
     const value = {
@@ -54,7 +55,9 @@ export async function verify(
   }
   const hadStarted = records.some((record) => record?.hasStarted);
   const trial =
-    holdings.length > 0 ? await testServiceStartup(work, toNodeId, holdings, hadStarted) : await verifyState(work);
+    holdings.length > 0
+      ? await testServiceStartup(work, toNodeId, holdings, hadStarted)
+      : await verifyState(work);
   await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
   const record: Partial<BackupRecord> = {
     verifiedAt: work.context.clock.now(),
@@ -76,7 +79,7 @@ const onlyFiles = (cause: string): StartupTestResult => ({
   text: `only its files were compared, as ${cause}`,
 });
 
-async function verifyState(work: Work): Promise<StartupTestResult> {
+async function verifyState(work: OperationContext): Promise<StartupTestResult> {
   await checkPassword(work);
   return { hasStarted: false, text: "the cluster state can be decrypted with the repository's password" };
 }
@@ -87,9 +90,9 @@ async function verifyState(work: Work): Promise<StartupTestResult> {
  * verification.
  */
 async function testServiceStartup(
-  work: Work,
+  work: OperationContext,
   nodeId: string,
-  holdings: Holding[],
+  holdings: VolumeInstance[],
   hadStarted: boolean,
 ): Promise<StartupTestResult> {
   const { view } = work;
@@ -120,11 +123,11 @@ async function testServiceStartup(
     return onlyFiles(
       `${name} does not become ready without a network, even with empty volumes; it ${restored.message}`,
     );
-  const subject = holdings.map((each) => holdingText(each.name)).join(" and ");
-  throw failure(`${name} does not start on the restored copy of ${subject}: it ${restored.message}`);
+  const subject = holdings.map((each) => formatVolumeName(each.name)).join(" and ");
+  throw permanentError(`${name} does not start on the restored copy of ${subject}: it ${restored.message}`);
 }
 
-function lastVerified(view: StoreView, [first]: Holding[]): number {
+function lastVerified(view: StoreView, [first]: VolumeInstance[]): number {
   return view.of(BACKUP_RECORDS).get(first?.series ?? "")?.verifiedAt ?? 0;
 }
 
@@ -145,7 +148,7 @@ function startupTestSkipReason(service: Service): string {
 }
 
 /** Builds the test task with the slot of the data's owner, so that templates expand to the same names. */
-function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nodeId: string): Task {
+function taskOf(view: StoreView, { id, spec }: Service, holdings: VolumeInstance[], nodeId: string): Task {
   const users = holdings.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
   const slots = users.flatMap(
     (user) => (user.startsWith(`${spec.name}.`) && Number(user.split(".").at(-1))) || [],

@@ -6,25 +6,25 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { type DueStep, Performer } from "../../../orchestration/runner/performer.ts";
+import { type DueStep, StepExecutor } from "../../../orchestration/runner/performer.ts";
 import {
-  concerns,
+  involvesVolume,
   isActive,
   leavesOriginals,
   operationsIn,
   replacesData,
 } from "../../../state/locations/mod.ts";
 import { type ChangeSet, changesOf, isReady } from "../../../state/store/mod.ts";
-import type { Holding } from "../holding.ts";
-import { includedHoldings } from "../inventory.ts";
+import { backedUpInstances } from "../inventory.ts";
 import { ownScheduleOf } from "../labels.ts";
 import { isRehearsal } from "../recovery.ts";
-import { draft, numbered, operationsOn, verificationsOf } from "../requests.ts";
-import { extraTime } from "../schedule.ts";
+import { assignOperationIds, draft, operationsOn, verificationsOf } from "../requests.ts";
+import { nextExtraBackupTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
+import type { VolumeInstance } from "../volume-instance.ts";
 import { stepOnNodes } from "./phases.ts";
-import { tidy } from "./replacements.ts";
-import { Work } from "./work.ts";
+import { cleanUpOperation } from "./replacements.ts";
+import { OperationContext } from "./work.ts";
 
 /** Limit on concurrent restores and moves. */
 const MAX_REPLACEMENTS = 4;
@@ -36,12 +36,12 @@ const POLL_INTERVAL_MS = 5 * 60_000;
 
 /** Queues scheduled backups, and admits and executes volume operations. */
 export class VolumeController implements Controller {
-  readonly #performer: Performer;
+  readonly #performer: StepExecutor;
   #awaitsNodes = false;
   #isSetUp = false;
 
   constructor(peers: NodeConnector) {
-    this.#performer = new Performer((context) => dueSteps(context, peers));
+    this.#performer = new StepExecutor((context) => dueSteps(context, peers));
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -70,7 +70,7 @@ function dueSteps(context: ControllerContext, peers: NodeConnector): DueStep[] {
     const job = jobFor(context, operation);
     if (!job) return [];
     const attempt = async (signal: AbortSignal): Promise<void> => {
-      const work = new Work(context, peers, operation, signal);
+      const work = new OperationContext(context, peers, operation, signal);
       await job(work).catch((error: unknown) => {
         if (!work.signal.aborted) throw error;
       });
@@ -84,10 +84,10 @@ function dueSteps(context: ControllerContext, peers: NodeConnector): DueStep[] {
 function jobFor(
   { view }: ControllerContext,
   operation: Operation,
-): ((work: Work) => Promise<void>) | undefined {
+): ((work: OperationContext) => Promise<void>) | undefined {
   if (isActive(operation)) return stepOnNodes(operation);
   const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
-  return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
+  return nodeId === undefined ? undefined : (work) => cleanUpOperation(work, nodeId);
 }
 
 /** Queues the scheduled operations and retries that are due. Returns the next due times. */
@@ -99,18 +99,21 @@ async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
   const due = dueTimes(config);
   const [backup, verify] = [due.backup, due.verify].map((time) => time !== undefined && time <= now);
   const active = operationsIn(view).filter(isActive);
-  const isUnderWay = (holding: Holding | undefined) =>
+  const isUnderWay = (holding: VolumeInstance | undefined) =>
     active.some((each) =>
-      holding ? concerns(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
+      holding ? involvesVolume(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
     );
-  const included = includedHoldings(view);
+  const included = backedUpInstances(view);
   const extras = [...included, undefined]
     .filter((holding) => !isUnderWay(holding))
-    .map((holding) => ({ holding, at: extraTime(view, config, holding) ?? Number.POSITIVE_INFINITY }));
+    .map((holding) => ({
+      holding,
+      at: nextExtraBackupTime(view, config, holding) ?? Number.POSITIVE_INFINITY,
+    }));
   const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
   if (!backup && !verify && extra.length === 0)
     return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + POLL_INTERVAL_MS].flat();
-  const isWanted = (holding: Holding) =>
+  const isWanted = (holding: VolumeInstance) =>
     extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
   const drafts = [
     ...operationsOn(view, "backup", included.filter(isWanted)),
@@ -121,7 +124,7 @@ async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
   const queued = active.filter(({ phase }) => phase === Phase.PHASE_WAITING);
   const key = ({ kind, volumes, fromNodeId }: Operation) =>
     `${kind} ${volumes.map(({ name }) => name).sort()} ${fromNodeId}`;
-  const { writes } = numbered(
+  const { writes } = assignOperationIds(
     view,
     drafts.filter((each) => !queued.some((other) => key(other) === key(each))),
     now,
@@ -132,7 +135,7 @@ async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
 }
 
 /** Starts the queued operations that conflict with no running operation. */
-async function admit(context: ControllerContext, performer: Performer): Promise<void> {
+async function admit(context: ControllerContext, performer: StepExecutor): Promise<void> {
   const all = operationsIn(context.view());
   const busy = all.filter(
     (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || performer.isBusy(each.id),
@@ -153,7 +156,7 @@ async function admit(context: ControllerContext, performer: Performer): Promise<
   ]) {
     if (isRestoreWaiting && operation.kind === "prune") continue;
     const others = [...busy, ...admitted];
-    if (others.some((other) => excludes(operation, other))) continue;
+    if (others.some((other) => mustWaitFor(operation, other))) continue;
     if (!replacesData(operation) || others.filter(replacesData).length < MAX_REPLACEMENTS)
       admitted.push(operation);
   }
@@ -168,13 +171,13 @@ async function admit(context: ControllerContext, performer: Performer): Promise<
  * Whether `next` has to wait for `other`. Backups take turns, since restic removes snapshots only while nothing else locks the
  * repository. A verification waits for the backups before it, but only the removal of snapshots waits for a verification.
  */
-export function excludes(next: Operation, other: Operation): boolean {
+export function mustWaitFor(next: Operation, other: Operation): boolean {
   if (other.kind === "verify") return next.kind === "verify" || next.kind === "prune";
   const kinds = [next.kind, other.kind];
   return (
     (!replacesData(next) && !replacesData(other)) ||
     (kinds.includes("prune") && kinds.includes("restore")) ||
-    next.volumes.some(({ name }) => concerns(other, name))
+    next.volumes.some(({ name }) => involvesVolume(other, name))
   );
 }
 

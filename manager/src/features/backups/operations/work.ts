@@ -19,8 +19,8 @@ import { isActive } from "../../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../../state/store/mod.ts";
 import { giveUpAt } from "../down-nodes.ts";
 import { requireConfig } from "../settings.ts";
-import { doStep } from "../steps.ts";
-import { valuesOfOperation } from "./hidden-values.ts";
+import { runVolumeStep } from "../steps.ts";
+import { valuesToRedact } from "./hidden-values.ts";
 
 /** Enough attempts to outlast a restart of creeld or the engine. */
 const ATTEMPTS = 8;
@@ -45,7 +45,7 @@ const PERMANENT_ERROR_CODES = [
 ] as const;
 
 /** The result of a backup, verification or prune. */
-export interface Outcome {
+export interface OperationOutcome {
   message: string;
   /** Changes to backup records, by id. */
   records?: Map<string, Partial<BackupRecord>>;
@@ -56,12 +56,12 @@ export interface Outcome {
 }
 
 /** An error that is not retried. */
-export function failure(message: string): CreelError {
+export function permanentError(message: string): CreelError {
   return new CreelError("operation_failed", { message });
 }
 
 /** The leader's context for executing one phase of an operation. Aborted when the operation leaves that phase for any reason. */
-export class Work {
+export class OperationContext {
   readonly context: ControllerContext;
   readonly phase: Phase;
   readonly signal: AbortSignal;
@@ -127,11 +127,11 @@ export class Work {
       waitsForLocks: this.view.of(LOG_STREAMS).size > 0,
       kind,
     };
-    return await doStep(this.peers, node, step, {
+    return await runVolumeStep(this.peers, node, step, {
       signal: this.signal,
       onProgress: (text) => this.#report(text),
     }).catch((error: unknown) =>
-      Promise.reject(withoutValues(error, valuesOfOperation(this.view, { volumes }))),
+      Promise.reject(withoutValues(error, valuesToRedact(this.view, { volumes }))),
     );
   }
 
@@ -162,7 +162,8 @@ export class Work {
         if (operation.message === waiting) await this.update((old) => ({ ...old, message: "" }));
         return node;
       }
-      if (!isActive(operation) || clock.now() >= giveUpAt(this.view, operation, id)) throw failure(down);
+      if (!isActive(operation) || clock.now() >= giveUpAt(this.view, operation, id))
+        throw permanentError(down);
       if (operation.message !== waiting) await this.update((old) => ({ ...old, message: waiting }));
     }
   }

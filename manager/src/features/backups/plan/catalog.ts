@@ -5,7 +5,7 @@ import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
-import type { StreamNodes } from "../continuous/nodes.ts";
+import type { WalStreamClient } from "../continuous/nodes.ts";
 import { receiversOf, streamsIn } from "../continuous/points.ts";
 import { writerOf } from "../recovery.ts";
 
@@ -37,7 +37,7 @@ export interface Catalog extends Listing {
 export interface CatalogSources {
   view(): StoreView;
   clock: Clock;
-  nodes: Pick<StreamNodes, "ask">;
+  nodes: Pick<WalStreamClient, "ask">;
   list(): Promise<Listing>;
 }
 

@@ -7,9 +7,9 @@ import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { standbyOf } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { holdingText } from "../holding.ts";
-import { holdingsNamed } from "../inventory.ts";
-import { isOwn, recoveryIn, writerOf } from "../recovery.ts";
+import { instancesNamed } from "../inventory.ts";
+import { isOwnSnapshot, recoveryIn, writerOf } from "../recovery.ts";
+import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 
 /** The newest point that can be restored. */
@@ -42,10 +42,10 @@ export function newerData(catalog: Catalog, reach: RestorablePoint): Unreachable
 export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, until: Millis = 0): boolean {
   const { volume, writer, time } = snapshot;
   const lost = recoveryIn(view)?.ancestors.at(-1);
-  if (volume === "" || writer !== lost?.writer || !isOwn(view, snapshot)) return false;
+  if (volume === "" || writer !== lost?.writer || !isOwnSnapshot(view, snapshot)) return false;
   return (
     Math.max(time, until) > (lost.stateTime ?? Number.POSITIVE_INFINITY) &&
-    !holdingsNamed(view, volume).some(({ services, state }) => services.length > 0 || state === "present")
+    !instancesNamed(view, volume).some(({ services, state }) => services.length > 0 || state === "present")
   );
 }
 
@@ -55,7 +55,10 @@ function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: Restorabl
   return [{ at: last.time, cause: `its backup ${last.id.slice(0, 8)} is missing in the repository` }];
 }
 
-function missingWal({ view, pieces, receivers }: Catalog, { snapshot, replay, at }: RestorablePoint): UnreachableData[] {
+function missingWal(
+  { view, pieces, receivers }: Catalog,
+  { snapshot, replay, at }: RestorablePoint,
+): UnreachableData[] {
   const { base, volume, series } = snapshot;
   const stream = view.of(LOG_STREAMS).get(series);
   // positions are exact, but can be compared only within a chain
@@ -68,7 +71,7 @@ function missingWal({ view, pieces, receivers }: Catalog, { snapshot, replay, at
   };
   const stored = [
     ...pieces.filter(
-      ({ origin, until }) => origin?.series === series && isOwn(view, { ...origin, time: until }),
+      ({ origin, until }) => origin?.series === series && isOwnSnapshot(view, { ...origin, time: until }),
     ),
     ...receivers.flatMap((each) => (each.volume === volume && "piece" in each ? each.piece : [])),
     ...(stream ? [{ chainId: stream.chain.id, to: stream.stored, until: stream.storedUntil }] : []),
@@ -81,7 +84,10 @@ function missingWal({ view, pieces, receivers }: Catalog, { snapshot, replay, at
   ];
 }
 
-function unavailableReceivers({ view, receivers }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
+function unavailableReceivers(
+  { view, receivers }: Catalog,
+  { snapshot, at }: RestorablePoint,
+): UnreachableData[] {
   return receivers.flatMap((report) => {
     if (report.receiver.chainId !== snapshot.base?.chainId) return [];
     const node = nodeName(view, report.receiver.nodeId);
@@ -95,7 +101,10 @@ function unavailableReceivers({ view, receivers }: Catalog, { snapshot, at }: Re
 }
 
 /** A stream that ends before that of an unused volume suggests that the service had switched to that volume. */
-function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
+function laterVolumes(
+  { view, snapshots, pieces }: Catalog,
+  { snapshot, at }: RestorablePoint,
+): UnreachableData[] {
   if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
   const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
   return snapshots.flatMap((each) => {
@@ -104,14 +113,14 @@ function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Re
       (byChain.get(each.base.chainId) ?? []).map(({ until }) => until),
       each.time,
     );
-    const cause = `${holdingText(each.volume)} is newer than the recovered state, and may have replaced it`;
+    const cause = `${formatVolumeName(each.volume)} is newer than the recovered state, and may have replaced it`;
     return end > at && isAfterState(view, each, end) ? { at: end, cause } : [];
   });
 }
 
 /** Ignores standby copies from before a cluster recovery, since their nodes are lost too. */
 function laterStandby({ view }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
-  const lost = holdingsNamed(view, snapshot.volume).find(
+  const lost = instancesNamed(view, snapshot.volume).find(
     ({ series, state }) => series === snapshot.series && state !== "present",
   );
   const copy = lost && standbyOf(view, lost);

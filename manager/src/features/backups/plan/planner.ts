@@ -5,11 +5,11 @@ import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot, RestorePoints } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { pointFor, recordedPieces, secondText } from "../continuous/points.ts";
-import { holdingText } from "../holding.ts";
-import { holdingsNamed } from "../inventory.ts";
-import { isOwn } from "../recovery.ts";
-import { refusal } from "../requests.ts";
+import { findRecoveryPoint, formatToSecond, recordedWalSegments } from "../continuous/points.ts";
+import { instancesNamed } from "../inventory.ts";
+import { isOwnSnapshot } from "../recovery.ts";
+import { conflictError } from "../requests.ts";
+import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";
 
@@ -45,10 +45,10 @@ export function requireNewest(plans: VolumePlan[], advice = ""): void {
   const texts = plans
     .filter(({ points }) => points.shortfall)
     .map(({ snapshot, points: { reached, newest, shortfall } }) => {
-      const known = newest > reached ? `, but there was data of ${secondText(newest)}` : "";
-      return `${holdingText(snapshot.volume)} can be restored only to ${secondText(reached)}${known}: ${shortfall}`;
+      const known = newest > reached ? `, but there was data of ${formatToSecond(newest)}` : "";
+      return `${formatVolumeName(snapshot.volume)} can be restored only to ${formatToSecond(reached)}${known}: ${shortfall}`;
     });
-  if (texts.length > 0) throw refusal([...texts, advice].filter(Boolean).join("; "));
+  if (texts.length > 0) throw conflictError([...texts, advice].filter(Boolean).join("; "));
 }
 
 function chooseSource(
@@ -64,8 +64,8 @@ function chooseSource(
         ? { ...each.piece, from: each.piece.to }
         : [],
   );
-  const point = pointFor(view, request, snapshots, {
-    pieces: [...pieces, ...recordedPieces(view), ...received],
+  const point = findRecoveryPoint(view, request, snapshots, {
+    pieces: [...pieces, ...recordedWalSegments(view), ...received],
     time,
   });
   // Called even with a recovery point, because it rejects a name that is ambiguous between nodes.
@@ -90,15 +90,15 @@ function snapshotFor(
   if (id) {
     const [found, ...others] = ofVolume.filter((snapshot) => snapshot.id.startsWith(id));
     if (!found || others.length > 0)
-      throw missing(`${holdingText(name)} has ${found ? "several backups" : "no backup"} ${id}`);
+      throw missing(`${formatVolumeName(name)} has ${found ? "several backups" : "no backup"} ${id}`);
     return found;
   }
-  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
+  const own = ofVolume.filter((snapshot) => isOwnSnapshot(view, snapshot));
   const last = (own.length > 0 ? own : ofVolume).at(-1);
   if (!last)
-    throw missing(`the repository has no backup of ${holdingText(name)}${from ? ` from ${from}` : ""}`);
-  if (!from && (isFolder(name) ? holdingsNamed(view, name).length > 1 : last.series !== name))
-    throw refusal(
+    throw missing(`the repository has no backup of ${formatVolumeName(name)}${from ? ` from ${from}` : ""}`);
+  if (!from && (isFolder(name) ? instancesNamed(view, name).length > 1 : last.series !== name))
+    throw conflictError(
       `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
     );
   return last;

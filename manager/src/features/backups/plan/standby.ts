@@ -7,9 +7,9 @@ import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { isCopyOf, standbyOf } from "../../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
-import { type Holding, isLost } from "../holding.ts";
-import { allHoldings, holdingsNamed } from "../inventory.ts";
-import { isOwn } from "../recovery.ts";
+import { allInstances, instancesNamed } from "../inventory.ts";
+import { isOwnSnapshot } from "../recovery.ts";
+import { isLost, type VolumeInstance } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";
 import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
@@ -17,7 +17,7 @@ import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
 /** A lost volume's copy, with all the lost volumes in it. */
 export interface StandbySource {
   copy: StandbyCopy;
-  holdings: Holding[];
+  holdings: VolumeInstance[];
   /** Names of the volumes for which the repository or a WAL receiver may have newer data. */
   contested: string[];
 }
@@ -31,17 +31,17 @@ export function standbyFor(
   const { Volume: name, To, Snapshot, From, Node: nodeId } = request;
   const isChosen = Snapshot === "standby";
   if ((Snapshot && !isChosen) || time || (To && To !== name)) return undefined;
-  const [lost, other] = holdingsNamed(view, name).filter(
+  const [lost, other] = instancesNamed(view, name).filter(
     (each) => !From || From === each.hostname || From === each.nodeId,
   );
   const copy = lost && !other && (isChosen || isLost(view, lost)) ? standbyOf(view, lost) : undefined;
   if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
-  const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
+  const all = allInstances(view).filter((each) => isCopyOf(copy, each));
   const holdings = all.filter((each) => !request.Only || each.name === name);
   if (isChosen) return { copy, holdings, contested: [] };
   // Intact volumes in the same copy would have to move too, and lose their newer data.
   if (!all.every((each) => isLost(view, each))) return undefined;
-  const mayBeNewer = ({ series, included }: Holding): boolean => {
+  const mayBeNewer = ({ series, included }: VolumeInstance): boolean => {
     const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
     // WAL is of no use before the first backup
     return last ? last.time > copy.time || view.of(LOG_STREAMS).get(series) !== undefined : false;
@@ -52,7 +52,7 @@ export function standbyFor(
 /** The plan that restores a volume from the copy's recorded generation. */
 export function planOfCopy(
   { generation: id, time }: StandbyCopy,
-  { name, series, hostname }: Holding,
+  { name, series, hostname }: VolumeInstance,
 ): VolumePlan & { name: string } {
   const snapshot = RepositorySnapshot.fromPartial({
     id,
@@ -75,7 +75,7 @@ export function planWithStandby(
     const own = planOfCopy(copy, holding);
     const { name, snapshot } = own;
     if (!contested.includes(name)) return own;
-    if (!catalog.snapshots.some((each) => each.volume === name && isOwn(catalog.view, each)))
+    if (!catalog.snapshots.some((each) => each.volume === name && isOwnSnapshot(catalog.view, each)))
       return {
         ...own,
         points: {

@@ -33,7 +33,11 @@ export function jsonApi(
     });
     if (response.status === 429)
       throw new RateLimited(
-        1000 * Math.min(Number(response.headers["retry-after"]) || RATE_LIMIT_SECONDS.usual, RATE_LIMIT_SECONDS.longest),
+        1000 *
+          Math.min(
+            Number(response.headers["retry-after"]) || RATE_LIMIT_SECONDS.usual,
+            RATE_LIMIT_SECONDS.longest,
+          ),
       );
     const reply = parse(response.body);
     if (response.status < 300 && reply && reply.success !== false) return reply as T;

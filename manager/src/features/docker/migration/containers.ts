@@ -6,7 +6,7 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { surveyNodes } from "../nodes.ts";
 import { replicasIn } from "../plan/draft.ts";
-import { allEnded, inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, runInDocker, settleAllOrThrow } from "./work.ts";
 
 /** Groups the service keys by start order. Services that are not in the stack, such as a reverse proxy, come last. */
 function stagesOf({ containers, services, order }: MigrationPlan): string[][] {
@@ -33,10 +33,10 @@ export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<Migr
   );
   if (added)
     return { failure: `Docker has started the new container ${added.name} meanwhile: run the command again` };
-  await allEnded(
+  await settleAllOrThrow(
     plan.containers
       .filter(({ isTask }) => isTask)
-      .map((value) => inDocker(turn, io, value.nodeId, { $case: "hold", value })),
+      .map((value) => runInDocker(turn, io, value.nodeId, { $case: "hold", value })),
   );
   return {
     data: { dockerStopped: true },
@@ -50,15 +50,15 @@ export async function stopDocker(turn: MigrationTurn, io: StepIo): Promise<Migra
   const { plan } = turn.data;
   for (const stage of stagesOf(plan).reverse()) {
     const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
-    await allEnded(
+    await settleAllOrThrow(
       plan.services
         .filter(isDue)
-        .map((value) => inDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
+        .map((value) => runInDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
     );
-    await allEnded(
+    await settleAllOrThrow(
       plan.containers
         .filter(isDue)
-        .map((value) => inDocker(turn, io, value.nodeId, { $case: "stop", value })),
+        .map((value) => runInDocker(turn, io, value.nodeId, { $case: "stop", value })),
     );
   }
   return {};
@@ -69,7 +69,9 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
   const { plan } = turn.data;
   const errors: string[] = [];
   const start = (name: string, nodeId: string, kind: DockerStep["kind"]): Promise<unknown> =>
-    inDocker(turn, io, nodeId, kind).catch((error: unknown) => errors.push(`${name}: ${messageOf(error)}`));
+    runInDocker(turn, io, nodeId, kind).catch((error: unknown) =>
+      errors.push(`${name}: ${messageOf(error)}`),
+    );
   for (const stage of stagesOf(plan)) {
     const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
     await Promise.all([

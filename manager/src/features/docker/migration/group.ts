@@ -3,7 +3,7 @@
 import { stacksOf } from "@creel/shared/kinds/docker";
 import { isDone } from "../../../orchestration/runner/workflow.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
-import { allEnded, type MigrationProgress, type MigrationTurn, withPlans } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, settleAllOrThrow, withPlans } from "./work.ts";
 
 type Perform = (turn: MigrationTurn, io: StepIo) => Promise<MigrationProgress>;
 type Advance = (turn: MigrationTurn) => MigrationProgress;
@@ -33,11 +33,11 @@ export function performEach(perform: Perform, waitsFor: Order = oneByOne): Perfo
     const started = new Map<MigrationTurn, Promise<MigrationProgress>>();
     const start = (each: MigrationTurn): Promise<MigrationProgress> => {
       const earlier = turns.filter((other) => waitsFor(each, other));
-      const result = started.get(each) ?? allEnded(earlier.map(start)).then(() => perform(each, io));
+      const result = started.get(each) ?? settleAllOrThrow(earlier.map(start)).then(() => perform(each, io));
       started.set(each, result);
       return result;
     };
-    return merged(turn, await allEnded(turns.map(start)));
+    return merged(turn, await settleAllOrThrow(turns.map(start)));
   };
 }
 

@@ -4,7 +4,7 @@ import { messageOf } from "@creel/shared";
 import type { LayerStep, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { replacedAt } from "../../backups/operations/replacements.ts";
 import type { ProcedureStep } from "../../procedures/procedure.ts";
-import { allEnded, inDocker } from "./work.ts";
+import { runInDocker, settleAllOrThrow } from "./work.ts";
 
 const containersOf = (data: Migration) =>
   [data, ...data.connected].flatMap(({ plan }) => plan.containers.filter(({ layer }) => layer));
@@ -29,10 +29,10 @@ export function layerStep(
       const work = containersOf(data).map((container) => {
         const image = images.find(({ id }) => id === container.layer?.imageId)?.digest ?? "";
         const value = { action, container, image, suffix, ...outcome };
-        return inDocker(turn, io, container.nodeId, { $case: "layer", value });
+        return runInDocker(turn, io, container.nodeId, { $case: "layer", value });
       });
       try {
-        return { warnings: (await allEnded(work)).flatMap(({ warnings }) => warnings) };
+        return { warnings: (await settleAllOrThrow(work)).flatMap(({ warnings }) => warnings) };
       } catch (error) {
         if (action !== "release") throw error;
         return { warnings: [`A node may have kept a copy of a container's files: ${messageOf(error)}`] };

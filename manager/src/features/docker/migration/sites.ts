@@ -2,7 +2,7 @@
 
 import { type MigratedSite, SiteSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
-import { inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, runInDocker } from "./work.ts";
 
 /** An application may take minutes to start. A proxy learns of a ready task within seconds. */
 const TIMEOUT_MS = { starting: 180_000, refused: 30_000 };
@@ -12,7 +12,7 @@ export async function checkSites(turn: MigrationTurn, io: StepIo): Promise<Migra
   const { data, procedure, now } = turn;
   const broken: MigratedSite[] = [];
   for (const [nodeId, known] of Map.groupBy(data.plan.sites, (site) => site.nodeId)) {
-    const { sites } = await inDocker(turn, io, nodeId, {
+    const { sites } = await runInDocker(turn, io, nodeId, {
       $case: "visit",
       value: SiteSearch.fromPartial({ known }),
     });

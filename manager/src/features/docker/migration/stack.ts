@@ -23,7 +23,7 @@ import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from 
 import type { StepIo } from "../../procedures/procedure.ts";
 import { certificateWrites, servedCertificates } from "../certificates.ts";
 import { stackTurns } from "./group.ts";
-import { inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, runInDocker } from "./work.ts";
 
 const PORTS_FREE_MS = 30_000;
 
@@ -38,7 +38,7 @@ export async function importImages(turn: MigrationTurn, io: StepIo): Promise<Mig
   const [value, following] = plan.images.filter((each) => each.digest === "");
   if (!value) return {};
   if (turn.procedure.message === "") return { waiting: `copying image ${value.name}` };
-  const { digest } = await inDocker(turn, io, value.nodeId, { $case: "importImage", value });
+  const { digest } = await runInDocker(turn, io, value.nodeId, { $case: "importImage", value });
   return {
     data: { plan: { ...plan, images: plan.images.with(plan.images.indexOf(value), { ...value, digest }) } },
     notes: [`Copied image ${value.name}`],
@@ -72,7 +72,7 @@ export async function importCertificates(turn: MigrationTurn, io: StepIo): Promi
 }
 
 /** Pins each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
-export function recordPlaces({
+export function recordDataLocations({
   view,
   procedure,
   data: { plan, deploymentId },
@@ -194,7 +194,7 @@ export async function redeploy(
 }
 
 /** Removes the stack's networks, secrets and history. */
-export async function removeRest(
+export async function removeStackObjects(
   { procedure }: MigrationTurn,
   { control }: StepIo,
 ): Promise<MigrationProgress> {

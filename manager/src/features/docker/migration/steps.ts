@@ -14,9 +14,9 @@ import {
   importCertificates,
   importImages,
   pinImages,
-  recordPlaces,
+  recordDataLocations,
   redeploy,
-  removeRest,
+  removeStackObjects,
   stopStacks,
 } from "./stack.ts";
 import { catchUp, copyVolumes, installVolumes, lastPass, removeScratch } from "./volumes.ts";
@@ -39,7 +39,7 @@ const FORWARD: MigrationStep[] = [
   { name: "last-pass", perform: lastPass },
   layerStep("stage-last"),
   { name: "install", perform: installVolumes },
-  { name: "places", advance: advanceEach(recordPlaces) },
+  { name: "places", advance: advanceEach(recordDataLocations) },
   { name: "deploy", advance: awaitDeployment },
   { name: "sites", applies: hasSites, perform: checkSites },
 ];
@@ -57,7 +57,7 @@ const BACK: MigrationStep[] = [
     applies: (data) => data.dockerStopped,
     perform: performEach(startDocker, dependenciesFirst),
   },
-  { name: "remove", perform: performEach(removeRest) },
+  { name: "remove", perform: performEach(removeStackObjects) },
   { name: "sites-back", applies: hasSites, perform: checkSites },
 ];
 

@@ -6,7 +6,14 @@ import type { MigratedVolume, Migration } from "@creel/shared/gen/cluster/v1/doc
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { repeatPasses, replacedAt } from "../../backups/operations/replacements.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
-import { allEnded, inDocker, type MigrationProgress, type MigrationTurn, onNode, withPlans } from "./work.ts";
+import {
+  type MigrationProgress,
+  type MigrationTurn,
+  runInDocker,
+  runOnNode,
+  settleAllOrThrow,
+  withPlans,
+} from "./work.ts";
 
 const laneOf = (direction: Migration["direction"], index: number): string => `${direction}${index}`;
 const targetOf = ({ direction }: Migration, { name, path }: MigratedVolume): string =>
@@ -38,7 +45,7 @@ async function copyPass(
     direction === "forward"
       ? { from: path, to: name, labels: volume.labels }
       : { from: name, to: path, labels: {} };
-  const { copiedAt } = await inDocker(
+  const { copiedAt } = await runInDocker(
     turn,
     io,
     nodeId,
@@ -67,7 +74,7 @@ export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<Migr
 export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   let volumes = volumesOf(turn);
   await repeatPasses(io.clock, async () => {
-    volumes = await allEnded(volumes.map((volume, i) => copyPass(turn, io, volume, i, false)));
+    volumes = await settleAllOrThrow(volumes.map((volume, i) => copyPass(turn, io, volume, i, false)));
   });
   return withVolumes(turn, volumes);
 }
@@ -76,7 +83,7 @@ export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<Migratio
 export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   return withVolumes(
     turn,
-    await allEnded(volumesOf(turn).map((volume, i) => copyPass(turn, io, volume, i, true))),
+    await settleAllOrThrow(volumesOf(turn).map((volume, i) => copyPass(turn, io, volume, i, true))),
   );
 }
 
@@ -84,10 +91,10 @@ export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<Migrati
 export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { data, procedure, view } = turn;
   const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
-  const notes = await allEnded(
+  const notes = await settleAllOrThrow(
     volumesOf(turn).map(async (volume, i) => {
       const value = { volumes: [targetOf(data, volume)], suffix, labels: {}, take: {} };
-      const { message } = await onNode(
+      const { message } = await runOnNode(
         turn,
         io,
         volume.nodeId,
@@ -108,7 +115,13 @@ export async function removeScratch(turn: MigrationTurn, io: StepIo): Promise<Mi
   const remove = async ({ nodeId }: MigratedVolume, index: number): Promise<void> => {
     try {
       for (const direction of ["forward", "back"] as const)
-        await onNode(turn, io, nodeId, { $case: "tidy", value: { uninstall: [] } }, laneOf(direction, index));
+        await runOnNode(
+          turn,
+          io,
+          nodeId,
+          { $case: "tidy", value: { uninstall: [] } },
+          laneOf(direction, index),
+        );
     } catch (error) {
       warnings.add(
         `${nodeName(turn.view, nodeId)} may have kept a scratch volume (${messageOf(error)}): see creel volume ls there`,

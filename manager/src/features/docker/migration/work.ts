@@ -7,7 +7,7 @@ import {
   type MigrationPlan,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { doStep } from "../../backups/steps.ts";
+import { runVolumeStep } from "../../backups/steps.ts";
 import type { Progress, StepIo, Turn } from "../../procedures/procedure.ts";
 
 /** Long enough to outlast a restart of creeld or dockerd. */
@@ -28,7 +28,7 @@ export function withPlans(
 }
 
 /** Runs a step on a node, retrying transient errors. Steps in the same `lane` share scratch volumes and never overlap. */
-export async function onNode(
+export async function runOnNode(
   { view, procedure }: MigrationTurn,
   { peers, signal, clock }: StepIo,
   nodeId: string,
@@ -41,7 +41,7 @@ export async function onNode(
   const operationId = lane ? `${procedure.id}-${createdAt.toString(36)}-${lane}` : "";
   for (let failingSince: number | undefined; ; await sleep(clock, RETRIES.pauseMs, signal)) {
     try {
-      return await doStep(peers, node, { kind, operationId, version }, { signal });
+      return await runVolumeStep(peers, node, { kind, operationId, version }, { signal });
     } catch (error) {
       failingSince ??= elapsed(clock);
       if (
@@ -55,7 +55,7 @@ export async function onNode(
 }
 
 /** Like {@link runOnNode}, for a step that uses the node's dockerd. */
-export async function inDocker(
+export async function runInDocker(
   turn: MigrationTurn,
   io: StepIo,
   nodeId: string,
@@ -63,13 +63,13 @@ export async function inDocker(
   lane?: string,
 ): Promise<DockerResult> {
   return (
-    (await onNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane)).docker ??
+    (await runOnNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane)).docker ??
     DockerResult.fromPartial({})
   );
 }
 
 /** Like `Promise.all`, but waits for all promises to settle before it throws. */
-export async function allEnded<T>(work: Promise<T>[]): Promise<T[]> {
+export async function settleAllOrThrow<T>(work: Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(work);
   return await Promise.all(work);
 }

@@ -12,23 +12,23 @@ import { Locations, replacementOf, stateOf } from "../../../state/locations/mod.
 import { type StoreView, stackOf } from "../../../state/store/mod.ts";
 import { checkOtherUsers, matchData, slotOf, volumeNames } from "./data.ts";
 import { originOf } from "./discovery.ts";
-import type { Draft } from "./draft.ts";
+import type { MigrationDraft } from "./draft.ts";
 import { checkSource, planOrder } from "./forward.ts";
 import { WEB_PORTS } from "./traffic.ts";
 
 /** The stacks that were migrated from Docker together with this one, and are still on Creel. */
-export function companionsOf(view: StoreView, stack: string): string[] {
+export function stacksMigratedWith(view: StoreView, stack: string): string[] {
   return Object.keys(originOf(view, stack)?.source.together ?? {})
     .filter((other) => originOf(view, other))
     .sort();
 }
 
-function staysOnCreel({ stack, plan }: Draft, service: Service): boolean {
+function staysOnCreel({ stack, plan }: MigrationDraft, service: Service): boolean {
   return ![stack, ...Object.keys(plan.source.together)].includes(stackOf(service) ?? "");
 }
 
 /** Completes a draft whose content is the currently deployed stack. */
-export function planReturn(draft: Draft): Draft {
+export function planReturn(draft: MigrationDraft): MigrationDraft {
   const { view, plan, stack, blockers, risks, lines } = draft;
   const origin = view.of(DOCKER_ORIGINS).get(stack)?.plan;
   // a stopped Swarm service has no container that shows its volumes
@@ -48,7 +48,9 @@ export function planReturn(draft: Draft): Draft {
     blockers.add(`Docker's container ${name} is running, and may have newer data: stop it first`);
   if (blockers.size > 0) return draft;
 
-  for (const other of companionsOf(view, stack).filter((each) => !Object.hasOwn(plan.source.together, each)))
+  for (const other of stacksMigratedWith(view, stack).filter(
+    (each) => !Object.hasOwn(plan.source.together, each),
+  ))
     risks.add(
       `stack ${other} was migrated with ${stack}, and stays on Creel: add --with-connected to take it along`,
     );
@@ -69,7 +71,9 @@ export function planReturn(draft: Draft): Draft {
         `Docker may have another image for ${name} than Creel runs: make sure that it can read the data`,
       );
   }
-  const routed = view.services().find((each) => staysOnCreel(draft, each) && policyOf(each.spec).routes.length > 0);
+  const routed = view
+    .services()
+    .find((each) => staysOnCreel(draft, each) && policyOf(each.spec).routes.length > 0);
   if (routed && origin?.ports.some((port) => WEB_PORTS.includes(port)))
     risks.add(
       `Creel keeps ports 80 and 443 for the routes of ${routed.spec.name}, so Docker's containers with these ports will not start`,
@@ -86,7 +90,7 @@ export function planReturn(draft: Draft): Draft {
  * Chooses the containers to start: the replicas that Creel runs now, or else those that ran before the migration. If none ran
  * then, a proxy that routes replaced is started too.
  */
-function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
+function planStart(draft: MigrationDraft, origin: MigrationPlan | undefined): void {
   const { plan } = draft;
   const wasStopped = !origin?.containers.some(({ running }) => running);
   const wanted = (key: string): number => {
@@ -126,7 +130,7 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
 }
 
 /** Whether the replica has exited with 0 and is not restarted, as a seed script does. */
-function hasCompleted(draft: Draft, key: string, slot: number): boolean {
+function hasCompleted(draft: MigrationDraft, key: string, slot: number): boolean {
   const { view } = draft;
   const name = draft.specOf(key)?.name ?? "";
   const tasks = view
@@ -135,7 +139,7 @@ function hasCompleted(draft: Draft, key: string, slot: number): boolean {
   return tasks.sort((a, b) => b.createdAt - a.createdAt)[0]?.state === TaskState.TASK_STATE_COMPLETE;
 }
 
-const uploadsOf = (draft: Draft, nodeId: string): string[] =>
+const uploadsOf = (draft: MigrationDraft, nodeId: string): string[] =>
   draft.specs
     .flatMap((spec) =>
       draft
@@ -146,7 +150,7 @@ const uploadsOf = (draft: Draft, nodeId: string): string[] =>
     .map(({ volume }) => volume);
 
 /** Checks that each volume is on the node where Docker expects its data. */
-function checkDataLocations(draft: Draft): void {
+function checkDataLocations(draft: MigrationDraft): void {
   const { view, plan, blockers } = draft;
   const names = volumeNames(draft.specs);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);

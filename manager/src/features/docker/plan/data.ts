@@ -10,11 +10,11 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
-import { hostPathOf, NOT_HANDED_ON, PATH_LABEL } from "@creel/shared/volume-mounts";
+import { EPHEMERAL_PATH, hostPathOf, PATH_LABEL } from "@creel/shared/volume-mounts";
 import { createdOn, Locations, replacementOf } from "../../../state/locations/mod.ts";
 import { isJob, isPerNode } from "../../../state/store/mod.ts";
 import { isSystemPath } from "../../backups/folders.ts";
-import { type Draft, type Located, megabytes, nameInDocker } from "./draft.ts";
+import { type MigrationDraft, megabytes, type NodeContainer, nameInDocker } from "./draft.ts";
 
 const MAX_SLOTS = 1_000;
 
@@ -22,7 +22,7 @@ const MAX_SLOTS = 1_000;
 interface Successor {
   user: string;
   slot: number;
-  container: Located | undefined;
+  container: NodeContainer | undefined;
 }
 
 const slotsOf = ({ mode }: ServiceSpec): number[] =>
@@ -52,7 +52,7 @@ export function volumeNames(specs: ServiceSpec[]): string[] {
 }
 
 /** A container's slot in Creel. Docker's numbers may have gaps, and running containers come first. */
-export function slotOf(draft: Draft, { id, service, slot }: Located): number {
+export function slotOf(draft: MigrationDraft, { id, service, slot }: NodeContainer): number {
   const { view, stack, replicas } = draft;
   const own = replicas.filter((each) => each.service === service);
   const running = own.filter((each) => each.running);
@@ -69,7 +69,7 @@ export function slotOf(draft: Draft, { id, service, slot }: Located): number {
   return [...inPlace.map((each) => each ?? spare.shift()), ...spare].findIndex((each) => each?.id === id) + 1;
 }
 
-function successorsOf(draft: Draft, spec: ServiceSpec): Successor[] {
+function successorsOf(draft: MigrationDraft, spec: ServiceSpec): Successor[] {
   const [containers, service, slots] = [draft.replicasOf(spec), Service.fromPartial({ spec }), slotsOf(spec)];
   if (isPerNode(service))
     return (containers.length > 0 ? containers : [undefined]).map((container) => ({
@@ -86,11 +86,11 @@ function successorsOf(draft: Draft, spec: ServiceSpec): Successor[] {
   }));
 }
 
-const mountAt = (container: Located | undefined, { target }: Mount): DockerMount | undefined =>
+const mountAt = (container: NodeContainer | undefined, { target }: Mount): DockerMount | undefined =>
   container?.mounts.find((each) => posix.resolve(each.target) === posix.resolve(target));
 
 /** Fills the plan's volumes and folders. */
-export function matchData(draft: Draft): void {
+export function matchData(draft: MigrationDraft): void {
   const unmatched: Pick<MigratedVolume, "name" | "labels" | "users">[] = [];
   for (const spec of draft.specs)
     for (const { user, slot, container } of successorsOf(draft, spec))
@@ -132,7 +132,7 @@ export function matchData(draft: Draft): void {
 }
 
 function addVolume(
-  draft: Draft,
+  draft: MigrationDraft,
   ours: Partial<MigratedVolume> & { name: string },
   { path, bytes }: Pick<DockerVolume, "path" | "bytes">,
 ): void {
@@ -145,7 +145,7 @@ function addVolume(
     );
 }
 
-function add(draft: Draft, list: MigratedVolume[], fields: Partial<MigratedVolume>): void {
+function add(draft: MigrationDraft, list: MigratedVolume[], fields: Partial<MigratedVolume>): void {
   const added = MigratedVolume.fromPartial(fields);
   const known = list.find(({ name, nodeId }) => name === added.name && nodeId === added.nodeId);
   if (!known) list.push(added);
@@ -154,7 +154,7 @@ function add(draft: Draft, list: MigratedVolume[], fields: Partial<MigratedVolum
 }
 
 /** Reports data that would be left behind, overwritten or written to by other containers. */
-export function checkData(draft: Draft): void {
+export function checkData(draft: MigrationDraft): void {
   const { plan, view, lines, risks, blockers } = draft;
   for (const volume of plan.volumes) {
     const { name, nodeId, path, bytes } = volume;
@@ -182,7 +182,7 @@ export function checkData(draft: Draft): void {
     for (const { path, target, volume, writable, hasContent } of draft.deploys(service) ? mounts : []) {
       const theirs = draft.volumeOn(nodeId, volume);
       const isData = theirs
-        ? theirs.path !== "" && !(theirs.anonymous && NOT_HANDED_ON.test(target))
+        ? theirs.path !== "" && !(theirs.anonymous && EPHEMERAL_PATH.test(target))
         : writable && !isSystemPath(path) && !isUploaded(draft, service, target);
       if (
         isData &&
@@ -197,20 +197,24 @@ export function checkData(draft: Draft): void {
 }
 
 /** The client compares the files that it uploads with Docker's. */
-function isUploaded(draft: Draft, key: string, target: string): boolean {
+function isUploaded(draft: MigrationDraft, key: string, target: string): boolean {
   const sent = draft.specOf(key)?.task.container.sent?.files ?? [];
   return sent.some((each) => each.target === target && each.parts.length > 0);
 }
 
 /** The anonymous volumes of a job last for one run. */
-function isJobScratchVolume({ specs, plan }: Draft, key: string, volume: DockerVolume | undefined): boolean {
+function isJobScratchVolume(
+  { specs, plan }: MigrationDraft,
+  key: string,
+  volume: DockerVolume | undefined,
+): boolean {
   return (
     Boolean(volume?.anonymous) &&
     specs.some((spec) => plan.source.services[spec.name] === key && isJob(Service.fromPartial({ spec })))
   );
 }
 
-function checkReplaced(draft: Draft, { name }: MigratedVolume): void {
+function checkReplaced(draft: MigrationDraft, { name }: MigratedVolume): void {
   const { view, blockers } = draft;
   const [user] = Locations.of(view).servicesOf(name);
   if (user) blockers.add(`Creel's service ${user.spec.name} already uses a volume ${name}`);
@@ -227,7 +231,7 @@ function checkReplaced(draft: Draft, { name }: MigratedVolume): void {
 }
 
 /** Reports containers outside the project that would keep using the old copy. */
-export function checkOtherUsers(draft: Draft, { name, nodeId, path }: MigratedVolume): void {
+export function checkOtherUsers(draft: MigrationDraft, { name, nodeId, path }: MigratedVolume): void {
   for (const other of draft.others.filter((each) => each.nodeId === nodeId))
     for (const { writable } of other.mounts.filter((each) => isWithin(path, each.path))) {
       const text = `Docker's container ${other.name} is not part of the project, and uses the data of volume ${name}`;

@@ -7,7 +7,7 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { policyOf } from "@creel/shared/policy";
 import { portName, type StoreView } from "../../../state/store/mod.ts";
 import { socketText } from "../guard.ts";
-import type { Draft } from "./draft.ts";
+import type { MigrationDraft } from "./draft.ts";
 import { WEB_PORTS } from "./traffic.ts";
 
 const PROXY_IMAGE = /traefik|caddy|nginx-proxy|docker-gen|acme-companion|socket-proxy/;
@@ -27,7 +27,7 @@ function isDiscovered({ task: { container } }: ServiceSpec): boolean {
 }
 
 /** Decides which services get Creel's socket. `isSupported`: all nodes have a release that can do so. */
-export function planDiscovery(drafts: Draft[], isSupported: boolean): void {
+export function planDiscovery(drafts: MigrationDraft[], isSupported: boolean): void {
   for (const draft of drafts)
     for (const [nodeId, { sockets, ownSocket }] of draft.surveys.byNode)
       for (const spec of draft.specs)

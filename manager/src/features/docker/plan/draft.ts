@@ -11,16 +11,16 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import type { Surveys } from "../nodes.ts";
+import type { DockerSurveys } from "../nodes.ts";
 
 /** A container of Docker, with the node that has it. */
-export type Located = DockerContainer & { nodeId: string };
+export type NodeContainer = DockerContainer & { nodeId: string };
 
 /**
  * The current container of each replica: the running one, or else the newest. Swarm also retains the containers of earlier
  * tasks.
  */
-export function replicasIn({ byNode }: Surveys): Located[] {
+export function replicasIn({ byNode }: DockerSurveys): NodeContainer[] {
   const all = [...byNode].flatMap(([nodeId, { containers }]) =>
     containers.map((each) => ({ ...each, nodeId })),
   );
@@ -43,13 +43,13 @@ export function replicasIn({ byNode }: Surveys): Located[] {
 }
 
 /** A migration plan under construction. */
-export class Draft {
+export class MigrationDraft {
   readonly view: StoreView;
   readonly stack: string;
   readonly content: StackContent;
-  readonly surveys: Surveys;
+  readonly surveys: DockerSurveys;
   readonly plan: MigrationPlan;
-  readonly replicas: Located[];
+  readonly replicas: NodeContainer[];
   readonly swarm: DockerSwarm | undefined;
   /** Human-readable descriptions of the planned actions. */
   readonly lines = new Set<string>();
@@ -57,7 +57,13 @@ export class Draft {
   readonly risks = new Set<string>();
   readonly blockers = new Set<string>();
 
-  constructor(view: StoreView, stack: string, content: StackContent, source: FromDocker, surveys: Surveys) {
+  constructor(
+    view: StoreView,
+    stack: string,
+    content: StackContent,
+    source: FromDocker,
+    surveys: DockerSurveys,
+  ) {
     this.view = view;
     this.stack = stack;
     this.content = content;
@@ -74,7 +80,7 @@ export class Draft {
   }
 
   /** Running containers outside the project. */
-  get others(): Located[] {
+  get others(): NodeContainer[] {
     return [...this.surveys.byNode].flatMap(([nodeId, { containers }]) =>
       containers.flatMap((each) => (each.service ? [] : { ...each, nodeId })),
     );
@@ -85,7 +91,7 @@ export class Draft {
     return this.specs.find(({ name }) => this.plan.source.services[name] === key);
   }
 
-  replicasOf({ name }: ServiceSpec): Located[] {
+  replicasOf({ name }: ServiceSpec): NodeContainer[] {
     return this.replicas.filter(({ service }) => service === this.plan.source.services[name]);
   }
 

@@ -4,15 +4,15 @@ import { maxOf } from "@creel/shared";
 import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { stackOf } from "../../../state/store/mod.ts";
-import { inOrder } from "../../stacks/requests.ts";
+import { sortByDependencies } from "../../stacks/requests.ts";
 import { writerTexts } from "../guard.ts";
 import { checkData, matchData, slotOf } from "./data.ts";
-import type { Draft } from "./draft.ts";
+import type { MigrationDraft } from "./draft.ts";
 import { planFiles, planImages, planNodes } from "./settings.ts";
 import { planNetworks, planPorts } from "./traffic.ts";
 
 /** Completes the draft. */
-export function planMigration(draft: Draft): Draft {
+export function planMigration(draft: MigrationDraft): MigrationDraft {
   const { plan, surveys, blockers } = draft;
   if (draft.view.services().some((service) => stackOf(service) === draft.stack))
     blockers.add(
@@ -36,7 +36,7 @@ export function planMigration(draft: Draft): Draft {
 }
 
 /** Blocks the migration unless the source containers are unambiguous and can all be stopped. */
-export function checkSource(draft: Draft): void {
+export function checkSource(draft: MigrationDraft): void {
   const { surveys, replicas, swarm, blockers, plan } = draft;
   const { project } = plan.source;
   for (const [id, error] of surveys.errors)
@@ -77,9 +77,9 @@ export function checkSource(draft: Draft): void {
 }
 
 /** Numbers the services by the length of their chain of dependencies. */
-export function planOrder({ content, plan }: Draft): void {
+export function planOrder({ content, plan }: MigrationDraft): void {
   const depths = new Map<string, number>();
-  for (const { spec, dependsOn } of inOrder(content.services)) {
+  for (const { spec, dependsOn } of sortByDependencies(content.services)) {
     const depth = maxOf(
       dependsOn.map(({ service }) => (depths.get(service) ?? 0) + 1),
       0,
@@ -89,7 +89,7 @@ export function planOrder({ content, plan }: Draft): void {
   }
 }
 
-function planContainers(draft: Draft): void {
+function planContainers(draft: MigrationDraft): void {
   const { plan, replicas, swarm } = draft;
   planOrder(draft);
   // an earlier migration may have stopped them
@@ -115,7 +115,7 @@ function planContainers(draft: Draft): void {
 /**
  * Records the node and anonymous volumes for a rollback. Otherwise Swarm would restart the service anywhere, with new volumes.
  */
-function withDataLocations(draft: Draft, service: SwarmService): SwarmService {
+function withDataLocations(draft: MigrationDraft, service: SwarmService): SwarmService {
   const tasks = draft.replicas.filter((each) => each.service === service.service);
   const places = [...draft.plan.volumes, ...draft.plan.folders];
   const mounts = tasks.flatMap(({ nodeId, mounts: all }) =>

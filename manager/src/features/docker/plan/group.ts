@@ -2,13 +2,13 @@
 
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { areRelated, policyOf } from "@creel/shared/policy";
-import { type Draft, megabytes } from "./draft.ts";
+import { type MigrationDraft, megabytes } from "./draft.ts";
 
 /** An image takes its space twice while it is unpacked. */
 const IMAGE_FACTOR = 2;
 
 /** Completes the drafts, in either direction. */
-export function planGroup(drafts: Draft[]): void {
+export function planGroup(drafts: MigrationDraft[]): void {
   for (const draft of drafts)
     for (const other of drafts.filter((each) => each !== draft)) {
       shareVolumes(draft, other);
@@ -18,7 +18,7 @@ export function planGroup(drafts: Draft[]): void {
 }
 
 /** Checks that the copies of all stacks fit on Creel's disks. Shared volumes and images count once. */
-export function planSpace(drafts: Draft[]): void {
+export function planSpace(drafts: MigrationDraft[]): void {
   const [first] = drafts;
   if (!first) return;
   const copies = drafts.flatMap(({ plan, replicas }) => [
@@ -39,7 +39,7 @@ export function planSpace(drafts: Draft[]): void {
 }
 
 /** A volume that several stacks mount is copied once, for all of its users. */
-function shareVolumes({ plan, blockers }: Draft, other: Draft): void {
+function shareVolumes({ plan, blockers }: MigrationDraft, other: MigrationDraft): void {
   for (const ours of plan.volumes)
     for (const { name, path, users, labels } of other.plan.volumes) {
       if (name === ours.name && path === ours.path) {
@@ -53,7 +53,7 @@ function shareVolumes({ plan, blockers }: Draft, other: Draft): void {
 }
 
 /** Blocks renaming a project if another stack refers to one of its networks by the old name. */
-function checkRenamed({ stack, plan, blockers }: Draft, other: Draft): void {
+function checkRenamed({ stack, plan, blockers }: MigrationDraft, other: MigrationDraft): void {
   const { project } = plan.source;
   const network = other.plan.networks.find((name) => name.startsWith(`${project}_`));
   if (network && project !== stack)
@@ -61,7 +61,7 @@ function checkRenamed({ stack, plan, blockers }: Draft, other: Draft): void {
 }
 
 /** Whether `draft` depends on `other`, directly or transitively. */
-function needs(drafts: Draft[], draft: Draft, other: Draft): boolean {
+function needs(drafts: MigrationDraft[], draft: MigrationDraft, other: MigrationDraft): boolean {
   const direct = drafts.filter(({ stack }) => Object.values(draft.plan.needs).includes(stack));
   return direct.some((each) => each === other || needs(drafts, each, other));
 }
@@ -70,7 +70,7 @@ function needs(drafts: Draft[], draft: Draft, other: Draft): boolean {
  * Compose has no `depends_on` across projects, so dependencies are inferred from hostnames that the stack itself does not
  * provide.
  */
-function planDependencies(draft: Draft, other: Draft): void {
+function planDependencies(draft: MigrationDraft, other: MigrationDraft): void {
   const own = new Set(draft.specs.flatMap((spec) => namesOf(draft, spec)));
   for (const spec of draft.specs) {
     const hosts = new Set(
@@ -86,7 +86,7 @@ function planDependencies(draft: Draft, other: Draft): void {
   }
 }
 
-function namesOf(draft: Draft, spec: ServiceSpec): string[] {
+function namesOf(draft: MigrationDraft, spec: ServiceSpec): string[] {
   const containers = draft.replicasOf(spec).flatMap(({ name, service }) => [name, service]);
   return [spec.name, ...containers, ...spec.task.networks.flatMap(({ aliases }) => aliases)];
 }

@@ -10,12 +10,12 @@ import { fitsSpec } from "../../../orchestration/scheduler/mod.ts";
 import { CONFIGS, SECRETS } from "../../../state/secrets-and-configs.ts";
 import { acceptsTasks } from "../../../state/store/mod.ts";
 import { dataOf } from "../../stacks/target.ts";
-import { type Draft, megabytes, nameInDocker } from "./draft.ts";
+import { type MigrationDraft, megabytes, nameInDocker } from "./draft.ts";
 
 const sha256 = (data: string | Buffer): string => createHash("sha256").update(data).digest("hex");
 
 /** Services keep the exact image that Docker runs, since its tag may now point to a newer version. */
-export function planImages(draft: Draft): void {
+export function planImages(draft: MigrationDraft): void {
   const { plan } = draft;
   for (const spec of draft.specs) {
     const containers = draft.replicasOf(spec);
@@ -49,7 +49,7 @@ export function planImages(draft: Draft): void {
 }
 
 /** External secrets and configs are copied. The others come from the user's files, and are compared. */
-export function planFiles(draft: Draft): void {
+export function planFiles(draft: MigrationDraft): void {
   for (const spec of draft.specs)
     for (const kind of ["secret", "config"] as const)
       for (const { name, file } of spec.task.container[`${kind}s`])
@@ -57,7 +57,7 @@ export function planFiles(draft: Draft): void {
 }
 
 function planFile(
-  draft: Draft,
+  draft: MigrationDraft,
   spec: ServiceSpec,
   kind: MigratedFile["kind"],
   name: string,
@@ -96,7 +96,7 @@ function planFile(
 }
 
 /** Copies Swarm's node labels, and checks that each service can then run where its data is. */
-export function planNodes(draft: Draft): void {
+export function planNodes(draft: MigrationDraft): void {
   const { view, plan } = draft;
   for (const { id, labels } of draft.swarm?.nodes ?? []) {
     const node = view.node(draft.nodeOfSwarm(id) ?? "");

@@ -4,18 +4,18 @@ import type { MigratedSite } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
 import { policyOf } from "@creel/shared/policy";
 import { portName } from "../../../state/store/mod.ts";
-import type { Draft, Located } from "./draft.ts";
+import type { MigrationDraft, NodeContainer } from "./draft.ts";
 
 /** The ports of Creel's proxy. */
 export const WEB_PORTS = ["80/tcp", "443/tcp"];
 
 /** The ports that a container or its Swarm service publishes. */
-function portsOf({ swarm }: Draft, { service, ports }: Located): string[] {
+function portsOf({ swarm }: MigrationDraft, { service, ports }: NodeContainer): string[] {
   return [...ports, ...(swarm?.services.find((each) => each.service === service)?.ports ?? [])];
 }
 
 /** Plans the port takeover, and reports Docker services missing from the compose files. Routes may replace a reverse proxy. */
-export function planPorts(draft: Draft): void {
+export function planPorts(draft: MigrationDraft): void {
   const { plan, lines, risks } = draft;
   const running = draft.replicas.filter((each) => each.running);
   const routes = draft.specs.flatMap((spec) => policyOf(spec).routes);
@@ -25,7 +25,7 @@ export function planPorts(draft: Draft): void {
   for (const port of plan.ports)
     if (published.includes(port) || routed.includes(port)) lines.add(`take over port ${port}`);
     else risks.add(`Docker publishes port ${port}, and the stack does not`);
-  const isProxy = (container: Located): boolean =>
+  const isProxy = (container: NodeContainer): boolean =>
     portsOf(draft, container).some((port) => routed.includes(port));
   for (const container of running.filter(({ service }) => !draft.deploys(service)))
     if (isProxy(container)) lines.add(`replace ${container.service} with Creel's routes`);
@@ -55,7 +55,7 @@ export function planPorts(draft: Draft): void {
 }
 
 /** Whether the site should still respond. The plan has a risk for each port that is given up. */
-export function keepsSite(drafts: Draft[], { host, port }: MigratedSite): boolean {
+export function keepsSite(drafts: MigrationDraft[], { host, port }: MigratedSite): boolean {
   const name = `${port}/tcp`;
   if (!drafts.some(({ plan }) => plan.ports.includes(name))) return true;
   const mayBeRouted = host !== "" && WEB_PORTS.includes(name);
@@ -71,7 +71,7 @@ export function keepsSite(drafts: Draft[], { host, port }: MigratedSite): boolea
 /**
  * Plans missing external networks, and warns of containers that lose contact: Docker's and Creel's networks are not connected.
  */
-export function planNetworks(draft: Draft): void {
+export function planNetworks(draft: MigrationDraft): void {
   const { view, content, plan } = draft;
   const used = new Set(draft.specs.flatMap(({ task }) => task.networks.map(({ target }) => target)));
   const exists = (name: string): boolean =>

@@ -2,16 +2,21 @@ import { isDeepStrictEqual } from "node:util";
 import { isCreelError, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoadValues } from "@creel/shared/gen/cluster/v1/load.ts";
-import { namesLoad, type ScalingRule } from "@creel/shared/policy";
+import { hasLoadTarget, type ScalingRule } from "@creel/shared/policy";
 import { LOAD_NAMES } from "@creel/shared/usage-series";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { byAge } from "../../../orchestration/loops/slots.ts";
 import { isAwake, servingTasks, sleepChanges } from "../../../state/feature-state/mod.ts";
 import type { ChangeSet, StoreView } from "../../../state/store/mod.ts";
-import { type Scaled, scaledOf, scaledServices } from "../replicas.ts";
-import { advance, type Course, NEW_COURSE, standingOf } from "./course.ts";
+import { type AutoscaledService, scaledOf, scaledServices } from "../replicas.ts";
+import {
+  type AutoscalerState,
+  advance,
+  INITIAL_AUTOSCALER_STATE,
+  scaleStatusOf,
+} from "./autoscaler-state.ts";
 import { isUrgent } from "./decide.ts";
-import { type Answers, type Measured, outcomeOf } from "./readings.ts";
+import { computeReading, type LoadSamples, type MeasuredService } from "./readings.ts";
 import type { LoadSources } from "./sources.ts";
 
 /** The sampling interval, normally and during a load surge. */
@@ -22,8 +27,8 @@ const SURGE_INTERVAL_MS = 1_000;
 export class LoadScaler implements Controller {
   readonly #sources: LoadSources;
   /** By service id. A service's state is reset when its rule changes. */
-  #states = new Map<string, { rule: ScalingRule; course: Course }>();
-  #previousSamples: Answers | undefined;
+  #states = new Map<string, { rule: ScalingRule; course: AutoscalerState }>();
+  #previousSamples: LoadSamples | undefined;
   /** Set only while idle: the ids of the autoscaled services. */
   #awaited: Set<string> | undefined;
 
@@ -47,7 +52,7 @@ export class LoadScaler implements Controller {
     const view = context.view();
     const measured = measuredServices(view);
     if (measured.length === 0) {
-      const autoscaled = view.services().filter((service) => namesLoad(scaledOf(service)?.rule));
+      const autoscaled = view.services().filter((service) => hasLoadTarget(scaledOf(service)?.rule));
       this.#awaited = new Set(autoscaled.map(({ id }) => id));
       this.#states.clear();
       this.#previousSamples = undefined;
@@ -56,17 +61,24 @@ export class LoadScaler implements Controller {
     this.#awaited = undefined;
     const samples = await this.#sources.ask(context, measured);
     const { actions, values, hurries } = this.#advance(context.view(), measured, samples, clock.now());
-    this.#sources.record(view, samples.at - (this.#previousSamples?.at ?? samples.at - SAMPLE_INTERVAL_MS), values);
+    this.#sources.record(
+      view,
+      samples.at - (this.#previousSamples?.at ?? samples.at - SAMPLE_INTERVAL_MS),
+      values,
+    );
     this.#previousSamples = samples;
     if (actions.length > 0)
       await context.propose(actions).catch((error: unknown) => {
         // On a concurrent service change, the next reading decides again.
         if (!isCreelError(error, "out_of_sequence") && !isCreelError(error, "no_such_service")) throw error;
       });
-    return Math.max(startedAt + (hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS), samples.at + SURGE_INTERVAL_MS / 2);
+    return Math.max(
+      startedAt + (hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS),
+      samples.at + SURGE_INTERVAL_MS / 2,
+    );
   }
 
-  #advance(view: StoreView, measured: Measured[], samples: Answers, now: Millis) {
+  #advance(view: StoreView, measured: MeasuredService[], samples: LoadSamples, now: Millis) {
     const actions: Action[] = [];
     const values: Record<string, LoadValues> = {};
     let hurries = false;
@@ -77,12 +89,13 @@ export class LoadScaler implements Controller {
       const scaled = scaledOf(view.service(id));
       if (!scaled || !isServing(view, scaled) || !isDeepStrictEqual(scaled.rule, sampled.rule)) continue;
       const known = earlier.get(id);
-      const before = known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : NEW_COURSE;
-      const outcome = outcomeOf(view, sampled, samples, this.#previousSamples);
+      const before =
+        known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : INITIAL_AUTOSCALER_STATE;
+      const outcome = computeReading(view, sampled, samples, this.#previousSamples);
       const { course, action } = advance(view, scaled, before, outcome, now);
       this.#states.set(id, { rule: scaled.rule, course });
       if (action) actions.push(action);
-      hurries ||= isUrgent(course.seen, standingOf(scaled), now);
+      hurries ||= isUrgent(course.seen, scaleStatusOf(scaled), now);
       const loads = outcome.reading.loads.map(({ kind, total }) => [LOAD_NAMES[kind], total]);
       values[id] = { values: { Replicas: sampled.tasks.length, ...Object.fromEntries(loads) } };
     }
@@ -91,14 +104,14 @@ export class LoadScaler implements Controller {
 }
 
 /** Excludes stopped services, and sleeping or waking ones, whose sleep a service change would interrupt. */
-function isServing(view: StoreView, { service, replicas }: Scaled): boolean {
+function isServing(view: StoreView, { service, replicas }: AutoscaledService): boolean {
   return replicas > 0 && isAwake(view, service);
 }
 
 /** Skips services without a ready task: their queued requests do not justify more tasks, which may not become ready either. */
-function measuredServices(view: StoreView): Measured[] {
+function measuredServices(view: StoreView): MeasuredService[] {
   return scaledServices(view).flatMap((scaled) => {
-    if (!namesLoad(scaled.rule) || !isServing(view, scaled)) return [];
+    if (!hasLoadTarget(scaled.rule) || !isServing(view, scaled)) return [];
     const tasks = servingTasks(view, scaled.service).toSorted(byAge);
     return tasks.length > 0 ? [{ ...scaled, tasks }] : [];
   });

@@ -1,7 +1,7 @@
 // The autoscaling algorithm, as pure functions. It scales up quickly and down slowly.
 import { type Millis, maxOf } from "@creel/shared";
 import type { Load, ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, type ScalingRule, withinRule } from "@creel/shared/policy";
+import { clampToRule, minAwakeReplicas, type ScalingRule } from "@creel/shared/policy";
 import type { ScaleReason } from "../../../state/feature-state/scaling-rule.ts";
 
 /** Dead band: the load must exceed the target by this factor to scale up, and be below it by this factor to scale down. */
@@ -35,26 +35,26 @@ export interface Reading {
 }
 
 /** The fractional replica count that the highest of these loads requires. */
-export interface Need {
+export interface ReplicaDemand {
   at: Millis;
   loads: Load[];
   replicas: number;
 }
 
 /** A service's load history. It is kept in memory, so a new leader waits before it scales down. */
-export interface Seen {
+export interface LoadHistory {
   /** The readings in the median window, oldest first. */
   readings: Reading[];
   /** A sliding-window maximum of the sustained load over the scale-down delay, in descending order. */
-  peaks: Need[];
+  peaks: ReplicaDemand[];
   /** The latest gapless period of complete readings. */
   known: { from: Millis; to: Millis } | undefined;
 }
 
-export const NOTHING_SEEN: Seen = { readings: [], peaks: [], known: undefined };
+export const EMPTY_LOAD_HISTORY: LoadHistory = { readings: [], peaks: [], known: undefined };
 
 /** The service's stored scaling state. */
-export interface Standing {
+export interface ScaleStatus {
   rule: ScalingRule;
   replicas: number;
   /** Oldest first. */
@@ -65,7 +65,11 @@ export interface Decision extends ScaleReason {
   replicas: number;
 }
 
-export function see({ readings: earlier, peaks, known }: Seen, reading: Reading, rule: ScalingRule): Seen {
+export function addReading(
+  { readings: earlier, peaks, known }: LoadHistory,
+  reading: Reading,
+  rule: ScalingRule,
+): LoadHistory {
   const { at, isComplete } = reading;
   const readings = [...earlier.filter((each) => each.at > at - MEDIAN_WINDOW_MS && each.at < at), reading];
   const sustained = { ...medianOf(readings.map(demandOf)), at };
@@ -81,20 +85,20 @@ export function see({ readings: earlier, peaks, known }: Seen, reading: Reading,
 }
 
 /** Returns the new replica count, or undefined for no change. */
-export function decide(history: Seen, status: Standing, now: Millis): Decision | undefined {
+export function decide(history: LoadHistory, status: ScaleStatus, now: Millis): Decision | undefined {
   const latest = history.readings.at(-1);
   if (!latest || Math.abs(now - latest.at) > STALE_MS) return undefined;
   return scaleUp(history, status, now) ?? (latest.isComplete ? scaleDown(history, status, now) : undefined);
 }
 
 /** The recent median demand, which ignores short spikes and dips. Undefined with too few readings. */
-export function usualNeed({ readings, peaks }: Seen): Need | undefined {
+export function sustainedDemand({ readings, peaks }: LoadHistory): ReplicaDemand | undefined {
   const span = (readings.at(-1)?.at ?? 0) - (readings[0]?.at ?? 0);
   return span >= MEDIAN_WINDOW_MS / 2 && readings.length > 2 ? peaks.at(-1) : undefined;
 }
 
 /** Whether more replicas may be needed in a moment, so that the next reading should come soon. */
-export function isUrgent({ readings }: Seen, status: Standing, now: Millis): boolean {
+export function isUrgent({ readings }: LoadHistory, status: ScaleStatus, now: Millis): boolean {
   const latest = readings.at(-1);
   if (!latest || status.replicas >= status.rule.max) return false;
   return (
@@ -102,26 +106,26 @@ export function isUrgent({ readings }: Seen, status: Standing, now: Millis): boo
   );
 }
 
-function scaleUp(history: Seen, status: Standing, now: Millis): Decision | undefined {
+function scaleUp(history: LoadHistory, status: ScaleStatus, now: Millis): Decision | undefined {
   const { rule, replicas } = status;
-  const more = (need: Need | undefined, excess: number, cause: Decision["cause"]): Decision[] => {
+  const more = (need: ReplicaDemand | undefined, excess: number, cause: Decision["cause"]): Decision[] => {
     if (!need || need.replicas < replicas * excess) return [];
-    const wanted = withinRule(rule, wholeReplicas(need.replicas));
+    const wanted = clampToRule(rule, wholeReplicas(need.replicas));
     return wanted > replicas ? [{ replicas: wanted, cause, loads: need.loads }] : [];
   };
   const rising = isRising(status, now);
   const lastTwo = history.readings.slice(-2).filter(({ at }) => now - at <= STALE_MS);
-  const lower = (of: (reading: Reading) => Need): Need | undefined =>
+  const lower = (of: (reading: Reading) => ReplicaDemand): ReplicaDemand | undefined =>
     lastTwo.length === 2 ? lastTwo.map(of).sort(byReplicas)[0] : undefined;
   // Saturated replicas do not show how much more is needed. If twice as many were not enough, the next step is larger.
-  const guess = (reading: Reading): Need => ({
+  const guess = (reading: Reading): ReplicaDemand => ({
     ...reading,
     replicas: reading.saturated * (rising ? REPEATED_SATURATION_FACTOR : SURGE),
   });
   // Readings from before the last scale-up cover fewer replicas, and do not count.
   const hasAllSaturated = lastTwo.every(({ saturated }) => saturated >= replicas);
   const present = lower(demandOf);
-  const sustained = usualNeed(history);
+  const sustained = sustainedDemand(history);
   const candidates = [
     ...more(present, rising ? TOLERANCE : SURGE, "load"),
     // Cap the median at the current load, which may have fallen.
@@ -131,7 +135,11 @@ function scaleUp(history: Seen, status: Standing, now: Millis): Decision | undef
   return candidates.sort((a, b) => b.replicas - a.replicas)[0];
 }
 
-function scaleDown({ readings, peaks, known }: Seen, status: Standing, now: Millis): Decision | undefined {
+function scaleDown(
+  { readings, peaks, known }: LoadHistory,
+  status: ScaleStatus,
+  now: Millis,
+): Decision | undefined {
   const { rule, replicas, changes } = status;
   const [peak, latest] = [peaks[0], readings.at(-1)];
   if (!peak || !latest || !known || known.to - known.from < rule.downAfterMs) return undefined;
@@ -140,14 +148,17 @@ function scaleDown({ readings, peaks, known }: Seen, status: Standing, now: Mill
   // a load that is just coming back is not in the median yet
   const present = demandOf(latest);
   const need = present.replicas > peak.replicas ? present : peak;
-  const wanted = maxOf([wholeReplicas(need.replicas * TOLERANCE), Math.floor(replicas / 2)], floorOf(rule));
+  const wanted = maxOf(
+    [wholeReplicas(need.replicas * TOLERANCE), Math.floor(replicas / 2)],
+    minAwakeReplicas(rule),
+  );
   return wanted < replicas && latest.saturated === 0
     ? { replicas: wanted, cause: "load", loads: need.loads }
     : undefined;
 }
 
 /** The scale-down cooldown after this change. */
-function cooldownAfter(last: ScaleChange, { rule, changes }: Standing, now: Millis): Millis {
+function cooldownAfter(last: ScaleChange, { rule, changes }: ScaleStatus, now: Millis): Millis {
   const { downAfterMs } = rule;
   if (isStepDown(last)) return Math.min(BETWEEN_STEPS_DOWN_MS, downAfterMs);
   const reverted = changes.filter((change, i) => {
@@ -164,12 +175,12 @@ const isStepDown = ({ cause, from, to }: ScaleChange): boolean => cause === "loa
 const isStepUp = ({ cause, from, to }: ScaleChange): boolean =>
   (cause === "load" || cause === "saturation") && to > from;
 
-function isRising({ changes }: Standing, now: Millis): boolean {
+function isRising({ changes }: ScaleStatus, now: Millis): boolean {
   const last = changes.at(-1);
   return last !== undefined && isStepUp(last) && now - last.at < RISING_MS;
 }
 
-function demandOf({ at, loads }: Reading): Need {
+function demandOf({ at, loads }: Reading): ReplicaDemand {
   const replicas = maxOf(
     loads.map(({ total, target }) => total / target),
     0,
@@ -177,11 +188,11 @@ function demandOf({ at, loads }: Reading): Need {
   return { at, loads, replicas };
 }
 
-const byReplicas = (a: Need, b: Need): number => a.replicas - b.replicas;
+const byReplicas = (a: ReplicaDemand, b: ReplicaDemand): number => a.replicas - b.replicas;
 
 /** The lower median. */
-function medianOf(needs: Need[]): Need {
-  return needs.toSorted(byReplicas)[(needs.length - 1) >> 1] as Need;
+function medianOf(needs: ReplicaDemand[]): ReplicaDemand {
+  return needs.toSorted(byReplicas)[(needs.length - 1) >> 1] as ReplicaDemand;
 }
 
 /** Rounds up, with a tolerance for measurement noise. */

@@ -7,7 +7,7 @@ import type { Metric, ScalingRule } from "@creel/shared/policy";
 import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
 import type { ActivityReading } from "../../../diagnostics/proxies/activity.ts";
 import type { StoreView, TaskRecord } from "../../../state/store/mod.ts";
-import type { Scaled } from "../replicas.ts";
+import type { AutoscaledService } from "../replicas.ts";
 import { type Reading, STALE_MS } from "./decide.ts";
 
 /** Startup CPU usage is not load. During warm-up, a task's usage is capped at the average of the older tasks. */
@@ -18,12 +18,12 @@ const SATURATED = 0.9;
 const METRIC_SAMPLE_SIZE = 3;
 
 /** A service that is measured, with its tasks that get traffic, oldest first. */
-export interface Measured extends Scaled {
+export interface MeasuredService extends AutoscaledService {
   tasks: TaskRecord[];
 }
 
 /** The samples of all nodes from one round. */
-export interface Answers {
+export interface LoadSamples {
   at: Millis;
   /** By task id. Tasks on unresponsive nodes are missing. */
   tasks: ReadonlyMap<string, TaskLoad>;
@@ -31,7 +31,7 @@ export interface Answers {
 }
 
 /** A reading. `obstacle` explains why it is incomplete, unless the cause is transient. */
-export interface Outcome {
+export interface ReadingResult {
   reading: Reading;
   obstacle: string | undefined;
 }
@@ -45,7 +45,10 @@ interface PartialReading {
 }
 
 /** The measurements to request for a service's tasks. */
-export function questionsOf({ rule, tasks }: Measured): { nodeId: string; question: TaskQuestion }[] {
+export function measurementRequests({
+  rule,
+  tasks,
+}: MeasuredService): { nodeId: string; question: TaskQuestion }[] {
   const cpu = rule.cpu !== undefined;
   const reporters = new Set(rule.metric && reportersOf(rule.metric, tasks));
   return tasks.flatMap((task) => {
@@ -55,12 +58,12 @@ export function questionsOf({ rule, tasks }: Measured): { nodeId: string; questi
 }
 
 /** Computes the service's reading. CPU usage is relative to `before`, the previous round's samples. */
-export function outcomeOf(
+export function computeReading(
   view: StoreView,
-  measured: Measured,
-  now: Answers,
-  before: Answers | undefined,
-): Outcome {
+  measured: MeasuredService,
+  now: LoadSamples,
+  before: LoadSamples | undefined,
+): ReadingResult {
   const { rule, service, tasks } = measured;
   const parts = [
     ...(rule.requests === undefined ? [] : [requestsOf(service.id, rule.requests, now)]),
@@ -83,7 +86,7 @@ export function targetCores({ task }: ServiceSpec, { cpu = 0 }: ScalingRule): nu
   return (cpu * (task.limits?.nanoCpus || task.reservations?.nanoCpus || 1e9)) / 1e9;
 }
 
-function requestsOf(serviceId: string, target: number, { activity }: Answers): PartialReading {
+function requestsOf(serviceId: string, target: number, { activity }: LoadSamples): PartialReading {
   const counted = activity?.services.get(serviceId);
   const load: Load | undefined = counted && { kind: "requests", total: counted.inFlight, target };
   if (counted?.isComplete) return { load, isComplete: true };
@@ -94,9 +97,9 @@ function requestsOf(serviceId: string, target: number, { activity }: Answers): P
 
 function cpuLoadOf(
   view: StoreView,
-  { service, rule, tasks }: Measured,
-  now: Answers,
-  before?: Answers,
+  { service, rule, tasks }: MeasuredService,
+  now: LoadSamples,
+  before?: LoadSamples,
 ): PartialReading {
   const silent = tasks.find(({ id }) => !now.tasks.get(id)?.cpu);
   const obstacle =
@@ -125,7 +128,12 @@ function coresBetween(before: ProcessorTime | undefined, now: ProcessorTime | un
   return seconds >= 0 && ms > 0 && ms <= 2 * STALE_MS ? (seconds * 1000) / ms : undefined;
 }
 
-function metricOf(view: StoreView, metric: Metric, tasks: TaskRecord[], samples: Answers): PartialReading {
+function metricOf(
+  view: StoreView,
+  metric: Metric,
+  tasks: TaskRecord[],
+  samples: LoadSamples,
+): PartialReading {
   const reporters = reportersOf(metric, tasks);
   const values = reporters.flatMap(({ id }) => samples.tasks.get(id)?.metric ?? []);
   const total = metric.combine === "sum" ? sum(values) : maxOf(values, 0);

@@ -2,22 +2,22 @@ import type { Millis } from "@creel/shared";
 import { type LoadValues, type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
 import { ProxyActivity } from "../../../diagnostics/proxies/activity.ts";
 import { NodeCalls } from "../../../diagnostics/usage/node-calls.ts";
-import type { ManagerParts } from "../../../feature.ts";
+import type { ManagerContext } from "../../../feature.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { type Answers, type Measured, questionsOf } from "./readings.ts";
+import { type LoadSamples, type MeasuredService, measurementRequests } from "./readings.ts";
 
 const TIMEOUT_MS = 2_500;
 
 /** Samples the load of services, and records it for charts. */
 export interface LoadSources {
-  ask(context: ControllerContext, measured: Measured[]): Promise<Answers>;
+  ask(context: ControllerContext, measured: MeasuredService[]): Promise<LoadSamples>;
   /** Records the values of the last `span` ms, by service id. */
   record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
 }
 
 /** Samples the nodes over gRPC. Valid for one leadership term. */
-export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): LoadSources {
+export function nodeSources({ peers, clock, identity, stopped }: ManagerContext): LoadSources {
   const proxies = new ProxyActivity(peers);
   const nodes = new NodeCalls((addr, nodeId) =>
     peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
@@ -28,7 +28,7 @@ export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): 
       const routed = measured
         .filter(({ rule }) => rule.requests !== undefined)
         .map(({ service }) => service.id);
-      const questions = Map.groupBy(measured.flatMap(questionsOf), ({ nodeId }) => nodeId);
+      const questions = Map.groupBy(measured.flatMap(measurementRequests), ({ nodeId }) => nodeId);
       const [activity, { answers }] = await Promise.all([
         routed.length > 0 ? proxies.read(context, routed) : undefined,
         nodes.askAll(

@@ -48,7 +48,7 @@ interface Directory {
   meta?: { externalAccountRequired?: boolean };
 }
 
-export interface Answer<T> {
+export interface AcmeResponse<T> {
   value: T;
   text: string;
   location: string;
@@ -90,7 +90,7 @@ export class AcmeClient {
   }
 
   /** Sends a signed request. Without a payload, this is a POST-as-GET. */
-  async post<T>(signer: Signer, url: string, payload?: object): Promise<Answer<T>> {
+  async post<T>(signer: Signer, url: string, payload?: object): Promise<AcmeResponse<T>> {
     const key = createPrivateKey(signer.key);
     for (let attempt = 1; ; attempt++) {
       if (!this.#nonce)
@@ -162,7 +162,7 @@ export class AcmeClient {
     return response;
   }
 
-  #read<T>({ status, headers, body }: WebResponse): Answer<T> {
+  #read<T>({ status, headers, body }: WebResponse): AcmeResponse<T> {
     const after = headers["retry-after"] ?? "";
     const retryAt = /^\d+$/.test(after)
       ? this.#options.clock.now() + Number(after) * 1000

@@ -12,9 +12,16 @@ import { probeOf } from "../name-check.ts";
 import type { Web } from "../web.ts";
 import { Accounts } from "./account.ts";
 import { AcmeClient } from "./client.ts";
-import { failureOf, isRefusal, mayAskAnyway } from "./failure.ts";
+import { failureOf, isCaRejection, mayOrderAnyway } from "./failure.ts";
 import type { OrderByDns } from "./lego.ts";
-import { type Attempt, awaitAnswer, obtain, obtainByDns, store, storedOf } from "./order.ts";
+import {
+  type Attempt,
+  awaitChallengeServed,
+  obtainByDns,
+  obtainByHttp,
+  storedCertificate,
+  updateCertificate,
+} from "./order.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -63,11 +70,13 @@ export class AcmeController implements Controller {
       .flatMap(({ id, signed }) => (signed && !this.#busy.has(id) ? [signed.notAfter] : []));
     for (const host of hosts.filter((host) => !this.#busy.has(host))) {
       const orderAt = Math.max(orderTime(stored.get(host), settings), this.#notBefore.get(host) ?? 0);
-      const isFromCurrentCa = stored.get(host)?.signed && stored.get(host)?.directory === directoryOf(settings);
+      const isFromCurrentCa =
+        stored.get(host)?.signed && stored.get(host)?.directory === directoryOf(settings);
       const checkAt = isFromCurrentCa ? (this.#windowCheckAt.get(host) ?? 0) : orderAt;
       const now = context.clock.now();
       if (Math.min(orderAt, checkAt) > now) times.push(Math.min(orderAt, checkAt));
-      else if (this.#hasCapacity(host, settings)) void this.#processHost(context, host, settings, orderAt <= now);
+      else if (this.#hasCapacity(host, settings))
+        void this.#processHost(context, host, settings, orderAt <= now);
     }
     return times.length === 0 ? undefined : minOf(times);
   }
@@ -133,24 +142,31 @@ export class AcmeController implements Controller {
   /** Performs due revocations, or else orders a certificate. A failed name check delays a first order, but never a renewal. */
   async #order(attempt: Attempt): Promise<void> {
     const { host, context, client, directory } = attempt;
-    const stored = storedOf(attempt);
+    const stored = storedCertificate(attempt);
     let nameProblem = "";
     const fail = (error: unknown, isOrderLost: boolean) => {
       const now = Math.round(context.clock.now());
-      const failure = failureOf(error, nameProblem, storedOf(attempt), attempt.settings, now);
+      const failure = failureOf(error, nameProblem, storedCertificate(attempt), attempt.settings, now);
       context.logger.warn({ host, error: failure.message }, "could not get a certificate");
-      return store(attempt, { failure, isRequested: false, ...(isOrderLost && { order: undefined }) });
+      return updateCertificate(attempt, {
+        failure,
+        isRequested: false,
+        ...(isOrderLost && { order: undefined }),
+      });
     };
     try {
       if (dueRevocations(stored).length > 0) return await this.#revoke(attempt);
       const domain = dnsDomainOf(attempt.settings, host);
       if (!domain && stored.order?.directory !== directory) {
-        const { answered, problem } = await awaitAnswer(attempt, probeOf(context.view().cluster().id));
+        const { answered, problem } = await awaitChallengeServed(
+          attempt,
+          probeOf(context.view().cluster().id),
+        );
         if (answered !== "all" && answered !== "some") nameProblem = problem;
-        if (nameProblem && !mayAskAnyway(storedOf(attempt), directory, context.clock.now()))
+        if (nameProblem && !mayOrderAnyway(storedCertificate(attempt), directory, context.clock.now()))
           return await fail(undefined, false);
       }
-      await (domain ? obtainByDns(attempt, domain, this.#orderByDns) : obtain(attempt));
+      await (domain ? obtainByDns(attempt, domain, this.#orderByDns) : obtainByHttp(attempt));
       this.#windowCheckAt.delete(host);
       context.logger.info({ host }, "got a certificate");
     } catch (error) {
@@ -161,9 +177,9 @@ export class AcmeController implements Controller {
         (await this.#accounts.replaceIfLost(context, client, directory, error))
       ) {
         this.#hasNewAccount.add(host);
-        return await store(attempt, { order: undefined });
+        return await updateCertificate(attempt, { order: undefined });
       }
-      await fail(error, isRefusal(error));
+      await fail(error, isCaRejection(error));
     }
     this.#hasNewAccount.delete(host);
   }
@@ -171,21 +187,25 @@ export class AcmeController implements Controller {
   async #revoke(attempt: Attempt): Promise<void> {
     const { host, context, web, settings } = attempt;
     const { clock, signal, logger } = context;
-    const due = dueRevocations(storedOf(attempt));
+    const due = dueRevocations(storedCertificate(attempt));
     for (const { signed, directory } of due) {
       if (!signed || signed.notAfter < clock.now()) continue;
       await new AcmeClient({ web, clock, directory, ca: settings.acmeCa, signal }).revoke(signed);
       logger.info({ host }, "revoked a certificate");
     }
     const isDone = ({ signed }: Revocation) => due.some((each) => each.signed?.chain === signed?.chain);
-    const revocations = storedOf(attempt).revocations.filter((each) => !isDone(each));
-    await store(attempt, { revocations, failure: undefined, isRequested: revocations.length > 0 });
+    const revocations = storedCertificate(attempt).revocations.filter((each) => !isDone(each));
+    await updateCertificate(attempt, {
+      revocations,
+      failure: undefined,
+      isRequested: revocations.length > 0,
+    });
   }
 
   /** Moves the renewal to a random time in the window that the CA suggests. */
   async #checkWindow(attempt: Attempt): Promise<void> {
     const { clock, random } = attempt.context;
-    const { signed, window: known } = storedOf(attempt);
+    const { signed, window: known } = storedCertificate(attempt);
     this.#windowCheckAt.set(attempt.host, clock.now() + WINDOW_CHECK_MS);
     const suggested = signed && (await attempt.client.renewalWindow(signed.chain));
     if (!signed || !suggested) return;
@@ -199,8 +219,8 @@ export class AcmeController implements Controller {
     const latest = signed.notAfter - (signed.notAfter - signed.notBefore) / 10;
     const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));
     // never postpone a renewal that is already failing
-    if (window !== known && !storedOf(attempt).failure)
-      await store(attempt, { window, signed: { ...signed, renewAt } });
+    if (window !== known && !storedCertificate(attempt).failure)
+      await updateCertificate(attempt, { window, signed: { ...signed, renewAt } });
   }
 }
 

@@ -20,7 +20,7 @@ const MAX_WAIT_MS = 8 * DAY_MS;
 const CHECK_ONLY_MS = HOUR_MS;
 
 /** Whether the CA has evaluated and rejected the order, so that a quick retry would count against its rate limits. */
-export function isRefusal(error: unknown): error is AcmeError {
+export function isCaRejection(error: unknown): error is AcmeError {
   const nonOrderTypes = [
     "badNonce",
     "accountDoesNotExist",
@@ -37,7 +37,7 @@ export function isRefusal(error: unknown): error is AcmeError {
 }
 
 /** Whether to order although the name check failed. The CA may reach the name even if the manager cannot. */
-export function mayAskAnyway(stored: AcmeCertificate, directory: string, now: Millis): boolean {
+export function mayOrderAnyway(stored: AcmeCertificate, directory: string, now: Millis): boolean {
   const askAt = stored.failure?.directory === directory ? stored.failure.askAt : undefined;
   return Boolean(stored.isRequested) || (askAt === undefined ? stored.directory === directory : askAt <= now);
 }
@@ -58,7 +58,7 @@ export function failureOf(
 ): AcmeFailure {
   const directory = directoryOf(settings);
   const before = failure?.directory === directory ? failure : undefined;
-  const isRejected = isRefusal(error);
+  const isRejected = isCaRejection(error);
   const attempts = (before?.attempts ?? 0) + 1;
   const refusals = (before?.refusals ?? 0) + Number(isRejected);
   // cap the backoff so that several attempts fit into the certificate's remaining lifetime

@@ -63,19 +63,21 @@ export interface Attempt {
   accounts: Accounts;
 }
 
-export function storedOf({ context, host }: Attempt): AcmeCertificate {
+export function storedCertificate({ context, host }: Attempt): AcmeCertificate {
   return context.view().of(ACME_CERTIFICATES).get(host) ?? AcmeCertificate.fromPartial({ id: host });
 }
 
-export function store(attempt: Attempt, change: Partial<AcmeCertificate>): Promise<void> {
-  return attempt.context.propose([write([ACME_CERTIFICATES.put({ ...storedOf(attempt), ...change })])]);
+export function updateCertificate(attempt: Attempt, change: Partial<AcmeCertificate>): Promise<void> {
+  return attempt.context.propose([
+    write([ACME_CERTIFICATES.put({ ...storedCertificate(attempt), ...change })]),
+  ]);
 }
 
 /** Obtains and stores a certificate by HTTP-01, resuming the stored order if there is one. */
-export async function obtain(attempt: Attempt): Promise<void> {
+export async function obtainByHttp(attempt: Attempt): Promise<void> {
   const { host, directory, settings, context, client, accounts } = attempt;
   const { clock, signal } = context;
-  const stored = storedOf(attempt);
+  const stored = storedCertificate(attempt);
   const existing = stored.order?.directory === directory ? stored.order : undefined;
   const account = await accounts.open(context, client, directory, settings);
   const order = existing ?? (await placeOrder(attempt, account));
@@ -115,8 +117,8 @@ export async function obtainByDns(attempt: Attempt, domain: DnsDomain, order: Or
 
 function storeSigned(attempt: Attempt, pem: string): Promise<void> {
   const { host, directory, context } = attempt;
-  const { isRequested, revocations } = storedOf(attempt);
-  return store(attempt, {
+  const { isRequested, revocations } = storedCertificate(attempt);
+  return updateCertificate(attempt, {
     signed: parseCertificate(pem, host),
     isRequested: isRequested && revocations.length > 0,
     directory,
@@ -128,7 +130,7 @@ function storeSigned(attempt: Attempt, pem: string): Promise<void> {
 }
 
 function issuedThisWeek(attempt: Attempt): Millis[] {
-  const { directory, issuedAt } = storedOf(attempt);
+  const { directory, issuedAt } = storedCertificate(attempt);
   return directory === attempt.directory
     ? issuedAt.filter((at) => at > attempt.context.clock.now() - WEEK_MS)
     : [];
@@ -137,7 +139,7 @@ function issuedThisWeek(attempt: Attempt): Millis[] {
 /** Throws `rateLimited` if a new order would exceed the CA's known rate limits. */
 async function enforceRateLimits(attempt: Attempt): Promise<void> {
   const { directory, context, accounts } = attempt;
-  const { signed, directory: previous } = storedOf(attempt);
+  const { signed, directory: previous } = storedCertificate(attempt);
   const isRenewal = signed !== undefined && previous === directory;
   const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
   // Renewals are not throttled here: Let's Encrypt exempts those that it suggested, and reports the limit itself for others.
@@ -159,7 +161,7 @@ async function placeOrder(attempt: Attempt, account: Signer): Promise<AcmeOrder>
   const { host, directory, client } = attempt;
   const { newOrder, renewalInfo } = await client.directory();
   await enforceRateLimits(attempt);
-  const { signed, directory: previous } = storedOf(attempt);
+  const { signed, directory: previous } = storedCertificate(attempt);
   const replaces = signed && previous === directory && renewalInfo ? certificateId(signed.chain) : undefined;
   const identifiers = [{ type: "dns", value: host }];
   const { location } = await client
@@ -172,7 +174,7 @@ async function placeOrder(attempt: Attempt, account: Signer): Promise<AcmeOrder>
       return client.post(account, newOrder, { identifiers });
     });
   const order = { directory, url: location, key: newKey(), token: "", answer: "" };
-  await store(attempt, { order });
+  await updateCertificate(attempt, { order });
   return order;
 }
 
@@ -195,11 +197,11 @@ async function authorize(
     throw new AcmeError({ detail: "it offers no HTTP-01 challenge" });
   const { token } = challenge;
   const answer = keyAuthorization(token, account.key);
-  if (storedOf(attempt).order?.answer !== answer)
-    await store(attempt, { order: { ...order, token, answer } });
+  if (storedCertificate(attempt).order?.answer !== answer)
+    await updateCertificate(attempt, { order: { ...order, token, answer } });
   if (challenge.status !== "pending") return;
   await sleep(context.clock, PROPAGATION_DELAY_MS, context.signal);
-  await awaitAnswer(attempt, { token, answer });
+  await awaitChallengeServed(attempt, { token, answer });
   await client.post(account, challenge.url, {}).catch((error: unknown) => {
     // the previous leader may already have requested the validation
     if (!(error instanceof AcmeError && error.type === "malformed")) throw error;
@@ -207,7 +209,7 @@ async function authorize(
 }
 
 /** Polls until every address of the name serves the challenge or the wait times out, and returns the last result. */
-export async function awaitAnswer(
+export async function awaitChallengeServed(
   { host, settings, context, web }: Attempt,
   challenge: ProxyChallenge,
 ): Promise<NameCheck> {

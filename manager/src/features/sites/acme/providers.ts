@@ -66,7 +66,9 @@ export function checkDnsProvider(provider: string, known: DnsProviders | undefin
   const lacks = (list: string[]): boolean => list.length > 0 && !codes.some((code) => list.includes(code));
   if (lacks(known.listed)) {
     const suggestion = nearest(provider, known.listed);
-    const advice = suggestion ? `did you mean ${suggestion}?` : "lego dnshelp lists them, and a newer lego has more";
+    const advice = suggestion
+      ? `did you mean ${suggestion}?`
+      : "lego dnshelp lists them, and a newer lego has more";
     throw invalid(`the manager's lego has no provider ${JSON.stringify(provider.slice(0, 50))}: ${advice}`);
   }
   if (lacks(known.built))

@@ -1,9 +1,9 @@
 import { CreelError, messageOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { endCause } from "../../../diagnostics/causes/cause.ts";
+import { terminationCause } from "../../../diagnostics/causes/cause.ts";
 import { currentTasks, Progress } from "../../../diagnostics/causes/progress.ts";
-import { endedByItself, mayRestart, restartsBefore } from "../../../orchestration/loops/restart-policy.ts";
+import { exitedOnItsOwn, mayRestart, restartsBefore } from "../../../orchestration/loops/restart-policy.ts";
 import { isJob, isLive } from "../../../state/store/mod.ts";
 import { setState } from "../rollout/state.ts";
 import { dependenciesOf, type Round, request } from "../round.ts";
@@ -52,11 +52,11 @@ function areDependenciesReady({ view, deployment, content, now }: Round, step: D
 function rollForwardIfDown(round: Round, step: DeploymentStep, service: Service): void {
   const { view, deployment, now } = round;
   const tasks = currentTasks(view, service).filter(({ createdAt }) => createdAt >= step.appliedAt);
-  const last = tasks.findLast(endedByItself);
+  const last = tasks.findLast(exitedOnItsOwn);
   if (!last || tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_STARTING)) return;
   if (restartsBefore(last) + 1 < MAX_EXITS && mayRestart(service, tasks, last, now)) return;
   step.mayReturn = undefined;
-  const cause = `the previous version cannot start (${endCause(view, last).text})`;
+  const cause = `the previous version cannot start (${terminationCause(view, last).text})`;
   try {
     const { spec } = targetFor(round, step);
     const value = { id: service.id, version: service.meta?.version ?? 0, spec, rollback: false };

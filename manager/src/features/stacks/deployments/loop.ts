@@ -7,7 +7,7 @@ import type { Loop, LoopContext, LoopResult } from "../../../orchestration/loops
 import { workflowLoop } from "../../../orchestration/runner/loop.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { type Round, requestContext } from "../round.ts";
-import { cancel, refuse, stepsOf } from "./phases.ts";
+import { cancel, failOnRejection, stepsOf } from "./phases.ts";
 
 const MAX_WARNINGS = 100;
 
@@ -37,7 +37,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
       wakeAt: Infinity,
     }));
   };
-  return workflowLoop({ turns, stepsOf, cancel, onError: refuse, record }, checks);
+  return workflowLoop({ turns, stepsOf, cancel, onError: failOnRejection, record }, checks);
 }
 
 function record(round: Round): LoopResult {

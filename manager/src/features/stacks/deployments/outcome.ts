@@ -6,7 +6,7 @@ import { mayFixWithout } from "../rollout/sites.ts";
 import { setState } from "../rollout/state.ts";
 import { dependenciesOn, isUpdated, type Round, serviceIn } from "../round.ts";
 import { type Decision, decide, type Failure, type StackConditions } from "./decision.ts";
-import { spreadValues } from "./prepare.ts";
+import { propagateValues } from "./prepare.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
 import { abortRollout, undo, undoStep } from "./undo.ts";
 
@@ -32,7 +32,7 @@ function failureOf(round: Round, step: DeploymentStep): Failure {
 }
 
 /** `error` replaces the errors of the services. */
-export function carryOut(round: Round, { action, reason, isolated }: Decision, error?: string): void {
+export function applyDecision(round: Round, { action, reason, isolated }: Decision, error?: string): void {
   const { deployment, warnings } = round;
   for (const step of deployment.steps) {
     const isolation = isolated.find(({ service }) => service === step.service);
@@ -43,7 +43,7 @@ export function carryOut(round: Round, { action, reason, isolated }: Decision, e
   if (reason !== "completed" && reason !== "partly-failed")
     for (const step of deployment.steps) abortRollout(round, step);
   if (action === "roll-back") undo(round);
-  else spreadValues(round);
+  else propagateValues(round);
   append(warnings, keptWarnings(round));
   const kept = deployment.steps.filter(
     (step) => step.state === "done" && isUpdated(deployment, step.service),
@@ -52,7 +52,7 @@ export function carryOut(round: Round, { action, reason, isolated }: Decision, e
     warnings.push(
       `the deployment failed, but these services keep their new version: ${kept.map(({ service }) => service).join(", ")}`,
     );
-  end(round, reason === "completed" ? undefined : (error ?? serviceErrors(round)));
+  finishDeployment(round, reason === "completed" ? undefined : (error ?? serviceErrors(round)));
 }
 
 function rollBackAlone(round: Round, step: DeploymentStep, reason: "optional" | "site-fixed"): void {
@@ -77,7 +77,7 @@ function serviceErrors(round: Round): string {
 }
 
 /** Marks a deployment as completed, or with an error as failed. */
-export function end({ deployment, now }: Round, error: string | undefined): void {
+export function finishDeployment({ deployment, now }: Round, error: string | undefined): void {
   for (const step of deployment.steps)
     if (step.state === "waiting" || step.state === "due") setState(step, { state: "skipped" }, now);
   Object.assign(deployment, {

@@ -6,16 +6,16 @@ import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
 import type { Step, StepProgress } from "../../../orchestration/runner/workflow.ts";
-import { workOf } from "../changes.ts";
+import { diffDeployment } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { watchSites } from "../rollout/sites.ts";
 import { isDue, type Round } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
 import { ongoingCrash } from "../unrelated-failures.ts";
 import { watchRollbacks } from "./failed-rollbacks.ts";
-import { carryOut, decisionFor, end } from "./outcome.ts";
+import { applyDecision, decisionFor, finishDeployment } from "./outcome.ts";
 import { prepare, readValue } from "./prepare.ts";
-import { goesFirst, waitOf } from "./queue.ts";
+import { preemptsQueue, waitOf } from "./queue.ts";
 import { restoreDisplaced } from "./removals.ts";
 import { interrupt, rollOut } from "./steps.ts";
 import { awaitWakes } from "./wakes.ts";
@@ -43,18 +43,18 @@ function awaitTurn(round: Round): boolean {
 export function cancel(round: Round): StepProgress | undefined {
   const { cancellation, state } = round.deployment;
   if (!cancellation || hasEnded(round.deployment)) return undefined;
-  if (state === "queued") end(round, cancellation);
+  if (state === "queued") finishDeployment(round, cancellation);
   else {
     interrupt(round);
-    carryOut(round, decisionFor(round, "cancelled"), cancellation);
+    applyDecision(round, decisionFor(round, "cancelled"), cancellation);
   }
   return {};
 }
 
 /** Ends a deployment after the managers have rejected one of its changes. */
-export function refuse(round: Round, error: CreelError): StepProgress {
+export function failOnRejection(round: Round, error: CreelError): StepProgress {
   round.deployment.refused = true;
-  carryOut(round, decisionFor(round, "rejected"), messageOf(error));
+  applyDecision(round, decisionFor(round, "rejected"), messageOf(error));
   return {};
 }
 
@@ -73,7 +73,7 @@ function limitWait(round: Round, text: string): void {
     deployment.meta?.createdAt ?? now,
   );
   const deadline = since + (deployment.timeout || PROGRESS_TIMEOUT_MS.job);
-  if (isDue(round, deadline)) end(round, `it timed out in the queue: ${text}`);
+  if (isDue(round, deadline)) finishDeployment(round, `it timed out in the queue: ${text}`);
 }
 
 /**
@@ -81,8 +81,8 @@ function limitWait(round: Round, text: string): void {
  */
 function begin(round: Round): boolean {
   const { view, deployment, now } = round;
-  if (goesFirst(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
-  const { changes, steps } = workOf(round, (id) => readValue(round, id));
+  if (preemptsQueue(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
+  const { changes, steps } = diffDeployment(round, (id) => readValue(round, id));
   const manual = changes.find(
     ({ kind, name }) => kind === "service" && isChangedManually(view, deployment, name),
   );

@@ -96,7 +96,7 @@ export function usesNewValue(round: Round, serviceId: string): boolean {
 }
 
 /** Starts a rotation for the services outside the deployment that still use an old value. */
-export function spreadValues(round: Round): void {
+export function propagateValues(round: Round): void {
   const { view } = round;
   for (const { kind, object } of renewed(round)) {
     const name = `${kind.name} ${object.spec.name}`;

@@ -2,14 +2,14 @@
 import { CANCELLING, nodesWithout } from "@creel/shared/features";
 import type { Deployment, DeploymentWait, StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
-import { isUnderWay } from "../../../orchestration/loops/jobs/run.ts";
+import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { killCommand, runningJobs } from "../running-jobs.ts";
 
 const canCancel = (view: StoreView): boolean => nodesWithout(CANCELLING, view.nodes()).length === 0;
 
 /** Whether the deployment cancels the earlier ones instead of waiting for them. */
-export function goesFirst(view: StoreView, { immediate, rollbackTo }: Deployment): boolean {
+export function preemptsQueue(view: StoreView, { immediate, rollbackTo }: Deployment): boolean {
   return (immediate === true || rollbackTo > 0) && canCancel(view);
 }
 
@@ -37,7 +37,7 @@ export function waitOf(
     return { deployment: ahead.number, text };
   }
   const isStopping = (id: string): boolean =>
-    view.recordsOfService(id).some((task) => isUnderWay(view, task));
+    view.recordsOfService(id).some((task) => mayStillBeRunning(view, task));
   const killer = earlier.find(({ killedJobs }) => killedJobs.some(isStopping));
   return (
     killer && {

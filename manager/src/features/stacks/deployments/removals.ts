@@ -19,20 +19,20 @@ const STOPPING_MS = 30_000;
 
 /** Removes the next of the services that the deployment is to remove. Returns true if none is left. */
 export function removeObsolete(round: Round): boolean {
-  const [service] = obsolete(round);
+  const [service] = obsoleteServices(round);
   if (service) request(round, { $case: "removeService", value: service.id });
   return !service;
 }
 
 /** Warnings about the services that a failed deployment did not remove. */
 export function keptWarnings(round: Round): string[] {
-  return obsolete(round).map(
+  return obsoleteServices(round).map(
     ({ spec }) => `service ${spec?.name} was not removed because the deployment failed`,
   );
 }
 
 /** The services that the deployment has yet to remove. */
-export function obsolete({ view, deployment }: Round): Service[] {
+export function obsoleteServices({ view, deployment }: Round): Service[] {
   return deployment.remove
     .filter((name) => !isChangedManually(view, deployment, name))
     .flatMap((name) => view.serviceByName(name) ?? [])
@@ -42,9 +42,11 @@ export function obsolete({ view, deployment }: Round): Service[] {
 /** Removes the next obsolete service that conflicts with the step's service. Returns true once the step can proceed. */
 export function displace(round: Round, step: DeploymentStep): boolean {
   const { spec: wanted } = serviceIn(round, step.service);
-  for (const old of obsolete(round)) {
+  for (const old of obsoleteServices(round)) {
     const what =
-      old.spec && wanted && conflictingResource(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
+      old.spec &&
+      wanted &&
+      conflictingResource(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
     if (!what) continue;
     removeFirst(round, old, step.service, what);
     return false;
@@ -86,7 +88,11 @@ const writtenBy = (spec: ServiceSpec | undefined): string[] =>
  * Describes a resource that both services need exclusively. Data that `wanted` already wrote to under its `earlier` spec stays
  * shared.
  */
-function conflictingResource(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string | undefined {
+function conflictingResource(
+  old: ServiceSpec,
+  wanted: ServiceSpec,
+  earlier?: ServiceSpec,
+): string | undefined {
   const portsOf = (spec: ServiceSpec) =>
     (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
       publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
@@ -140,7 +146,8 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
   const successor = view.serviceByName(by);
   const isNew = actionFor(deployment, by) === "create";
   const holdsItsCapacity = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
-  const kept = successor?.spec && (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "room" : undefined));
+  const kept =
+    successor?.spec && (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "room" : undefined));
   try {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });

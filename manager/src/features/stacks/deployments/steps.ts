@@ -12,7 +12,7 @@ import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
-import { conditionsOf, isUnplaced, meets } from "../rollout/conditions.ts";
+import { conditionsOf, isUnplaced, meetsDependency } from "../rollout/conditions.ts";
 import { type Conditions, isPhase, type Transition, transition } from "../rollout/machine.ts";
 import { noteOf } from "../rollout/notes.ts";
 import { type Observation, observe, phaseOf } from "../rollout/observation.ts";
@@ -22,9 +22,9 @@ import { rolloutWrites, setState } from "../rollout/state.ts";
 import { type Round, request, serviceIn } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
-import { carryOut, decisionFor } from "./outcome.ts";
+import { freeCapacity } from "./free-capacity.ts";
+import { applyDecision, decisionFor } from "./outcome.ts";
 import { displace } from "./removals.ts";
-import { makeRoom } from "./room.ts";
 
 /** Storing a spec fails if the service is modified concurrently. */
 const MAX_ATTEMPTS = 5;
@@ -59,7 +59,7 @@ export function rollOut(round: Round): boolean {
   const decision = decisionFor(round);
   // in one write, so that all services pass together
   if (decision.action !== "roll-back" && writes.length > 0) round.actions.push(write(writes));
-  carryOut(round, decision);
+  applyDecision(round, decision);
   // one at a time, so that each spec is checked against those before it
   const due = steps.find(
     (step) => step.state === "due" && !isChangedManually(view, deployment, step.service),
@@ -70,7 +70,7 @@ export function rollOut(round: Round): boolean {
 
 function observeAll(round: Round): Observations {
   const all: Observations = new Map();
-  const capacity = makeRoom(round);
+  const capacity = freeCapacity(round);
   for (const step of round.deployment.steps) {
     const service = round.view.serviceByName(step.service);
     if (step.state !== "running" || !service) continue;
@@ -109,7 +109,7 @@ function dependencyState(round: Round, step: DeploymentStep, all: Observations):
     const other = round.deployment.steps.find((each) => each.service === service);
     if (!other || other.state === "done") continue;
     const observed = all.get(service);
-    if (!isStepOver(other)) isMet &&= observed !== undefined && meets(observed, condition);
+    if (!isStepOver(other)) isMet &&= observed !== undefined && meetsDependency(observed, condition);
     else if (!optional && !other.failsAsBefore) return "failed";
   }
   return isMet ? "met" : "pending";

@@ -3,7 +3,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { updateService } from "../../../control/services.ts";
-import { withdraw } from "../../../orchestration/loops/updater/failures.ts";
+import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
@@ -29,11 +29,12 @@ export function undoStep(round: Round, step: DeploymentStep): boolean {
   const isRollingBack = service.updateStatus?.state.startsWith("rollback");
   const reason = isRollingBack
     ? undefined
-    : (reasonToSkipRollback(round, step, service, before.spec) ?? rollBackService(round, service, before.spec));
+    : (reasonToSkipRollback(round, step, service, before.spec) ??
+      rollBackService(round, service, before.spec));
   const { keepsOld, traffic } = updatePlanOf(view, service);
   // The old tasks can carry the load, so they get all of it at once.
   if (reason === undefined && keepsOld && traffic !== "both")
-    append(round.actions, withdraw(view, service, "all"));
+    append(round.actions, stopNewTasks(view, service, "all"));
   step.note = reason ?? "";
   return reason === undefined;
 }
@@ -96,5 +97,5 @@ export function abortRollout({ view, actions }: Round, step: DeploymentStep): vo
     service.spec.update?.failureAction === "continue"
   )
     return;
-  append(actions, withdraw(view, service, step.state === "failed" ? "all" : "withheld"));
+  append(actions, stopNewTasks(view, service, step.state === "failed" ? "all" : "withheld"));
 }

@@ -1,4 +1,4 @@
-import { endedByItself } from "../../../orchestration/loops/restart-policy.ts";
+import { exitedOnItsOwn } from "../../../orchestration/loops/restart-policy.ts";
 import { sleepsEndedBy } from "../../../state/feature-state/mod.ts";
 import { isDue, type Round } from "../round.ts";
 
@@ -11,7 +11,7 @@ export function awaitWakes(round: Round): boolean {
   if (deployment.state !== "preparing" || deployment.immediate) return true;
   const isAwaited = sleepsEndedBy(view, deployment).some(({ id, phase, failure }) => {
     if (phase !== "due" && phase !== "starting") return true;
-    return !failure && !view.recordsOfService(id).some(endedByItself);
+    return !failure && !view.recordsOfService(id).some(exitedOnItsOwn);
   });
   return !isAwaited || isDue(round, deployment.startedAt + MAX_WAIT_MS);
 }

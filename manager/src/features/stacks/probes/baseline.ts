@@ -6,7 +6,7 @@ import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import {
   acceptsTraffic,
-  canAskTasks,
+  canProbeTasks,
   mayServePort,
   type StoreView,
   type TaskRecord,
@@ -26,7 +26,7 @@ export function baselineTasks(view: StoreView, rollout: Rollout): TaskRecord[] {
   const earlier = new Set(rollout.earlier);
   return view
     .recordsOfService(rollout.id)
-    .filter((task) => earlier.has(task.id) && acceptsTraffic(task) && canAskTasks(view.node(task.nodeId)));
+    .filter((task) => earlier.has(task.id) && acceptsTraffic(task) && canProbeTasks(view.node(task.nodeId)));
 }
 
 export async function takeBaseline(

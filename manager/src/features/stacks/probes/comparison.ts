@@ -1,5 +1,13 @@
 import type { Millis } from "@creel/shared";
-import { BAD_SHARE, CHANCE, countsText, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
+import {
+  countsText,
+  errorRate,
+  isClearlyWorse,
+  MAX_ERROR_RATE,
+  NO_VISITS,
+  SIGNIFICANCE,
+  sum,
+} from "./statistics.ts";
 
 const MIN_ERRORS = 3;
 /** A task passes after this many consecutive successes. */
@@ -31,8 +39,8 @@ export class Comparison {
     if (old.errors > 0 && 2 * old.errors >= fresh.errors) return fails ? "shared" : "good";
     const isWorse =
       oldFails === undefined
-        ? errorShare(fresh) >= BAD_SHARE
-        : (errorShare(fresh) === 1 && old.errors === 0) || isClearlyWorse(fresh, old, CHANCE.last);
+        ? errorRate(fresh) >= MAX_ERROR_RATE
+        : (errorRate(fresh) === 1 && old.errors === 0) || isClearlyWorse(fresh, old, SIGNIFICANCE.last);
     if (fails && isWorse && fresh.errors >= MIN_ERRORS && now >= this.#failsFrom) return "worse";
     return this.#successes >= CLEAN_SERIES || fresh.requests >= MAX_SAMPLES ? "good" : "undecided";
   }

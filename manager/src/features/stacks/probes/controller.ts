@@ -3,7 +3,7 @@ import { messageOf } from "@creel/shared";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { changesOf } from "../../../state/store/mod.ts";
-import type { Nodes } from "./nodes.ts";
+import type { ProbeClient } from "./nodes.ts";
 import { PageLoader } from "./page.ts";
 import { type ProbeContext, TICK_MS } from "./probe.ts";
 import { SiteProbe, watchedDeployment } from "./site-probe.ts";
@@ -21,7 +21,7 @@ interface Probes {
 /**
  * Checks each rollout's tasks and live traffic, and each stack's sites. Checks run concurrently, so a slow one delays no other.
  */
-export function probes(connect: (context: ControllerContext) => Nodes): Controller {
+export function probes(connect: (context: ControllerContext) => ProbeClient): Controller {
   let deployments = new Map<string, Probes>();
   const busy = new Set<string>();
   let tickAt = 0;

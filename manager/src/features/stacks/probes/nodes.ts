@@ -7,26 +7,26 @@ import {
   type Visits,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { VISIT_COUNTER } from "../../../diagnostics/proxies/counters.ts";
-import { type SamplerIo, sampleProxies } from "../../../diagnostics/proxies/sampler.ts";
-import { canAskTasks } from "../../../state/store/mod.ts";
+import { type SamplerDependencies, sampleProxies } from "../../../diagnostics/proxies/sampler.ts";
+import { canProbeTasks } from "../../../state/store/mod.ts";
 import { nodeCaller } from "../node-resources.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
 const PROBE_TIMEOUT_MS = 15_000;
 
 /** The node calls that probes use. An unresponsive node yields an empty or undefined result. */
-export interface Nodes {
+export interface ProbeClient {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
 }
 
 /** The gRPC implementation. */
-export function remoteNodes(io: SamplerIo): Nodes {
+export function grpcProbeClient(io: SamplerDependencies): ProbeClient {
   const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, PROBE_TIMEOUT_MS);
   return {
     async ask(node, taskId, check, count) {
-      if (!canAskTasks(node)) return [];
+      if (!canProbeTasks(node)) return [];
       const request = { taskId, check, count, stopsAtError: true };
       return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
     },

@@ -5,7 +5,7 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import type { Nodes } from "./nodes.ts";
+import type { ProbeClient } from "./nodes.ts";
 import type { PageLoader } from "./page.ts";
 
 /** How often visitors' requests are counted. */
@@ -17,7 +17,7 @@ export const TICK_MS = 250;
 export const GRACE_MS = { startup: 60_000, usual: 10_000, immediate: 2_000 };
 
 export interface ProbeContext extends Pick<ControllerContext, "view" | "propose" | "clock"> {
-  nodes: Nodes;
+  nodes: ProbeClient;
   pages: PageLoader;
 }
 

@@ -5,16 +5,16 @@ import { Answer, type Check } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { ANY_HOST, checksOf, type LabelledRoute, policyOf } from "@creel/shared/policy";
 import { addressedTasks } from "../../../state/feature-state/mod.ts";
-import { canAskTasks, type StoreView, stackOf, type TaskRecord } from "../../../state/store/mod.ts";
+import { canProbeTasks, type StoreView, stackOf, type TaskRecord } from "../../../state/store/mod.ts";
 import { type Claim, claimsOf } from "../../sites/claims.ts";
-import type { Nodes } from "./nodes.ts";
+import type { ProbeClient } from "./nodes.ts";
 import type { Send, Site } from "./page.ts";
 import { isSettled } from "./probe.ts";
 
 /** The page of a check, as served by this task and by the other services of its stack. */
 export function siteOf(
   view: StoreView,
-  nodes: Nodes,
+  nodes: ProbeClient,
   service: Service,
   task: TaskRecord,
   check: Check,
@@ -70,7 +70,7 @@ export function checkFor({ previousSpec, specVersion }: Service, task: TaskRecor
 
 /** A task that gets traffic and can be probed, of the newest version. */
 export function probedTask(view: StoreView, service: Service): TaskRecord | undefined {
-  return addressedTasks(view, service).findLast(({ nodeId }) => canAskTasks(view.node(nodeId)));
+  return addressedTasks(view, service).findLast(({ nodeId }) => canProbeTasks(view.node(nodeId)));
 }
 
 /** A service that has yet to get its new version cannot have the new page's assets. */

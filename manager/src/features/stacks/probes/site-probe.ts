@@ -39,7 +39,7 @@ const RECOVERY_MS = { site: 20_000, tasks: 30 * 60_000 };
 export const pageKey = ({ name, path }: Check): string => `${name} ${path}`;
 
 /** Whether another service's change may break the page. Changes to the page's own service are probed per task. */
-export function isExposed({ steps }: Deployment, page: WatchedPage): boolean {
+export function isAffectedByOthers({ steps }: Deployment, page: WatchedPage): boolean {
   return steps.some(({ changes, service }) => changes && service !== page.service);
 }
 
@@ -149,7 +149,7 @@ export class SiteProbe {
     const wasStarting =
       notListening !== this.#notListening || (restarted.length > 0 && this.#failingSince !== undefined);
     this.#notListening = notListening;
-    const pages = watch.pages.filter((page) => isExposed(deployment, page));
+    const pages = watch.pages.filter((page) => isAffectedByOthers(deployment, page));
     const [visits, loaded] = await Promise.all([
       this.#countVisits(watch, deployment, isDisturbed || wasStarting ? "changing" : "after"),
       this.#load(pages, deployment, isLast || !this.#hasWorked || this.#failingSince !== undefined),

@@ -2,7 +2,7 @@
 import type { Millis } from "@creel/shared";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { GRACE_MS } from "./probe.ts";
-import { CHANCE, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
+import { errorRate, isClearlyWorse, NO_VISITS, SIGNIFICANCE, sum } from "./statistics.ts";
 import { compareWithBefore, errorsText, MIN_ERRORS } from "./visits.ts";
 
 /** An error burst is over once its error rate would have produced this many further errors. */
@@ -40,7 +40,7 @@ export class SiteVisits {
         last: now,
         successesSince: 0,
       };
-    else if (period !== "after" || successes * errorShare(visits) >= MISSED_ERRORS) this.#errors = undefined;
+    else if (period !== "after" || successes * errorRate(visits) >= MISSED_ERRORS) this.#errors = undefined;
     else if (this.#errors) this.#errors.successesSince = successes;
   }
 
@@ -52,10 +52,10 @@ export class SiteVisits {
   ): { text: string; kind: "final" | "ongoing" | "unclear" } | undefined {
     if (!this.#errors) return undefined;
     const { visits, first, last, successesSince } = this.#errors;
-    if (errorShare(visits) <= 2 * errorShare(this.#recent)) return undefined;
+    if (errorRate(visits) <= 2 * errorRate(this.#recent)) return undefined;
     if (wasBroken && this.#recent.requests === 0) return undefined;
     // the history may hold an earlier outage
-    const text = isClearlyWorse(visits, this.#recent, CHANCE.early)
+    const text = isClearlyWorse(visits, this.#recent, SIGNIFICANCE.early)
       ? errorsText(visits, this.#recent)
       : compareWithBefore([visits], sum(this.#history, this.#recent), "last")?.text;
     const isOngoing = successesSince === 0;
@@ -64,7 +64,7 @@ export class SiteVisits {
     if (!text || visits.errors < MIN_ERRORS.early) {
       // Too few errors for a verdict, but the probation must not pass just as they begin.
       const usual = sum(this.#history, this.#recent);
-      const isNew = errorShare(visits) > 2 * errorShare(usual);
+      const isNew = errorRate(visits) > 2 * errorRate(usual);
       return isNew && isOngoing && !hasLasted
         ? { text: errorsText(visits, usual), kind: "ongoing" }
         : undefined;

@@ -3,9 +3,9 @@
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 
 /** Significance levels for the repeated checks during a probation, and for its final check. */
-export const CHANCE = { early: 0.002, last: 0.01 };
+export const SIGNIFICANCE = { early: 0.002, last: 0.01 };
 /** The error rate that fails a version if there is no baseline. */
-export const BAD_SHARE = 0.2;
+export const MAX_ERROR_RATE = 0.2;
 
 export const NO_VISITS: Visits = { requests: 0, errors: 0 };
 
@@ -13,11 +13,11 @@ export const sum = (a: Visits, b: Visits): Visits => ({
   requests: a.requests + b.requests,
   errors: a.errors + b.errors,
 });
-export const errorShare = ({ requests, errors }: Visits): number => (requests === 0 ? 0 : errors / requests);
+export const errorRate = ({ requests, errors }: Visits): number => (requests === 0 ? 0 : errors / requests);
 
 /** Whether the new error rate is more than twice the old one, at the significance level `chance`. */
 export function isClearlyWorse(fresh: Visits, old: Visits, chance: number): boolean {
-  return errorShare(fresh) > 2 * errorShare(old) + 0.01 && pValue(fresh, old) < chance;
+  return errorRate(fresh) > 2 * errorRate(old) + 0.01 && pValue(fresh, old) < chance;
 }
 
 /** One-sided Fisher's exact test: the probability of at least this many errors in the new version if both versions were equal. */

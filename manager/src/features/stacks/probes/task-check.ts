@@ -25,7 +25,7 @@ export interface RolloutState extends ReadyTasks {
   deployment: Deployment;
 }
 
-export interface Finding {
+export interface TaskCheckResult {
   /** "better": only the old version fails. "shared": both fail. "undecided": more samples are needed. */
   kind: "good" | "better" | "shared" | "unchecked" | "starting" | "undecided" | "worse";
   /** A message to be prefixed with the task's name. */
@@ -33,7 +33,7 @@ export interface Finding {
 }
 
 export class TaskCheck {
-  finding: Finding = { kind: "undecided" };
+  finding: TaskCheckResult = { kind: "undecided" };
   /** The last response. */
   page: Page | undefined;
   readonly task: TaskRecord;
@@ -85,7 +85,7 @@ export class TaskCheck {
     return await pageWarnings({ ...loaded, site: this.#siteOn(state, this.task) }, this.#context.pages);
   }
 
-  async #evaluate(state: RolloutState, page: Page, isLast: boolean): Promise<Finding> {
+  async #evaluate(state: RolloutState, page: Page, isLast: boolean): Promise<TaskCheckResult> {
     const { view, service, rollout, deployment, old, withheld } = state;
     const { clock, pages } = this.#context;
     const [task, check, before] = [this.task, this.#check, this.#before(state)];

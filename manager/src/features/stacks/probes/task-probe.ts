@@ -7,12 +7,12 @@ import { readyTasks, rolloutOf } from "../../../state/feature-state/mod.ts";
 import { acceptsTraffic, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { lastNodeOutage } from "../unrelated-failures.ts";
 import { baselineTasks, takeBaseline } from "./baseline.ts";
+import { LivenessCheck } from "./liveness-check.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { type ProbeContext, report } from "./probe.ts";
-import { RollCall } from "./roll-call.ts";
 import { NO_VISITS, sum } from "./statistics.ts";
-import { type Finding, type RolloutState, TaskCheck } from "./task-check.ts";
-import { compareVisits, compareWithBefore, type Look, visitsOf } from "./visits.ts";
+import { type RolloutState, TaskCheck, type TaskCheckResult } from "./task-check.ts";
+import { type CheckStage, compareVisits, compareWithBefore, visitsOf } from "./visits.ts";
 
 const MAX_CONCURRENT_TASKS = 8;
 
@@ -33,7 +33,7 @@ export class TaskProbe {
   /** By task id. */
   readonly #checks = new Map<string, TaskCheck[]>();
   /** Keyed by `probationUntil`, which moves when a task is replaced. */
-  readonly #livenessChecks = new Map<Millis, RollCall>();
+  readonly #livenessChecks = new Map<Millis, LivenessCheck>();
   #checkAt = 0;
   #turn = 0;
 
@@ -69,7 +69,7 @@ export class TaskProbe {
     // Skip tasks that have stopped meanwhile: their exit is the failure to report.
     const running = tasks.flatMap(({ id }) => context.view().record(id) ?? []).filter(acceptsTraffic);
     const checks = running.flatMap(checksOf);
-    const first = (kind: Finding["kind"]): Objection | undefined => {
+    const first = (kind: TaskCheckResult["kind"]): Objection | undefined => {
       const check = checks.find(({ finding }) => finding.kind === kind);
       return check && { taskId: check.task.id, text: check.finding.text ?? "" };
     };
@@ -91,14 +91,14 @@ export class TaskProbe {
 
   async #stillRun(state: RolloutState): Promise<boolean> {
     const result = await this.#livenessChecks
-      .getOrInsertComputed(state.deployment.probationUntil, () => new RollCall(this.#context))
+      .getOrInsertComputed(state.deployment.probationUntil, () => new LivenessCheck(this.#context))
       .take(state.fresh);
     if (typeof result === "object") await this.#report(state, { fault: result });
     return result === "complete";
   }
 
   /** Compares the two versions' error rates in live traffic on the service's own routes. */
-  async checkVisitors(state: RolloutState, stage: Look): Promise<Pick<Rollout, "visits" | "warnings">> {
+  async checkVisitors(state: RolloutState, stage: CheckStage): Promise<Pick<Rollout, "visits" | "warnings">> {
     const { view, service, rollout, deployment, old, fresh } = state;
     const routes = policyOf(service.spec).checks.filter(({ isRoute }) => isRoute);
     if (fresh.length === 0 || routes.length === 0) return { visits: 0, warnings: [] };

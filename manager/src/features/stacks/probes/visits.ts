@@ -1,11 +1,19 @@
 // Evaluates a new version by its live traffic ("visits"), which the proxies count.
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { StoreView, TaskRecord } from "../../../state/store/mod.ts";
-import type { Nodes } from "./nodes.ts";
-import { BAD_SHARE, CHANCE, countsText, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
+import type { ProbeClient } from "./nodes.ts";
+import {
+  countsText,
+  errorRate,
+  isClearlyWorse,
+  MAX_ERROR_RATE,
+  NO_VISITS,
+  SIGNIFICANCE,
+  sum,
+} from "./statistics.ts";
 
 /** One of the many checks during a probation, or its last. */
-export type Look = "early" | "last";
+export type CheckStage = "early" | "last";
 
 /** Fewer errors are never blamed on the version. */
 export const MIN_ERRORS = { early: 5, last: 3 };
@@ -26,7 +34,7 @@ export const readsOf = ({ requests, errors, writes = 0, writeErrors = 0 }: Visit
 /** Request counts by task id. Tasks on unresponsive nodes are missing. */
 export async function visitsOf(
   view: StoreView,
-  nodes: Nodes,
+  nodes: ProbeClient,
   tasks: TaskRecord[],
 ): Promise<Map<string, Visits>> {
   const byNode = [...Map.groupBy(tasks, ({ nodeId }) => nodeId)].map(async ([nodeId, here]) => {
@@ -44,7 +52,7 @@ export async function visitsOf(
 export function compareVisits(
   fresh: Visits[],
   old: Visits[],
-  stage: Look,
+  stage: CheckStage,
 ): { isCertain: boolean; text: string } | undefined {
   const results = [readsOf, writesOf].flatMap((part) => {
     const total = (all: Visits[]): Visits => all.map(part).reduce(sum, NO_VISITS);
@@ -53,7 +61,7 @@ export function compareVisits(
     const own = { requests: freshTotal.requests, errors: freshTotal.errors - controls.errors };
     if (own.errors < MIN_ERRORS[stage] || controls.requests < MIN_CONTROLS) return [];
     // Retried requests that are still in flight are not counted yet.
-    const isCertain = errorShare(controls) < 0.5 && isClearlyWorse(own, usual, CHANCE[stage]);
+    const isCertain = errorRate(controls) < 0.5 && isClearlyWorse(own, usual, SIGNIFICANCE[stage]);
     return isCertain || usual.errors === 0 ? [{ isCertain, text: errorsText(freshTotal, usual) }] : [];
   });
   return results.find(({ isCertain }) => isCertain) ?? results[0];
@@ -63,13 +71,13 @@ export function compareVisits(
 export function compareWithBefore(
   fresh: Visits[],
   before: Visits,
-  stage: Look,
+  stage: CheckStage,
 ): ReturnType<typeof compareVisits> {
   const freshTotal = fresh.reduce(sum, NO_VISITS);
   const isWorse =
     before.requests >= MIN_REFERENCE
-      ? isClearlyWorse(freshTotal, before, CHANCE[stage])
-      : stage === "last" && before.errors === 0 && errorShare(freshTotal) >= BAD_SHARE;
+      ? isClearlyWorse(freshTotal, before, SIGNIFICANCE[stage])
+      : stage === "last" && before.errors === 0 && errorRate(freshTotal) >= MAX_ERROR_RATE;
   return isWorse && freshTotal.errors >= MIN_ERRORS.early
     ? { isCertain: true, text: errorsText(freshTotal, before) }
     : undefined;

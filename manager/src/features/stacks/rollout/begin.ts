@@ -14,7 +14,7 @@ import { baselineTasks } from "../probes/baseline.ts";
 import type { Round } from "../round.ts";
 import { wasUnproven } from "../unrelated-failures.ts";
 import { stopKeptTask } from "./keep-old.ts";
-import { ordersFor } from "./machine.ts";
+import { planForPhase } from "./machine.ts";
 import { hasPooledCallers, isInternalServer, overlapOf } from "./overlap.ts";
 
 /** A restart delay of at least this marks a periodic task, which is expected to exit. */
@@ -75,7 +75,7 @@ export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: 
   const canOverlap = startsBeside(rollout);
   const needsBaseline = !canOverlap && baselineTasks(view, rollout).length > 0;
   const phase = passed ? "finishing" : needsBaseline ? "baseline" : "starting";
-  const orders = ordersFor(phase, {
+  const orders = planForPhase(phase, {
     traffic: "both",
     canOverlap,
     isOldComplete: true,

@@ -14,19 +14,19 @@ import {
   isUpdating,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { spareReplicas } from "../../scaling/give-way.ts";
+import { spareReplicas } from "../../scaling/spare-replicas.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { serviceIn } from "../round.ts";
 import { failsAsBefore, lastNodeOutage } from "../unrelated-failures.ts";
 import { changesChecks } from "./begin.ts";
-import { faultsOf, lostNodesCause } from "./faults.ts";
+import { detectFailures, lostNodesCause } from "./failures.ts";
 import type { Capacity, Conditions, Wait } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 
 export function conditionsOf(observed: Observation): Conditions {
   const { round, service, rollout, verdict } = observed;
   if (hasSchedule(service.spec)) return { hasConverged: true };
-  const failures = round.planning ? {} : faultsOf(observed);
+  const failures = round.planning ? {} : detectFailures(observed);
   const isLost = lostNodesCause(observed) !== undefined;
   const hasConverged =
     verdict.state === "converged" || keepsRunning(observed) || (round.planning && isPlanned(observed));
@@ -60,7 +60,10 @@ export function capacityOf(observed: Observation, rollout: Rollout, isHalfway: b
 }
 
 /** Whether a dependent may start. It waits for the new version to serve, but not for the probation. */
-export function meets(observed: Observation, condition: "started" | "healthy" | "completed"): boolean {
+export function meetsDependency(
+  observed: Observation,
+  condition: "started" | "healthy" | "completed",
+): boolean {
   const { phase, rollout, ready } = observed;
   const { progress } = observed.verdict;
   if (condition === "completed") return progress.completed >= progress.wanted;

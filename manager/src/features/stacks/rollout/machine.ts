@@ -11,7 +11,7 @@ export type State = "waiting" | "due" | "applied" | Phase | "done" | "failed" | 
 export type Wait = "WaitingForCapacity" | "WaitingForNode" | "WaitingForPort";
 
 /** Each message is to be prefixed with the service's name. */
-export interface Faults {
+export interface RolloutFailures {
   /** The update was paused or rolled back, or a user has changed or removed the service. */
   fatal?: VerdictCause | undefined;
   /** A new task has crashed or responds badly, or a site has broken. */
@@ -23,7 +23,7 @@ export interface Faults {
 }
 
 /** The input of {@link transition}. */
-export interface Conditions extends Faults {
+export interface Conditions extends RolloutFailures {
   dependencies?: "pending" | "met" | "failed";
   /** The required work: store a new spec, repeat a failed probation, wait for convergence, or nothing. */
   work?: "update" | "probation" | "converge" | "none";
@@ -97,7 +97,7 @@ export interface Capacity {
 type PhasePlan = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysOpen" | "traffic">;
 
 /** The update plan for the updater and the dispatcher in a phase. */
-export function ordersFor(phase: Phase, capacity: Capacity): PhasePlan {
+export function planForPhase(phase: Phase, capacity: Capacity): PhasePlan {
   const { canOverlap, isOldBroken, mustDropOld } = capacity;
   const staysOpen = phase !== "finishing";
   return {

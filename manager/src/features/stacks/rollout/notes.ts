@@ -7,7 +7,7 @@ import type { Rollout } from "@creel/shared/kinds/rollout";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { taskName } from "../../../diagnostics/causes/format.ts";
-import { currentPortFaults } from "../../../diagnostics/causes/ports.ts";
+import { currentPortFailures } from "../../../diagnostics/causes/ports.ts";
 import { isRecycled } from "../../../orchestration/loops/restart-policy.ts";
 import { fitsSpec } from "../../../orchestration/scheduler/mod.ts";
 import {
@@ -22,7 +22,7 @@ import {
 import { CHECK_HINT } from "../probes/page-comparison.ts";
 import { hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
-import { objectionCause } from "./faults.ts";
+import { probeFailureCause } from "./failures.ts";
 import type { Transition } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import { siteWatchOf } from "./sites.ts";
@@ -38,7 +38,7 @@ export function noteOf(observed: Observation, next: Transition, duration: Millis
   if (next.state === "done") return unprovenNote(observed, rollout);
   if (next.wait === "WaitingForNode") return "waiting for its node to come back";
   if (next.state === "probation" && phase === "probation") return probationNote(observed, rollout, duration);
-  return rollout.waiting ? objectionCause(round.view, rollout.waiting).text : "";
+  return rollout.waiting ? probeFailureCause(round.view, rollout.waiting).text : "";
 }
 
 function probationNote(
@@ -84,7 +84,7 @@ function unprovenNote({ round: { view }, service, verdict }: Observation, rollou
     return untested ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
-  const [portFailure] = currentPortFaults(view, service);
+  const [portFailure] = currentPortFailures(view, service);
   return [
     untested,
     portFailure && `WARNING: ${taskName(view, portFailure.task)} ${conditionText(portFailure)}`,
@@ -94,7 +94,7 @@ function unprovenNote({ round: { view }, service, verdict }: Observation, rollou
       visits === 0 &&
       `checked only by Creel's probes, because ${hasRoute ? "it had no traffic during probation" : "traffic on published ports is not monitored"}`,
     shared &&
-      `WARNING: ${objectionCause(view, shared).text}, like the previous version (earlier releases: creel stack history)${CHECK_HINT}`,
+      `WARNING: ${probeFailureCause(view, shared).text}, like the previous version (earlier releases: creel stack history)${CHECK_HINT}`,
     names.length > 0 &&
       `its tasks on ${names.join(", ")} could not be probed, so their responses were not compared`,
   ]

@@ -4,13 +4,13 @@ import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../../diagnostics/causes/verdict.ts";
 import { type AwaitedPort, awaitedPorts } from "../../../orchestration/loops/updater/port-guard.ts";
 import { type ReadyTasks, readyTasks } from "../../../state/feature-state/mod.ts";
-import { acceptsTraffic, canAskTasks, type TaskRecord } from "../../../state/store/mod.ts";
+import { acceptsTraffic, canProbeTasks, type TaskRecord } from "../../../state/store/mod.ts";
 import { isAwaitedAs, type Round } from "../round.ts";
 import { rolloutIn } from "./begin.ts";
 import { isPhase, type Phase } from "./machine.ts";
 
 /** The state of a deployment's capacity shortage. */
-export interface Room {
+export interface CapacityOutlook {
   /** Capacity is being freed, so an unscheduled task may be placed soon. */
   isComing: boolean;
   /** New tasks that get their node when the probation is over. */
@@ -30,12 +30,17 @@ export interface Observation {
   /** The new tasks that do not serve a port that the old version served. */
   awaited: AwaitedPort[];
   ready: ReadyTasks;
-  room: Room;
+  room: CapacityOutlook;
   /** New tasks that get a node only after the probation. */
   deferred: TaskRecord[];
 }
 
-export function observe(round: Round, step: DeploymentStep, service: Service, room: Room): Observation {
+export function observe(
+  round: Round,
+  step: DeploymentStep,
+  service: Service,
+  room: CapacityOutlook,
+): Observation {
   const { view, now, planning, deployment } = round;
   const rollout = rolloutIn(round, service);
   const phase = phaseOf(round, rollout);
@@ -53,7 +58,7 @@ export function observe(round: Round, step: DeploymentStep, service: Service, ro
   const passed = new Set([...(rollout?.earlier ?? []), ...(rollout?.admitted ?? [])]);
   const awaited = awaitedPorts(view, service);
   const cleared = (rollout?.plan.needsClearance && outdated.length > 0 ? tasks : [])
-    .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canAskTasks(view.node(task.nodeId))))
+    .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canProbeTasks(view.node(task.nodeId))))
     .filter((task) => !awaited.some((each) => each.task === task))
     .map(({ id }) => id);
   const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });

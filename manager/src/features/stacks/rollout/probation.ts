@@ -3,7 +3,7 @@
 import { type Millis, maxOf } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { isStepOver } from "@creel/shared/kinds/deployment";
-import { canAskTasks } from "../../../state/store/mod.ts";
+import { canProbeTasks } from "../../../state/store/mod.ts";
 import type { Round } from "../round.ts";
 import type { Conditions } from "./machine.ts";
 import type { Observation } from "./observation.ts";
@@ -55,7 +55,7 @@ export function probationOf(round: Round, services: (Observation & { conditions:
   const until = hasPooledTasks && planned <= earliest ? earliest + EXTENSION_MS : planned;
 
   const isUnchecked = ({ rollout, ready }: Observation): boolean =>
-    (rollout?.lookedAt ?? 0) < until && ready.fresh.some(({ nodeId }) => canAskTasks(view.node(nodeId)));
+    (rollout?.lookedAt ?? 0) < until && ready.fresh.some(({ nodeId }) => canProbeTasks(view.node(nodeId)));
   const sites = siteWatchOf(round);
   const sitesPass = !sites?.hasBaseline || (sites.passedAt >= until && !sites.error);
   return {

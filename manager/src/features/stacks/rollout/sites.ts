@@ -8,9 +8,9 @@ import { isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { servingTasks } from "../../../state/feature-state/mod.ts";
-import { canAskTasks, isJob, stackOf } from "../../../state/store/mod.ts";
+import { canProbeTasks, isJob, stackOf } from "../../../state/store/mod.ts";
 import { HTTP_PORT } from "../../sites/claims.ts";
-import { brokenBefore, isExposed, pageKey } from "../probes/site-probe.ts";
+import { brokenBefore, isAffectedByOthers, pageKey } from "../probes/site-probe.ts";
 import { dependenciesOf, isDue, type Round } from "../round.ts";
 
 const MAX_PAGES = 32;
@@ -30,7 +30,11 @@ export function watchSites(round: Round): boolean {
   const watch = stored ?? newWatch(round);
   if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
   const until = (watch.meta?.createdAt ?? now) + BASELINE_TIMEOUT_MS;
-  return watch.hasBaseline || !watch.pages.some((page) => isExposed(deployment, page)) || isDue(round, until);
+  return (
+    watch.hasBaseline ||
+    !watch.pages.some((page) => isAffectedByOthers(deployment, page)) ||
+    isDue(round, until)
+  );
 }
 
 function newWatch(round: Round): SiteWatch {
@@ -43,7 +47,7 @@ function newWatch(round: Round): SiteWatch {
         !isJob(service) &&
         !deployment.remove.includes(service.spec.name),
     )
-    .filter((service) => servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId))))
+    .filter((service) => servingTasks(view, service).some(({ nodeId }) => canProbeTasks(view.node(nodeId))))
     .flatMap(({ spec }) =>
       policyOf(spec)
         .checks // a database on a published port would log each request as an attack

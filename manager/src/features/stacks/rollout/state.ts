@@ -6,9 +6,9 @@ import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
 import { capacityOf, hasAllSlots } from "./conditions.ts";
-import { regressionOf } from "./faults.ts";
+import { regressionOf } from "./failures.ts";
 import { keeping, taskToKeep } from "./keep-old.ts";
-import { isPhase, ordersFor, type Phase, type State, type Transition } from "./machine.ts";
+import { isPhase, type Phase, planForPhase, type State, type Transition } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import type { Probation } from "./probation.ts";
 
@@ -40,7 +40,7 @@ export function rolloutWrites(observed: Observation, state: State, probation: Pr
 
 function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfway }: Probation): UpdatePlan {
   const { round, service, cleared, ready, room } = observed;
-  const plan = { ...rollout.plan, ...ordersFor(phase, capacityOf(observed, rollout, isHalfway)), cleared };
+  const plan = { ...rollout.plan, ...planForPhase(phase, capacityOf(observed, rollout, isHalfway)), cleared };
   if (phase === "aborting") return { ...plan, keptTask: "", abort: plan.abort ?? regressionOf(observed) };
   // the proxies count from 0 again when the new version begins to serve
   const servesNew = ready.fresh.length > 0 && plan.traffic !== "old";

@@ -15,7 +15,7 @@ import {
   TaskState,
   type VirtualIp,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { canEncrypt, encryptionProbeFailure } from "@creel/shared/network-encryption";
+import { canEncrypt, encryptionSupportProblem } from "@creel/shared/network-encryption";
 import { subnetsOf, toAllocate } from "@creel/shared/overlay-addresses";
 import { factsIn } from "@creel/shared/service-facts";
 import {
@@ -127,7 +127,7 @@ class AllocationRound {
         const encrypted = this.view.network(wanted.networkId)?.encrypted ?? false;
         const { address, err } =
           encrypted && !canEncrypt(node)
-            ? { address: "", err: `the network is encrypted, and ${encryptionProbeFailure([node])}` }
+            ? { address: "", err: `the network is encrypted, and ${encryptionSupportProblem([node])}` }
             : this.allocateAddress(wanted);
         if (address !== "" || err !== wanted.err) addresses.push({ id: wanted.id, address, err });
       }

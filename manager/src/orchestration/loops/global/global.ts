@@ -6,7 +6,7 @@ import { fitsSpec } from "../../scheduler/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { changedServices } from "../changed-services.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { endedByItself, mayRestart } from "../restart-policy.ts";
+import { exitedOnItsOwn, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
 /** Keeps one task of each global service on every node that accepts tasks and meets its constraints. */
@@ -40,7 +40,7 @@ function reconcile(view: StoreView, service: Service, { now, newId }: LoopContex
       last !== undefined &&
       last.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
       last.specVersion === service.specVersion &&
-      endedByItself(last) &&
+      exitedOnItsOwn(last) &&
       !mayRestart(service, tasks, last, now);
     if (done) continue;
     create.push({ id: newId(), slot: 0, nodeId: node.id, desiredState: TaskState.TASK_STATE_RUNNING });

@@ -11,7 +11,7 @@ import {
   stackOf,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { endedByItself, endedWithin } from "../restart-policy.ts";
+import { endedWithin, exitedOnItsOwn } from "../restart-policy.ts";
 import { SlotFinder } from "../slots.ts";
 import { identityOf } from "./policy.ts";
 
@@ -63,7 +63,7 @@ export function lastRuns(slot: TaskRecord[]): TaskRecord[] {
 /** Exit code 0 counts too: that is how Apache reports that it is already running. */
 function hasFailedToStart(task: TaskRecord): boolean {
   const wasKilled = task.exitCode === SIGKILLED && errorCodeOf(task) === "exited";
-  return endedByItself(task) && endedWithin(task, RESTART_PERIOD) && !wasKilled;
+  return exitedOnItsOwn(task) && endedWithin(task, RESTART_PERIOD) && !wasKilled;
 }
 
 /** Whether a `depends_on` service was not up yet, as after a reboot. That is a likelier cause of a failure than stale files. */

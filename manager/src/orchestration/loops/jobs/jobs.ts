@@ -1,7 +1,7 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { awaitedByJob, hasSleepers, sleepChanges } from "../../../state/feature-state/mod.ts";
 import {
   changesOf,
@@ -17,7 +17,7 @@ import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { changedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { currentSlots, emptySlots, isActive, isUnderWay, lacksFirstTask } from "./run.ts";
+import { currentSlots, emptySlots, isActive, lacksFirstTask, mayStillBeRunning } from "./run.ts";
 
 /**
  * Runs the tasks of each job to completion, once per iteration. Completed tasks are kept; failed tasks are replaced by
@@ -39,12 +39,12 @@ function reconcile(view: StoreView, job: Service, context: LoopContext): Action[
   const all = view.recordsOfService(job.id);
   const earlier = all.filter((task) => !isOfCurrentRun(job, task));
   const actions = stop(earlier.filter(isWanted), CauseKind.CAUSE_UPDATE);
-  if (isResting(job)) return actions;
+  if (isDormantJob(job)) return actions;
   if (hasSchedule(job.spec)) {
     const { iteration, schedule } = job.jobStatus!;
     const run = schedule?.runs.find((each) => each.iteration === iteration);
     if (run?.endedAt) return [...actions, ...stop(all.filter(isLive), CauseKind.CAUSE_MODE)];
-    if (!run || earlier.some((task) => isUnderWay(view, task))) return actions;
+    if (!run || earlier.some((task) => mayStillBeRunning(view, task))) return actions;
   }
   if (lacksFirstTask(view, job) && awaitedByJob(view, job).length > 0) return actions;
   return [...actions, ...fill(view, job, context)];

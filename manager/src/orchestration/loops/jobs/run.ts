@@ -1,7 +1,7 @@
 // The state of a job's current run: which tasks it still needs, and how it has ended.
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import {
   acceptsTasks,
   isDown,
@@ -12,8 +12,8 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
-import { roomForTasks } from "../fill-slots.ts";
-import { endedByItself, mayRestart, runsOnce } from "../restart-policy.ts";
+import { remainingTaskQuota } from "../fill-slots.ts";
+import { exitedOnItsOwn, mayRestart, runsOnce } from "../restart-policy.ts";
 import { type SlotKey, slotsOf } from "../slots.ts";
 
 /** Whether the task is active. That includes failed tasks that the restart loop has yet to replace. */
@@ -22,7 +22,7 @@ export function isActive(task: TaskRecord): boolean {
 }
 
 /** Whether the task's container may still be running on a node that is not down. */
-export function isUnderWay(view: StoreView, task: TaskRecord): boolean {
+export function mayStillBeRunning(view: StoreView, task: TaskRecord): boolean {
   return occupiesNode(task) && !isDown(view.node(task.nodeId));
 }
 
@@ -39,7 +39,8 @@ export function currentSlots(view: StoreView, job: Service): Map<SlotKey, TaskRe
 
 /** Whether a run has begun, and is yet to get its first task. */
 export function lacksFirstTask(view: StoreView, job: Service): boolean {
-  if (isResting(job) || view.recordsOfService(job.id).some((task) => isOfCurrentRun(job, task))) return false;
+  if (isDormantJob(job) || view.recordsOfService(job.id).some((task) => isOfCurrentRun(job, task)))
+    return false;
   const { iteration, schedule } = job.jobStatus ?? {};
   const isOpen = schedule?.runs.some((run) => run.iteration === iteration && run.endedAt === 0);
   return (isOpen || !hasSchedule(job.spec)) && emptySlots(view, job, new Map(), 0).length > 0;
@@ -65,7 +66,7 @@ export function emptySlots(
   const empty: number[] = [];
   const limit = Math.min(
     maxConcurrent - active.length,
-    roomForTasks(
+    remainingTaskQuota(
       job,
       active.flatMap(([, tasks]) => tasks),
     ),
@@ -78,14 +79,14 @@ export function emptySlots(
 /**
  * The result of the current run; undefined while it is in progress. `failed` is the last task of a slot that did not complete.
  */
-export function endOfRun(
+export function resultOfRun(
   view: StoreView,
   job: Service,
   now: Millis,
 ): { tasks: TaskRecord[]; failed: TaskRecord | undefined } | undefined {
   const slots = currentSlots(view, job);
   const tasks = [...slots.values()].flat();
-  if (tasks.some((task) => isActive(task) || isUnderWay(view, task))) return undefined;
+  if (tasks.some((task) => isActive(task) || mayStillBeRunning(view, task))) return undefined;
   if (emptySlots(view, job, slots, now).length > 0) return undefined;
   const isComplete = (task: TaskRecord) => task.state === TaskState.TASK_STATE_COMPLETE;
   return { tasks, failed: [...slots.values()].find((slot) => !slot.some(isComplete))?.at(-1) };
@@ -100,5 +101,5 @@ function isBusyOrDone(job: Service, tasks: TaskRecord[], now: Millis): boolean {
   // an assigned task may have done its work, even if its node never reported that
   if (runsOnce(job)) return tasks.some((t) => t.state >= TaskState.TASK_STATE_ASSIGNED);
   const last = tasks.at(-1);
-  return last !== undefined && endedByItself(last) && !mayRestart(job, tasks, last, now);
+  return last !== undefined && exitedOnItsOwn(last) && !mayRestart(job, tasks, last, now);
 }

@@ -3,19 +3,19 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
 import {
+  findPortFailures,
   hasMembers,
   isReplicated,
   isUnavailable,
   isWanted,
-  portFaults,
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
-import { fillSlots, maxWaitingTasks, roomForTasks } from "../fill-slots.ts";
+import { fillSlots, maxWaitingTasks, remainingTaskQuota } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { endedByItself, mayRestart } from "../restart-policy.ts";
+import { exitedOnItsOwn, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
 /** Keeps as many slots filled as the service has replicas. */
@@ -27,7 +27,7 @@ export function replicated(): Loop {
     const progressed = throttled.size > 0 ? changedServices(view, changed) : new Set<string>();
     for (const id of throttled) {
       const service = progressed.has(id) && view.service(id);
-      if (service && roomForTasks(service, view.recordsOfService(id)) >= maxWaitingTasks(service) / 2)
+      if (service && remainingTaskQuota(service, view.recordsOfService(id)) >= maxWaitingTasks(service) / 2)
         ids.add(id);
     }
     const actions: Action[] = [];
@@ -40,7 +40,12 @@ export function replicated(): Loop {
   };
 }
 
-function reconcile(view: StoreView, service: Service, context: LoopContext, throttled: Set<string>): Action[] {
+function reconcile(
+  view: StoreView,
+  service: Service,
+  context: LoopContext,
+  throttled: Set<string>,
+): Action[] {
   if (isAsleep(view, service)) return stopForSleep(view, service);
   const replicas = wantedReplicas(view, service);
   const filled = new Map<number, TaskRecord[]>();
@@ -54,7 +59,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, thro
     const slots = freeSlots(
       filled,
       empty,
-      Math.min(replicas - filled.size, roomForTasks(service, view.recordsOfService(service.id))),
+      Math.min(replicas - filled.size, remainingTaskQuota(service, view.recordsOfService(service.id))),
     );
     if (filled.size + slots.length < replicas) throttled.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
@@ -94,7 +99,7 @@ function isFilled(service: Service, slot: TaskRecord[], now: Millis): boolean {
   return (
     last.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
     last.specVersion === service.specVersion &&
-    endedByItself(last) &&
+    exitedOnItsOwn(last) &&
     !mayRestart(service, slot, last, now)
   );
 }
@@ -119,11 +124,14 @@ function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
  */
 function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
   const notServing = new Set(
-    portFaults(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
+    findPortFailures(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
   );
   const perNode = new Map<string, number>();
   const ranked = [...filled]
-    .map(([slot, tasks]) => ({ slot, running: tasks.find((task) => isRunning(task) && !notServing.has(task)) }))
+    .map(([slot, tasks]) => ({
+      slot,
+      running: tasks.find((task) => isRunning(task) && !notServing.has(task)),
+    }))
     .sort((a, b) => a.slot - b.slot)
     .map(({ slot, running }) => {
       const rank = running ? (perNode.get(running.nodeId) ?? 0) + 1 : 0;

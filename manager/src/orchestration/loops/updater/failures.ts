@@ -6,7 +6,7 @@ import { newCause, setDesiredState } from "../actions.ts";
 import { updateSettings } from "./settings.ts";
 
 /** The task failure that fails an update. */
-export interface Failure {
+export interface UpdateTaskFailure {
   task: Pick<TaskRecord, "id" | "err">;
   /** A description to append to the task's name; absent if the task exited. */
   text?: string | undefined;
@@ -19,7 +19,7 @@ export interface Failure {
 }
 
 /** The failure of a task that does not serve a port. */
-export function portFailure(task: TaskRecord, obstacle: string): Failure {
+export function portFailure(task: TaskRecord, obstacle: string): UpdateTaskFailure {
   return { task, text: `cannot be reached: ${obstacle}`, obstacle };
 }
 
@@ -31,7 +31,7 @@ export function exceedsFailureRatio(service: Service, failedSlots: number, slots
 /**
  * Stops new tasks, provided that old ones are ready. `which` selects all new tasks, or only those not yet cleared for traffic.
  */
-export function withdraw(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
+export function stopNewTasks(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
   // members must not stop together; the rollback replaces them one at a time
   if (hasMembers(service)) return [];
   const { old, withheld } = readyTasks(view, service);

@@ -14,13 +14,13 @@ import {
   acceptsTraffic,
   conditionText,
   errorCodeOf,
+  findPortFailures,
   isLive,
   isMisdirected,
   mayServePort,
-  type PortFault,
+  type PortFailure,
   type PortRegression,
   portCondition,
-  portFaults,
   portRegressions,
   type StoreView,
   secondsToOpen,
@@ -58,9 +58,12 @@ export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
       const regressions = isGuarded
         ? portRegressions(service, old, task).filter((regression) => !isStandby(regression, old, running))
         : [];
-      if (regressions.length === 0) return unresponsivePorts(service, task, old.length > 0 && running.length === 0);
+      if (regressions.length === 0)
+        return unresponsivePorts(service, task, old.length > 0 && running.length === 0);
       return regressions.map((regression) => {
-        const isDown = !running.some((each) => mayServePort(each, isNew(each) ? regression.port : regression.oldPort));
+        const isDown = !running.some((each) =>
+          mayServePort(each, isNew(each) ? regression.port : regression.oldPort),
+        );
         return {
           task,
           obstacle: `it ${conditionText(regression)}`,
@@ -86,7 +89,7 @@ export function mustRestore(view: StoreView, service: Service): boolean {
  * may still be opened.
  */
 export function listensElsewhere(service: Service, task: TaskRecord): boolean {
-  return portFaults(service, [task]).some(
+  return findPortFailures(service, [task]).some(
     ({ port, mayBeStarting }) =>
       portCondition(task, port) === "loopback" ||
       (!mayBeStarting && port !== 0 && !task.listeners?.exposed.includes(port)),
@@ -106,7 +109,7 @@ function isForced(view: StoreView, service: Service): boolean {
 }
 
 /** Detects an active/standby service, where only the active replica listens, from the behavior of the old version. */
-function isStandby({ port, mayBeStarting }: PortFault, old: TaskRecord[], running: TaskRecord[]): boolean {
+function isStandby({ port, mayBeStarting }: PortFailure, old: TaskRecord[], running: TaskRecord[]): boolean {
   const before = new Set(old.map((task) => portCondition(task, port)));
   const isServed = running.some((task) => portCondition(task, port) === "serving");
   return mayBeStarting && isServed && before.has("serving") && before.has("closed");
@@ -119,7 +122,12 @@ function unresponsivePorts(service: Service, task: TaskRecord, isDown: boolean):
   return [{ task, obstacle: task.err, isDown, until: task.updatedAt + limit }];
 }
 
-function deadlineOf(service: Service, regression: PortRegression, old: TaskRecord[], isDown: boolean): Millis {
+function deadlineOf(
+  service: Service,
+  regression: PortRegression,
+  old: TaskRecord[],
+  isDown: boolean,
+): Millis {
   const { task, port, oldPort, mayBeStarting } = regression;
   // these durations start when the health check passes, so they are comparable only with the same check
   const seconds = old

@@ -18,7 +18,7 @@ import {
   type StoreView,
   targetChanges,
 } from "../../../state/store/mod.ts";
-import { type Failure, portFailure } from "./failures.ts";
+import { portFailure, type UpdateTaskFailure } from "./failures.ts";
 
 /** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
 export function withPortTrial(
@@ -53,7 +53,7 @@ const routePorts = (spec: ServiceSpec): number[] =>
   policyOf(spec).routes.flatMap(({ redirect, port }) => (redirect === "" ? port : []));
 
 /** Returns a failure if no existing task serves one of the trial's ports. */
-export function failureOfTrial(view: StoreView, service: Service): Failure | undefined {
+export function failureOfTrial(view: StoreView, service: Service): UpdateTaskFailure | undefined {
   const { portTrial, startedAt = 0 } = service.updateStatus ?? {};
   if (!portTrial) return undefined;
   const kept = view
@@ -74,6 +74,6 @@ export function failureOfTrial(view: StoreView, service: Service): Failure | und
 }
 
 /** Clears the trial's pending ports, for an update that has completed or is rolling back. */
-export function withoutOpenPorts(status: UpdateStatus): UpdateStatus {
+export function withoutPendingPorts(status: UpdateStatus): UpdateStatus {
   return status.portTrial ? { ...status, portTrial: { ...status.portTrial, ports: [] } } : status;
 }

@@ -9,7 +9,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { endedByItself, endedWithin, isRecycled } from "../restart-policy.ts";
+import { endedWithin, exitedOnItsOwn, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
 import type { AwaitedPort } from "./port-guard.ts";
 import type { UpdateSettings } from "./settings.ts";
@@ -37,7 +37,7 @@ export interface SlotState {
 }
 
 /** State shared by all slots of an update. */
-export interface Update {
+export interface UpdateContext {
   service: Service;
   since: Millis;
   settings: UpdateSettings;
@@ -49,14 +49,14 @@ export interface Update {
 /** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
 export function readSlot(
   view: StoreView,
-  { service, since, settings, cleared, awaitedPorts }: Update,
+  { service, since, settings, cleared, awaitedPorts }: UpdateContext,
   key: SlotKey,
   tasks: TaskRecord[],
 ): SlotState | undefined {
   if (!tasks.some(isWanted)) return undefined;
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
-  const exited = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
+  const exited = current.filter((t) => isFinished(t) && exitedOnItsOwn(t) && t.createdAt >= since);
   const awaited = replacement && awaitedPorts.get(replacement)?.[0];
   return {
     key,

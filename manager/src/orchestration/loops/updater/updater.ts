@@ -10,12 +10,12 @@ import {
 import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
+  findPortFailures,
   hasMembers,
   isGlobal,
   isPaused,
   isReplicated,
   isUpdating,
-  portFaults,
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
@@ -24,9 +24,9 @@ import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-turns.ts";
 import { slotsOf } from "../slots.ts";
-import { exceedsFailureRatio, type Failure, portFailure, withdraw } from "./failures.ts";
+import { exceedsFailureRatio, portFailure, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
 import { awaitedPorts, mustRestore } from "./port-guard.ts";
-import { failureOfTrial, withoutOpenPorts } from "./port-trial.ts";
+import { failureOfTrial, withoutPendingPorts } from "./port-trial.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
 import {
   busyUntil,
@@ -108,7 +108,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     const { taskId: id, text } = plan.abort;
     const failure = { task: view.record(id) ?? { id, err: "" }, text: text || undefined };
     return {
-      actions: [...withdraw(view, service, "all"), ...pauseOrRollBack(service, settings, failure)],
+      actions: [...stopNewTasks(view, service, "all"), ...pauseOrRollBack(service, settings, failure)],
     };
   }
   if (plan.isHeld) return { actions: [] };
@@ -135,7 +135,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
 /** The slots whose tasks still serve are replaced last. */
 function notServingFirst(service: Service, slots: SlotState[]): SlotState[] {
   const notServing = new Set(
-    portFaults(
+    findPortFailures(
       service,
       slots.flatMap(({ old }) => old),
     ).map(({ task }) => task),
@@ -151,8 +151,8 @@ function failureOfSlots(
   { monitor }: UpdateSettings,
   slots: SlotState[],
   now: Millis,
-): Failure | undefined {
-  const failures = slots.flatMap((slot): Failure[] => {
+): UpdateTaskFailure | undefined {
+  const failures = slots.flatMap((slot): UpdateTaskFailure[] => {
     const { ended, awaited } = slot;
     if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
     return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.obstacle)] : [];
@@ -232,7 +232,7 @@ function finish(
   return {
     actions: [
       setStatus(service, {
-        ...withoutOpenPorts(service.updateStatus!),
+        ...withoutPendingPorts(service.updateStatus!),
         state: rollback ? "rollback_completed" : "completed",
         completedAt: now,
         message: rollback ? "rollback completed" : "update completed",
@@ -253,7 +253,7 @@ function minRollbackDuration({ spec }: Service): Millis {
 function pauseOrRollBack(
   service: Service,
   { failureAction }: UpdateSettings,
-  { task: failed, text, obstacle, isKept, mustRestore }: Failure,
+  { task: failed, text, obstacle, isKept, mustRestore }: UpdateTaskFailure,
 ): Action[] {
   const reason = text
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
@@ -272,7 +272,7 @@ function pauseOrRollBack(
     ];
   }
   const started: UpdateStatus = {
-    ...withoutOpenPorts(status),
+    ...withoutPendingPorts(status),
     state: "rollback_started",
     message: `update rolled back ${reason}`,
     failure: text ?? (failed.err || "its task exited"),

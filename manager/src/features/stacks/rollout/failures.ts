@@ -5,11 +5,11 @@ import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
-import { endCause, type VerdictCause } from "../../../diagnostics/causes/cause.ts";
+import { terminationCause, type VerdictCause } from "../../../diagnostics/causes/cause.ts";
 import { progressTimeoutOf } from "../../../diagnostics/causes/deadline.ts";
 import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
 import { STARTED_MS } from "../../../diagnostics/causes/progress.ts";
-import { endedByItself, endedWithin, isRecycled } from "../../../orchestration/loops/restart-policy.ts";
+import { endedWithin, exitedOnItsOwn, isRecycled } from "../../../orchestration/loops/restart-policy.ts";
 import { exceedsFailureRatio } from "../../../orchestration/loops/updater/failures.ts";
 import { listensElsewhere } from "../../../orchestration/loops/updater/port-guard.ts";
 import {
@@ -26,7 +26,7 @@ import {
 } from "../../../state/store/mod.ts";
 import { isAwaitedAs } from "../round.ts";
 import { isRecovering, lastNodeOutage } from "../unrelated-failures.ts";
-import type { Faults } from "./machine.ts";
+import type { RolloutFailures } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import { brokenSiteOf } from "./sites.ts";
 
@@ -39,7 +39,7 @@ type FailureCause = VerdictCause | undefined;
 const withPrefix = (heading: string, cause: FailureCause): FailureCause =>
   cause && { ...cause, text: `${heading}: ${cause.text}` };
 
-export function faultsOf(observed: Observation): Faults {
+export function detectFailures(observed: Observation): RolloutFailures {
   const { round, rollout, phase } = observed;
   const regression = regressionOf(observed);
   const unready =
@@ -48,7 +48,10 @@ export function faultsOf(observed: Observation): Faults {
       : undefined;
   return {
     fatal: updateFailure(observed),
-    regression: withPrefix("failed during probation", regression && objectionCause(round.view, regression)),
+    regression: withPrefix(
+      "failed during probation",
+      regression && probeFailureCause(round.view, regression),
+    ),
     urgent: unready ?? awaitedCrash(observed),
     stuck: stuck(observed),
     timedOut: timeout(observed),
@@ -67,9 +70,9 @@ export function regressionOf(observed: Observation): Objection | undefined {
 }
 
 /** A probe failure with an empty text stands for the task's exit. */
-export function objectionCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
+export function probeFailureCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
   const task = view.record(taskId);
-  if (task && text === "") return endCause(view, task);
+  if (task && text === "") return terminationCause(view, task);
   return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };
 }
 
@@ -116,7 +119,7 @@ function crashedTask(
 /** Whether an exit counts against the version, regardless of run time: the task failed, or was expected to keep running. */
 function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: Rollout): boolean {
   const { spec } = service;
-  if (isRecycled(service, task) || !endedByItself(task)) return false;
+  if (isRecycled(service, task) || !exitedOnItsOwn(task)) return false;
   const replacesServer = earlier.length > 0 && (hasChecks || spec.mayEnd === true);
   return (
     hasFailed(task) ||
@@ -126,7 +129,12 @@ function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: R
   );
 }
 
-function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Observation): FailureCause {
+function updateFailure({
+  round: { view },
+  step,
+  service,
+  verdict: { state, cause },
+}: Observation): FailureCause {
   if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
   if (service.updateStatus?.state === "paused") return withPrefix("could not be updated", cause);
   // a leader may be lost after it has begun the rollback, and before it has stored why
@@ -135,7 +143,7 @@ function updateFailure({ round: { view }, step, service, verdict: { state, cause
     : view.recordsOfService(service.id).find((each) => hasFailed(each) && each.updatedAt >= step.appliedAt);
   return withPrefix(
     "was rolled back",
-    task ? { ...cause, task, text: `${cause.text}; ${endCause(view, task).text}` } : cause,
+    task ? { ...cause, task, text: `${cause.text}; ${terminationCause(view, task).text}` } : cause,
   );
 }
 
@@ -169,7 +177,7 @@ function unreachable({ round, service, verdict, awaited }: Observation, { earlie
 function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): FailureCause {
   const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + SUPERSEDE_AFTER_MS;
   if (!round.isAwaited || !(isLate || awaited.some(({ task }) => isMisdirected(task)))) return undefined;
-  return withPrefix(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
+  return withPrefix(SUPERSEDED, waiting ? probeFailureCause(round.view, waiting) : verdict.cause);
 }
 
 /** A single task failure suffices if dependents are waiting for the service's health, or another deployment is queued. */
@@ -178,8 +186,8 @@ function awaitedCrash({ round, step, service, verdict }: Observation): FailureCa
   if (isJob(service) || isUpdating(service) || !task || task.updatedAt < step.appliedAt) return undefined;
   const wasNeverHealthy = errorCodeOf(task) === "unhealthy" && task.runningSince === 0;
   if (wasNeverHealthy && isAwaitedAs(round, step.service, "healthy"))
-    return withPrefix("did not become healthy", endCause(round.view, task));
-  return round.isAwaited ? withPrefix(SUPERSEDED, endCause(round.view, task)) : undefined;
+    return withPrefix("did not become healthy", terminationCause(round.view, task));
+  return round.isAwaited ? withPrefix(SUPERSEDED, terminationCause(round.view, task)) : undefined;
 }
 
 function stuck(observed: Observation): FailureCause {
@@ -197,7 +205,7 @@ function timeout(observed: Observation): FailureCause {
   const limit = progressTimeoutOf(service, verdict.progress.tasks, round.deployment.timeout);
   if (outage !== undefined && round.now < outage + limit) return undefined;
   if (rollout?.waiting)
-    return withPrefix("did not become ready in time", objectionCause(round.view, rollout.waiting));
+    return withPrefix("did not become ready in time", probeFailureCause(round.view, rollout.waiting));
   if (verdict.state === "timed-out") return withPrefix("did not converge", verdict.cause);
   return outage === undefined ? undefined : stuck(observed);
 }

@@ -1,15 +1,15 @@
 import { Locations } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import type { Holding } from "./holding.ts";
-import { includedHoldings } from "./inventory.ts";
+import { backedUpInstances } from "./inventory.ts";
 import { writersOf } from "./labels.ts";
+import type { VolumeInstance } from "./volume-instance.ts";
 
 /**
  * Expands the instances into consistency groups, which are captured at one instant. A group contains all backed-up instances on
  * a node that (transitively) share a writing task.
  */
-export function momentsOf(view: StoreView, holdings: Holding[]): Holding[][] {
-  const byNode = Map.groupBy(includedHoldings(view), ({ nodeId }) => nodeId);
+export function consistencyGroupsOf(view: StoreView, holdings: VolumeInstance[]): VolumeInstance[][] {
+  const byNode = Map.groupBy(backedUpInstances(view), ({ nodeId }) => nodeId);
   const seen = new Set<string>();
   return holdings.flatMap((first) => {
     if (seen.has(first.series)) return [];
@@ -27,11 +27,12 @@ export function momentsOf(view: StoreView, holdings: Holding[]): Holding[][] {
   });
 }
 
-function shareWriter(view: StoreView, a: Holding, b: Holding): boolean {
+function shareWriter(view: StoreView, a: VolumeInstance, b: VolumeInstance): boolean {
   const ofB = writersOf(b.services, b.name);
   if (!writersOf(a.services, a.name).some((service) => ofB.includes(service))) return false;
   // With a templated volume name, each replica may have its own volume.
-  const isSharedByReplicas = ({ name, copy }: Holding) => !copy || Locations.of(view).servicesOf(name).length > 0;
+  const isSharedByReplicas = ({ name, copy }: VolumeInstance) =>
+    !copy || Locations.of(view).servicesOf(name).length > 0;
   return (
     isSharedByReplicas(a) ||
     isSharedByReplicas(b) ||

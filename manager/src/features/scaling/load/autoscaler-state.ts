@@ -2,12 +2,19 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { MissingLoad, Shortage } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, type ScalingRule } from "@creel/shared/policy";
+import { minAwakeReplicas, type ScalingRule } from "@creel/shared/policy";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { hasFailedSpec, isChanging, unplacedReplicas } from "../give-way.ts";
-import { noteScaling, type Scaled, setReplicas } from "../replicas.ts";
-import { decide, NOTHING_SEEN, type Seen, type Standing, see, usualNeed } from "./decide.ts";
-import type { Outcome } from "./readings.ts";
+import { type AutoscaledService, setReplicas, setScalingStatus } from "../replicas.ts";
+import { hasFailedSpec, isChanging, unplacedReplicas } from "../spare-replicas.ts";
+import {
+  addReading,
+  decide,
+  EMPTY_LOAD_HISTORY,
+  type LoadHistory,
+  type ScaleStatus,
+  sustainedDemand,
+} from "./decide.ts";
+import type { ReadingResult } from "./readings.ts";
 
 /** A condition is reported after this long, or after the rule's scale-down delay if that is shorter. */
 const PROBLEM_MS = 60_000;
@@ -15,35 +22,38 @@ const PROBLEM_MS = 60_000;
 const SHORTAGE_CLEAR_RATIO = 0.9;
 
 /** The leader's in-memory state for one service. */
-export interface Course {
-  seen: Seen;
+export interface AutoscalerState {
+  seen: LoadHistory;
   /** When the load began to hold the service at its maximum. */
   shortSince?: Millis | undefined;
   /** When a metric became unavailable. */
   blindSince?: Millis | undefined;
 }
 
-export const NEW_COURSE: Course = { seen: NOTHING_SEEN };
+export const INITIAL_AUTOSCALER_STATE: AutoscalerState = { seen: EMPTY_LOAD_HISTORY };
 
-export function standingOf({ service, rule, replicas }: Scaled): Standing {
+export function scaleStatusOf({ service, rule, replicas }: AutoscaledService): ScaleStatus {
   return { rule, replicas, changes: service.scaling?.changes ?? [] };
 }
 
 /** Processes one reading. The action either scales the service or updates its reported conditions. */
 export function advance(
   view: StoreView,
-  scaled: Scaled,
-  before: Course,
-  { reading, obstacle }: Outcome,
+  scaled: AutoscaledService,
+  before: AutoscalerState,
+  { reading, obstacle }: ReadingResult,
   now: Millis,
-): { course: Course; action: Action | undefined } {
+): { course: AutoscalerState; action: Action | undefined } {
   const { service, rule, replicas } = scaled;
-  const seen = reading.loads.length > 0 ? see(before.seen, reading, rule) : before.seen;
+  const seen = reading.loads.length > 0 ? addReading(before.seen, reading, rule) : before.seen;
   const { shortage: storedShortage, missingLoad: storedMissingLoad } = service.scaling ?? {};
-  const usual = usualNeed(seen);
+  const usual = sustainedDemand(seen);
   const isAtMax = replicas === rule.max;
-  const isShort = isAtMax && usual && usual.replicas > shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
-  const course: Course = {
+  const isShort =
+    isAtMax &&
+    usual &&
+    usual.replicas > shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
+  const course: AutoscalerState = {
     seen,
     shortSince: isShort ? (before.shortSince ?? now) : undefined,
     blindSince: obstacle === undefined ? undefined : (before.blindSince ?? now),
@@ -52,7 +62,7 @@ export function advance(
   const decision =
     reading.loads.length === 0 || isChanging(view, service)
       ? undefined
-      : decide(seen, standingOf(scaled), now);
+      : decide(seen, scaleStatusOf(scaled), now);
   const cannotGrow =
     decision &&
     decision.replicas > replicas &&
@@ -70,10 +80,10 @@ export function advance(
   else if (obstacle && lasting(course.blindSince))
     missingLoad ??= { since: course.blindSince, reason: obstacle };
   const isSame = shortage === storedShortage && missingLoad === storedMissingLoad;
-  return { course, action: isSame ? undefined : noteScaling(scaled, { shortage, missingLoad }) };
+  return { course, action: isSame ? undefined : setScalingStatus(scaled, { shortage, missingLoad }) };
 }
 
 /** The demand above which a service is held at its maximum. With a fixed replica count, demand must exceed that count. */
 function shortageThreshold(rule: ScalingRule): number {
-  return rule.max > floorOf(rule) ? rule.max - 1 : rule.max;
+  return rule.max > minAwakeReplicas(rule) ? rule.max - 1 : rule.max;
 }

@@ -13,15 +13,15 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
 import { hasLeft, type Store, type StoreView } from "../../state/store/mod.ts";
-import type { Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
+import type { DetectedProblem } from "../causes/problem.ts";
 import type { ClusterUsage } from "../usage/cluster-usage.ts";
 import { clusterSubject } from "./nodes.ts";
 
 const TIMEOUT_MS = 3_000;
 
 /** The ids of the other managers that do not respond. Raft does not track this while there is no leader. */
-export async function silentManagers(
+export async function unresponsiveManagers(
   view: StoreView,
   selfId: string,
   peers: NodeConnector,
@@ -78,7 +78,11 @@ async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
 }
 
 /** Adds the names of the unresponsive managers to a `no-leader` problem. */
-export function namingSilent(problem: Finding, view: StoreView, unresponsive: string[]): Finding {
+export function withUnresponsiveManagers(
+  problem: DetectedProblem,
+  view: StoreView,
+  unresponsive: string[],
+): DetectedProblem {
   if (problem.Kind !== "no-leader" || unresponsive.length === 0) return problem;
   const names = unresponsive.map((id) => nodeName(view, id)).sort();
   const line = `${names.join(", ")} ${names.length === 1 ? "does" : "do"} not respond`;
@@ -118,7 +122,7 @@ export function withReports(fork: Store, actions: Action[], now: Millis): StoreV
 }
 
 /** The problem reported when this manager has no disk space for its log and no other manager leads. */
-export function fullLogFinding(view: StoreView, selfId: string, since: Millis): Finding {
+export function fullLogProblem(view: StoreView, selfId: string, since: Millis): DetectedProblem {
   const name = nodeName(view, selfId);
   return {
     ID: "log-full",

@@ -11,7 +11,7 @@ import { forget } from "./retention.ts";
  * restic snapshots that form one backup. They are committed by a final confirmation snapshot. Without it they are never listed
  * or restored, even if they could not be removed.
  */
-export class Moment {
+export class ConsistencyGroupWriter {
   readonly #context: StepContext;
   readonly #repository: Repository;
   readonly #id: string;
@@ -57,7 +57,11 @@ export class Moment {
     if (!this.#mayHaveSnapshots) return;
     const uncancellable = { ...this.#context, signal: new AbortController().signal };
     try {
-      await forget(uncancellable, this.#repository, await list(uncancellable, this.#repository, [`moment=${this.#id}`]));
+      await forget(
+        uncancellable,
+        this.#repository,
+        await list(uncancellable, this.#repository, [`moment=${this.#id}`]),
+      );
     } catch (error) {
       uncancellable.logger.warn(
         { error: messageOf(error) },

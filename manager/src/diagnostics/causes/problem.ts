@@ -8,7 +8,7 @@ const MAX_CAUSES = 4;
 const MAX_CAUSE_LENGTH = 500;
 
 /** The internal form of a problem, as returned by a health check. */
-export interface Finding extends Omit<Problem, "Since" | "Causes"> {
+export interface DetectedProblem extends Omit<Problem, "Since" | "Causes"> {
   since: Millis;
   /** How long the problem must persist before it triggers an alert. */
   alertDelay: Millis;
@@ -25,7 +25,7 @@ export interface CauseSource {
 }
 
 /** The input for detecting problems and their causes. */
-export interface Facts {
+export interface DiagnosticContext {
   view: StoreView;
   now: Millis;
   sources: readonly CauseSource[];
@@ -35,7 +35,13 @@ export function serviceSubject({ id, spec }: Service): Subject {
   return { Kind: "service", ID: id, Name: spec?.name ?? id };
 }
 
-export function toProblem({ since, alertDelay: _, silencedWith: __, causes, ...rest }: Finding): Problem {
+export function toProblem({
+  since,
+  alertDelay: _,
+  silencedWith: __,
+  causes,
+  ...rest
+}: DetectedProblem): Problem {
   const Causes = causes().map((text) =>
     text.length > MAX_CAUSE_LENGTH ? `${text.slice(0, MAX_CAUSE_LENGTH).toWellFormed()}…` : text,
   );

@@ -17,15 +17,15 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import type { Room } from "../rollout/observation.ts";
+import type { CapacityOutlook } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
-import { isStillStopping, obsolete, removeFirst } from "./removals.ts";
+import { isStillStopping, obsoleteServices, removeFirst } from "./removals.ts";
 
 /** Time for the scheduler to reuse a stopped task's capacity. */
 const PLACING_MS = 2_000;
 
 /** Frees capacity for unschedulable new tasks, by stopping old tasks or else by removing obsolete services early. */
-export function makeRoom(round: Round): Room {
+export function freeCapacity(round: Round): CapacityOutlook {
   const capacity = stopOldTask(round);
   capacity.isComing ||= removeForCapacity(round, capacity.deferred);
   return capacity;
@@ -56,7 +56,7 @@ function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
       view,
       task,
       full.flatMap(({ id }) => view.node(id) ?? []),
-      obsolete(round),
+      obsoleteServices(round),
     );
     if (!holder) continue;
     removeFirst(round, holder, step.service, "room");
@@ -90,7 +90,7 @@ function capacityHolder(
 }
 
 /** Stops at most one old task, for a new one that has no node. */
-function stopOldTask(round: Round): Room {
+function stopOldTask(round: Round): CapacityOutlook {
   const { view, now, deployment } = round;
   const services = deployment.steps.flatMap(({ service, state }) =>
     state === "running" ? (view.serviceByName(service) ?? []) : [],
@@ -102,7 +102,10 @@ function stopOldTask(round: Round): Room {
     !isWanted(task) &&
     !isDown(view.node(task.nodeId)) &&
     (occupiesNode(task) || now < task.updatedAt + PLACING_MS);
-  const capacity: Room = { isComing: overlapping.some((service) => tasksOf(service).some(isLeaving)), deferred: [] };
+  const capacity: CapacityOutlook = {
+    isComing: overlapping.some((service) => tasksOf(service).some(isLeaving)),
+    deferred: [],
+  };
   const oldOf = (service: Service) =>
     tasksOf(service).filter((task) => isLive(task) && task.specVersion !== service.specVersion);
   const old = overlapping.flatMap(oldOf);
@@ -118,7 +121,8 @@ function stopOldTask(round: Round): Room {
     const hasPlacedTask = current.some(occupiesNode);
     for (const task of current.filter((each) => errorCodeOf(each) === "no-place")) {
       const candidates = evictionCandidates(view, task, old);
-      const chosen = candidates.find((each) => !last.includes(each)) ?? (hasPlacedTask ? undefined : candidates[0]);
+      const chosen =
+        candidates.find((each) => !last.includes(each)) ?? (hasPlacedTask ? undefined : candidates[0]);
       if (!chosen && candidates.length > 0) capacity.deferred.push(task);
       if (!chosen || capacity.isComing) continue;
       append(

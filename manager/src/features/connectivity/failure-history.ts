@@ -1,8 +1,8 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
 import { type NodeTrouble, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { isReady, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
-import { blame, type Fault } from "./faults.ts";
+import { attributeFailures, type ConnectivityFailure } from "./failures.ts";
 
 /** A problem is confirmed after failures in this many rounds of the window, spanning at least `MIN_SPAN_MS`. */
 const BAD_ROUNDS = 3;
@@ -14,12 +14,12 @@ const RECOVERY_MS = 30_000;
 const FLAP_COUNT = 3;
 const FLAP_WINDOW_MS = 3 * 60_000;
 
-interface TimedFailure extends Fault {
+interface TimedFailure extends ConnectivityFailure {
   at: Millis;
 }
 
 /** Tracks the last minute's probe failures, and decides which nodes have a persistent problem. */
-export class FaultHistory {
+export class FailureHistory {
   #failures: TimedFailure[] = [];
   readonly #downs = new Map<string, Millis[]>();
   /** Per node, the start of its current streak of rounds with a failed connection. */
@@ -31,7 +31,13 @@ export class FaultHistory {
   }
 
   /** Adds the failures of the round that started at `at`, and returns the desired problem records. */
-  judge(view: StoreView, found: Fault[], cutOff: Fault[], at: Millis, leaderId: string): NodeTrouble[] {
+  judge(
+    view: StoreView,
+    found: ConnectivityFailure[],
+    cutOff: ConnectivityFailure[],
+    at: Millis,
+    leaderId: string,
+  ): NodeTrouble[] {
     const stored = view.of(NODE_TROUBLES);
     this.#firstRoundAt ??= at;
     // A node that is down or has lost its address is reported separately, and recovers with an empty history.
@@ -42,7 +48,9 @@ export class FaultHistory {
         (id) => isReady(view.node(id)) && !isShuttingDown(view.node(id)) && !hasLostAddress(id),
       );
     this.#failures = [...this.#failures, ...found.map((failure) => ({ ...failure, at }))].filter(counts);
-    const blamed = blame(this.#failures, (id) => (stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0));
+    const blamed = attributeFailures(this.#failures, (id) =>
+      stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0,
+    );
     for (const id of this.#downs.keys()) if (!view.node(id) || hasLostAddress(id)) this.#downs.delete(id);
     this.#noteUnconnected(blamed, at);
     const isNewLeader = at - this.#firstRoundAt < RECOVERY_MS;
@@ -59,9 +67,13 @@ export class FaultHistory {
         return [{ ...known, answersPings: undefined }];
       // The problem has cleared: reset the node's history.
       if (!confirmed && known?.confirmed)
-        this.#failures = this.#failures.filter(({ nodeId, peerId }) => nodeId !== node.id && peerId !== node.id);
+        this.#failures = this.#failures.filter(
+          ({ nodeId, peerId }) => nodeId !== node.id && peerId !== node.id,
+        );
       // Until confirmed, record only current overlay failures, which may explain other problems.
-      const shown = confirmed ? recent : recent.filter((failure) => failure.at === at && isOnOverlay(failure));
+      const shown = confirmed
+        ? recent
+        : recent.filter((failure) => failure.at === at && isOverlaySymptom(failure));
       const lost = cutOff.filter(({ nodeId }) => nodeId === node.id);
       const symptoms = symptomsOf([...shown, ...flaps, ...lost]);
       const since = known?.symptoms.length
@@ -74,7 +86,8 @@ export class FaultHistory {
   #noteUnconnected(blamed: Map<string, TimedFailure[]>, at: Millis): void {
     const { SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT } = SymptomKind;
     const isNow = (failure: TimedFailure) =>
-      failure.at === at && (failure.kind === SYMPTOM_CLUSTER_PORT_IN || failure.kind === SYMPTOM_CLUSTER_PORT_OUT);
+      failure.at === at &&
+      (failure.kind === SYMPTOM_CLUSTER_PORT_IN || failure.kind === SYMPTOM_CLUSTER_PORT_OUT);
     const ids = [...blamed].flatMap(([id, failures]) => (failures.some(isNow) ? id : []));
     this.#unconnectedSince = new Map(ids.map((id) => [id, this.#unconnectedSince.get(id) ?? at]));
   }
@@ -98,7 +111,7 @@ function isPersistent(failures: TimedFailure[]): boolean {
   });
 }
 
-function symptomsOf(failures: Fault[]): Symptom[] {
+function symptomsOf(failures: ConnectivityFailure[]): Symptom[] {
   const byKind = Map.groupBy(failures, ({ kind }) => kind);
   // a path that is broken one way loses pings too
   if (byKind.has(SymptomKind.SYMPTOM_OVERLAY)) byKind.delete(SymptomKind.SYMPTOM_PINGS);

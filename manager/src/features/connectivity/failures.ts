@@ -2,15 +2,15 @@
 
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isOfMachine, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isMachineSymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import type { RaftServer, RaftStatus } from "node-raft-server";
 import { successors } from "../../cluster/membership/leave.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { claimsOf } from "../sites/claims.ts";
-import type { Report, Survey } from "./survey.ts";
+import type { ConnectivityReport, ProbeRound } from "./survey.ts";
 
 /** One failed probe from `peerId` to `nodeId` or, without a peer, a failure of the node itself. */
-export interface Fault {
+export interface ConnectivityFailure {
   kind: SymptomKind;
   nodeId: string;
   peerId?: string;
@@ -29,10 +29,14 @@ const REVERSED: Partial<Record<SymptomKind, SymptomKind>> = {
   [SymptomKind.SYMPTOM_PROXY_PORT_IN]: SymptomKind.SYMPTOM_PROXY_PORT_OUT,
 };
 
-export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderId: string): Fault[] {
+export function networkFailures(
+  view: StoreView,
+  { reports, silent }: ProbeRound,
+  leaderId: string,
+): ConnectivityFailure[] {
   const hasRoutes = claimsOf(view).served.size > 0;
   const from = (peerId: string, kind: SymptomKind, nodeIds: string[]) =>
-    nodeIds.map((nodeId): Fault => ({ kind, nodeId, peerId }));
+    nodeIds.map((nodeId): ConnectivityFailure => ({ kind, nodeId, peerId }));
   // behind NAT, a node need not reach its own address
   const unresponsive = silent.filter((id) => id !== leaderId);
   // An open port without a response indicates CPU starvation: the kernel still accepts connections.
@@ -42,7 +46,8 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
   const isLeaderStarved = unresponsive.length > 0 && reports.length === 0 && silent.includes(leaderId);
   const tunnels = new Map(reports.map(({ nodeId, encrypted }) => [nodeId, encrypted]));
   // A blocked tunnel counts only if the peer also knows of a shared encrypted network. Otherwise it drops packets by design.
-  const mutualTunnelPeers = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
+  const mutualTunnelPeers = (nodeId: string, ids: string[]) =>
+    ids.filter((id) => tunnels.get(id)?.includes(nodeId));
   return [
     ...(isLeaderStarved ? [leaderId] : unresponsive.filter(isOpen)).map((nodeId) => ({
       kind: SymptomKind.SYMPTOM_STARVED,
@@ -76,7 +81,11 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
 }
 
 /** Nodes whose Raft membership does not match their role, or that have not replicated up to `earlierCommit`. */
-export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: number): Fault[] {
+export function raftFailures(
+  view: StoreView,
+  raft: RaftStatus,
+  earlierCommit: number,
+): ConnectivityFailure[] {
   const keepsUp = (raftId: number) =>
     raftId === raft.id ||
     raft.progress.some(({ id, active, matched }) => id === raftId && active && matched >= earlierCommit);
@@ -91,8 +100,11 @@ export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: num
 }
 
 /** Managers that report a slow disk or a lack of CPU. */
-export function stallFaults(view: StoreView, stalls: ReturnType<RaftServer["stalls"]>): Fault[] {
-  return stalls.flatMap(({ id, diskMs, cpuMs }): Fault[] => {
+export function stallFailures(
+  view: StoreView,
+  stalls: ReturnType<RaftServer["stalls"]>,
+): ConnectivityFailure[] {
+  return stalls.flatMap(({ id, diskMs, cpuMs }): ConnectivityFailure[] => {
     const nodeId = view.nodeOfMember(id)?.id;
     if (!nodeId || Math.max(diskMs, cpuMs) < REPORTED_STALL_MS) return [];
     // Disk and CPU stalls inflate each other: a starved process measures slow writes, and a few fsyncs block the main thread.
@@ -106,7 +118,7 @@ export function stallFaults(view: StoreView, stalls: ReturnType<RaftServer["stal
 export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
   const troubles = view.of(NODE_TROUBLES);
   const own = troubles.get(leaderId);
-  if (!own?.confirmed || !own.symptoms.some(isOfMachine)) return undefined;
+  if (!own?.confirmed || !own.symptoms.some(isMachineSymptom)) return undefined;
   return successors(raft).find((id) => {
     const node = view.nodeOfMember(id);
     return node?.spec.role === NodeRole.NODE_ROLE_MANAGER && isReady(node) && !troubles.get(node.id);
@@ -114,7 +126,7 @@ export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: str
 }
 
 /** Nodes that have lost the leader but still accept connections from peers, and nodes whose engine does not respond. */
-export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault[] {
+export function cutOffNodes(view: StoreView, { reports, silent }: ProbeRound): ConnectivityFailure[] {
   const lackingEngine = reports.flatMap(({ nodeId, lacksEngine }) => (lacksEngine ? nodeId : []));
   return [
     ...lackingEngine.map((nodeId) => ({ kind: SymptomKind.SYMPTOM_ENGINE, nodeId })),
@@ -130,14 +142,14 @@ export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault
  * Attributes each failure to one end of its connection, so that few nodes explain all failures. Greedily picks the node with
  * the most failing peers. Ties go to the higher `preference`, then to the node that was unreachable.
  */
-export function blame<F extends Fault>(
+export function attributeFailures<F extends ConnectivityFailure>(
   failures: F[],
   preference: (nodeId: string) => number,
 ): Map<string, F[]> {
   const blamed = new Map<string, F[]>();
   for (let rest = failures; rest.length > 0; ) {
     const [culprit = ""] = suspects(rest, preference);
-    const isOwn = ({ nodeId, peerId }: Fault) => nodeId === culprit || peerId === culprit;
+    const isOwn = ({ nodeId, peerId }: ConnectivityFailure) => nodeId === culprit || peerId === culprit;
     const fromCulpritSide = (failure: F): F =>
       failure.nodeId === culprit
         ? failure
@@ -154,7 +166,7 @@ export function blame<F extends Fault>(
   return blamed;
 }
 
-function suspects(failures: Fault[], preference: (nodeId: string) => number): string[] {
+function suspects(failures: ConnectivityFailure[], preference: (nodeId: string) => number): string[] {
   const peers = new Map<string, Set<string>>();
   const unreached = new Set<string>();
   const add = (id: string, peerId: string) => peers.set(id, (peers.get(id) ?? new Set<string>()).add(peerId));
@@ -177,7 +189,7 @@ function suspects(failures: Fault[], preference: (nodeId: string) => number): st
 /** The Raft id of a fully connected manager, if the leader has a broken connection to or from a running node. */
 export function betterLeader(
   view: StoreView,
-  reports: Report[],
+  reports: ConnectivityReport[],
   raft: RaftStatus,
   leaderId: string,
 ): number | undefined {
@@ -187,7 +199,7 @@ export function betterLeader(
       nodeId === id ? unconnected.some((other) => running.has(other)) : unconnected.includes(id),
     );
   if (!hasBrokenPath(leaderId)) return undefined;
-  const isFit = ({ nodeId }: Report) => {
+  const isFit = ({ nodeId }: ConnectivityReport) => {
     const { spec, manager } = view.node(nodeId) ?? {};
     const isActive = raft.progress.some(({ id, active }) => id === manager?.raftId && active);
     const isVoter = spec?.role === NodeRole.NODE_ROLE_MANAGER && raft.voters.includes(manager?.raftId ?? 0);

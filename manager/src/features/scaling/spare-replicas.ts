@@ -2,11 +2,11 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { floorOf } from "@creel/shared/policy";
+import { minAwakeReplicas } from "@creel/shared/policy";
 import { changedServices } from "../../orchestration/loops/changed-services.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
-import { sleepChanges, sleepsSoundly } from "../../state/feature-state/mod.ts";
+import { isStablyAsleep, sleepChanges } from "../../state/feature-state/mod.ts";
 import {
   changesOf,
   errorCodeOf,
@@ -52,12 +52,12 @@ export function spareReplicas(view: StoreView, service: Service): number {
   const leaving = Math.max(0, filled - scaled.replicas);
   return Math.max(
     0,
-    Math.min(unplacedReplicas(view, service) - leaving, scaled.replicas - floorOf(scaled.rule)),
+    Math.min(unplacedReplicas(view, service) - leaving, scaled.replicas - minAwakeReplicas(scaled.rule)),
   );
 }
 
 /** Scales away unplaced replicas when an update starts. */
-export const giveWay: Loop = (view, changed, { now }) => {
+export const dropUnplacedReplicas: Loop = (view, changed, { now }) => {
   const concernsAll = changesOf(DEPLOYMENTS, changed).length + sleepChanges(changed).length > 0;
   const services = concernsAll
     ? view.services()
@@ -65,10 +65,10 @@ export const giveWay: Loop = (view, changed, { now }) => {
   const actions: Action[] = [];
   for (const each of services) {
     const scaled = scaledOf(each);
-    if (!scaled || scaled.replicas <= floorOf(scaled.rule)) continue;
+    if (!scaled || scaled.replicas <= minAwakeReplicas(scaled.rule)) continue;
     const { service, replicas } = scaled;
     const spare =
-      isChanging(view, service) && !sleepsSoundly(view, service) ? spareReplicas(view, service) : 0;
+      isChanging(view, service) && !isStablyAsleep(view, service) ? spareReplicas(view, service) : 0;
     if (spare > 0) actions.push(setReplicas(scaled, replicas - spare, { cause: "no-room" }, now));
   }
   return { actions };

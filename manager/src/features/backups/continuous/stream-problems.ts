@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
 import type { LogOffered, LogReceived, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { concerns, isActive, operationsIn } from "../../../state/locations/mod.ts";
+import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { hasBase } from "./streams.ts";
+import { hasBaseBackup } from "./streams.ts";
 
 const REPOSITORY_LAG_MS = 60_000;
 /** How long the cluster's own prune may block uploads before that is reported. */
@@ -14,7 +14,11 @@ const PRUNE_MS = 3_600_000;
 const BASE_LATE_MINUTES = 10;
 
 /** Returns "" unless WAL uploads are failing or lagging. */
-export function unstoredText(view: StoreView, { unstoredFor, storeError }: LogReceived, now: Millis): string {
+export function describeUploadProblem(
+  view: StoreView,
+  { unstoredFor, storeError }: LogReceived,
+  now: Millis,
+): string {
   const isPruning = operationsIn(view).some(
     ({ kind, phase, phaseSince }) =>
       kind === "prune" && now - phaseSince < (phase === Phase.PHASE_RUNNING ? PRUNE_MS : REPOSITORY_LAG_MS),
@@ -25,10 +29,10 @@ export function unstoredText(view: StoreView, { unstoredFor, storeError }: LogRe
 }
 
 /** Returns "" unless the base backup is overdue. WAL cannot be restored without it. */
-export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): string {
-  if (hasBase(view, stream)) return "";
+export function describeLateBaseBackup(view: StoreView, stream: LogStream, now: Millis): string {
+  if (hasBaseBackup(view, stream)) return "";
   const backup = operationsIn(view).find(
-    (each) => each.kind === "backup" && isActive(each) && concerns(each, stream.volume),
+    (each) => each.kind === "backup" && isActive(each) && involvesVolume(each, stream.volume),
   );
   return backup?.meta && now - backup.meta.createdAt > BASE_LATE_MINUTES * 60_000
     ? `new commits have no backup, as its base backup is not done after ${BASE_LATE_MINUTES} minutes (creel operation ls shows it as ${backup.id})`
@@ -36,7 +40,7 @@ export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): s
 }
 
 /** Returns undefined if the chain can continue. Otherwise `gap` is the cause, or "" for a newly initialized database. */
-export function breakIn(
+export function detectChainBreak(
   { chain, stored }: LogStream,
   { layout, keepsChain, oldest, position }: LogOffered,
   report: LogReceived | undefined,

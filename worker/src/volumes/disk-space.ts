@@ -1,7 +1,7 @@
 // Disk space guards that keep backups, restores and moves from filling a disk that the node's tasks need.
 import { statfsSync } from "node:fs";
 import { hostname } from "node:os";
-import { failure, type StepContext, watched } from "./environment.ts";
+import { permanentError, type StepContext, withPeriodicCheck } from "./environment.ts";
 
 /** Cap on the space reserved for tasks, which is otherwise 5% of the disk. */
 const MAX_RESERVE = 1 << 30;
@@ -10,7 +10,7 @@ const FREE_TO_HOLD = 0.1;
 const CHECK_MS = 200;
 
 /** The error with which {@link abortOnLowDisk} aborts its work. */
-export const DISK_FILLS: Error = failure("the node's disk was filling up");
+export const LOW_DISK_ERROR: Error = permanentError("the node's disk was filling up");
 
 function diskSpaceOf(dir: string): { free: number; reserve: number } {
   const { bavail, blocks, bsize } = statfsSync(dir);
@@ -18,37 +18,40 @@ function diskSpaceOf(dir: string): { free: number; reserve: number } {
 }
 
 /** The free bytes on this directory's disk, minus the reserve for tasks. */
-export function spareRoom(dir: string): number {
+export function usableDiskBytes(dir: string): number {
   const { free, reserve } = diskSpaceOf(dir);
   return free - reserve;
 }
 
 /** Throws unless `bytes` more fit on this directory's disk without using the reserve. */
-export function requireRoom(dir: string, bytes: number): void {
+export function requireDiskSpace(dir: string, bytes: number): void {
   const { free, reserve } = diskSpaceOf(dir);
   if (free - reserve >= bytes) return;
   const needed = bytes > 0 ? `${megabytes(bytes)} are needed, ` : "";
-  throw failure(
+  throw permanentError(
     `not enough disk space on ${hostname()}: ${needed}${megabytes(free)} are free, and ${megabytes(reserve)} are reserved for its tasks`,
   );
 }
 
 /** Runs work that writes to the volumes' disk, or that of `dir`, and aborts it when it reaches the reserve. */
-export function withinRoom<T>(
+export function withDiskReserve<T>(
   context: StepContext,
   work: (context: StepContext) => Promise<T>,
   dir: string = context.dir,
 ): Promise<T> {
-  return watched(context, CHECK_MS, () => requireRoom(dir, 0), work);
+  return withPeriodicCheck(context, CHECK_MS, () => requireDiskSpace(dir, 0), work);
 }
 
 /** Runs work that holds a mirror or snapshot, and aborts it with {@link LOW_DISK_ERROR} well before tasks need the space. */
-export function whileSpare<T>(context: StepContext, work: (context: StepContext) => Promise<T>): Promise<T> {
+export function abortOnLowDisk<T>(
+  context: StepContext,
+  work: (context: StepContext) => Promise<T>,
+): Promise<T> {
   const least = Math.min(FREE_TO_HOLD, freeShare(context.dir) / 2);
   const check = () => {
-    if (freeShare(context.dir) < least) throw DISK_FILLS;
+    if (freeShare(context.dir) < least) throw LOW_DISK_ERROR;
   };
-  return watched(context, CHECK_MS, check, work);
+  return withPeriodicCheck(context, CHECK_MS, check, work);
 }
 
 /** The share of the disk that would be free after writing `bytes` more. */

@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { nodeName } from "../../../diagnostics/causes/format.ts";
 import { GRACE_PERIODS, heartbeatPeriodOf } from "../../../dispatcher/liveness.ts";
-import { canAskTasks, isReady, type TaskRecord } from "../../../state/store/mod.ts";
+import { canProbeTasks, isReady, type TaskRecord } from "../../../state/store/mod.ts";
 import type { ProbeContext } from "./probe.ts";
 
 const TIMEOUT_MS = 60_000;
@@ -11,7 +11,7 @@ const TIMEOUT_MS = 60_000;
  * Confirms with the nodes, at the end of a probation, that the new tasks are still running. The absence of an exit report
  * proves nothing: the node may have just failed, or its engine may hang.
  */
-export class RollCall {
+export class LivenessCheck {
   readonly #context: ProbeContext;
   readonly #startedAt: Millis;
   readonly #confirmed = new Set<string>();
@@ -38,7 +38,7 @@ export class RollCall {
   async #queryNode(nodeId: string, tasks: TaskRecord[]): Promise<void> {
     const node = () => this.#context.view().node(nodeId);
     const ids = tasks.map(({ id }) => id);
-    const running = canAskTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
+    const running = canProbeTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
     if (running) this.#reachedNodes.add(nodeId);
     // a node that the leader cannot call, as behind a firewall, is trusted if its heartbeats go on
     const isTrusted =

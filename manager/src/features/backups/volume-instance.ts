@@ -8,7 +8,7 @@ import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
 import { writersOf } from "./labels.ts";
 
 /** A named volume or bind-mounted directory on one node. */
-export interface Holding {
+export interface VolumeInstance {
   /** The volume's name, or the directory's absolute path. */
   name: string;
   nodeId: string;
@@ -26,7 +26,7 @@ export interface Holding {
 }
 
 /** "volume data", or the path of a folder. */
-export function holdingText(name: string): string {
+export function formatVolumeName(name: string): string {
   return isFolder(name) ? name : `volume ${name}`;
 }
 
@@ -37,7 +37,7 @@ export function stateOn(node: Node | undefined, name: string, state: ClusterVolu
 }
 
 /** Whether the instance is unusable on its node. A failed disk under any volume of its writers makes the others unusable too. */
-export function isLost(view: StoreView, { name, nodeId, state, services }: Holding): boolean {
+export function isLost(view: StoreView, { name, nodeId, state, services }: VolumeInstance): boolean {
   const written = writersOf(services, name).flatMap(({ spec }) =>
     policyOf(spec).data.written.flatMap((mount) => placeNameOf(mount) ?? []),
   );
