@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
 import type { LineOf, RestKey } from "@creel/shared/api/rest";
 import { API_VERSION, END_MARK_HEADER } from "@creel/shared/api/system";
 import type { Clock } from "@creel/shared/clock";
@@ -229,9 +230,10 @@ function errorMessage(responseText: string): string {
 
 /** Parses a stream of JSON lines, such as events or progress. */
 export async function* jsonLines<T>(stream: Readable): AsyncGenerator<T> {
+  const decoder = new StringDecoder();
   let rest = "";
   for await (const chunk of stream) {
-    const lines = (rest + chunk).split("\n");
+    const lines = (rest + decoder.write(chunk)).split("\n");
     rest = lines.pop()!;
     for (const line of lines) if (line.trim() !== "") yield JSON.parse(line) as T;
   }

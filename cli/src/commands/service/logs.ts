@@ -1,4 +1,5 @@
 import { Writable } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -47,10 +48,11 @@ function mapLines(to: Writable, mapLine: (line: string) => Promise<string>): Wri
 
 /** A writable stream that passes each complete line to `onLine`, sequentially. */
 export function lineSink(onLine: (line: string) => Promise<void>): Writable {
+  const decoder = new StringDecoder();
   let rest = "";
   const sink = new Writable({
     write(chunk: Buffer, _, done) {
-      const parts = (rest + chunk.toString()).split("\n");
+      const parts = (rest + decoder.write(chunk)).split("\n");
       rest = parts.pop()!;
       const work = async () => {
         for (const line of parts) await onLine(line);
