@@ -81,7 +81,7 @@ export class Machine {
     this.close();
     await delay(RECONNECT_MS);
     const fresh = await Machine.connect(this.target);
-    [this.#ssh, this.#responses] = [fresh.#ssh, fresh.#answers];
+    [this.#ssh, this.#responses] = [fresh.#ssh, fresh.#responses];
   }
 
   /** Runs a script with `sh -e`, and returns its exit status and output. */

@@ -1,7 +1,6 @@
 // Generic dry runs: a command runs with a client that records its writes, and the manager then simulates them.
 
 import type { PlannedRequest, PlanResponse } from "@creel/shared/api/plan";
-import type { Command } from "commander";
 import type { DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
