@@ -217,12 +217,16 @@ export class RpcTransport {
         clock.after(blocked ? CONNECT_TIMEOUT_MS : this.network.delay(), fail);
         return;
       }
-      // a stream may last for hours, and its connection's pings notice a server that has gone
-      const ping = (): unknown => clock.after(CONNECT_TIMEOUT_MS, server.process.alive ? ping : fail);
+      // a stream may last for hours, and its pings notice a server that has gone or has closed the connection
+      let isOpen = true;
+      const ping = (): unknown =>
+        clock.after(CONNECT_TIMEOUT_MS, server.process.alive && isOpen ? ping : fail);
       if (method.responseStream) ping();
       const toServer = this.network.pipe(process, server.process, fail);
-      // if the response is lost, the call ends with the caller's timeout
-      const toClient = this.network.pipe(server.process, process, () => {});
+      // if the response is lost, a unary call ends with the caller's timeout
+      const toClient = this.network.pipe(server.process, process, () => {
+        isOpen = false;
+      });
       const bytes = method.requestSerialize(request);
       toServer.send(() => {
         const call = new ServerCall(caller, this.network.hostOf(machine), method.requestDeserialize(bytes));
