@@ -1,26 +1,18 @@
 //! Calls methods of systemd's manager over its private socket, and waits for jobs.
-//!
-//! zbus encodes the calls. Its connection cannot read systemd's replies on this socket (see `message`).
 
 use std::io::{self, Read, Write};
-use std::num::NonZeroU32;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Serialize;
-use zbus::{DynamicType, OwnedObjectPath};
+use super::message::{Body, FAILURE, Message, REPLY, Reader, SIGNAL, malformed};
 
-use super::message::{FAILURE, Message, REPLY, SIGNAL, malformed};
-
-const PATH: &str = "/org/freedesktop/systemd1";
-const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A direct connection to systemd, without a message bus.
 pub struct Connection {
     stream: UnixStream,
-    next_serial: NonZeroU32,
+    serial: u32,
     signals: Vec<Message>,
 }
 
@@ -51,22 +43,21 @@ impl Connection {
         }
         Ok(Self {
             stream,
-            next_serial: NonZeroU32::MIN,
+            serial: 0,
             signals: Vec::new(),
         })
     }
 
-    /// Calls a method of the manager with a tuple of arguments, and returns its reply. An error is systemd's.
-    pub fn call(&mut self, method: &str, body: &(impl Serialize + DynamicType)) -> io::Result<Message> {
-        let serial = self.next_serial;
-        self.next_serial = serial.saturating_add(1);
-        self.stream.write_all(method_call(serial, method, body)?.data())?;
+    /// Calls a method of the manager and returns the body of its reply. An error is systemd's.
+    pub fn call(&mut self, method: &str, body: Body) -> io::Result<Vec<u8>> {
+        self.serial += 1;
+        self.stream.write_all(&body.call(self.serial, method))?;
         loop {
             let message = Message::read(&mut self.stream)?;
             match message.kind {
-                REPLY if message.reply_to == serial.get() => return Ok(message),
-                FAILURE if message.reply_to == serial.get() => {
-                    let (text,): (String,) = message.arguments().unwrap_or_default();
+                REPLY if message.reply_to == self.serial => return Ok(message.body),
+                FAILURE if message.reply_to == self.serial => {
+                    let text = Reader::new(&message.body).text().unwrap_or_default();
                     return Err(io::Error::other(format!("{}: {text}", message.error)));
                 }
                 SIGNAL => self.signals.push(message),
@@ -76,8 +67,9 @@ impl Connection {
     }
 
     /// Calls a method that starts a job, and waits until the job is done.
-    pub fn job(&mut self, method: &str, body: &(impl Serialize + DynamicType)) -> io::Result<()> {
-        let (job,): (OwnedObjectPath,) = self.call(method, body)?.arguments()?;
+    pub fn job(&mut self, method: &str, body: Body) -> io::Result<()> {
+        let reply = self.call(method, body)?;
+        let job = Reader::new(&reply).text().ok_or_else(malformed)?;
         loop {
             let message = match self.signals.pop() {
                 Some(message) => message,
@@ -86,7 +78,11 @@ impl Connection {
             if message.kind != SIGNAL || message.member != "JobRemoved" {
                 continue;
             }
-            let (_, ended, unit, result): (u32, OwnedObjectPath, String, String) = message.arguments()?;
+            let mut reader = Reader::new(&message.body);
+            let ended = reader
+                .u32()
+                .and_then(|_| Some((reader.text()?, reader.text()?, reader.text()?)));
+            let (ended, unit, result) = ended.ok_or_else(malformed)?;
             if ended == job {
                 return match result.as_str() {
                     "done" => Ok(()),
@@ -97,41 +93,13 @@ impl Connection {
     }
 }
 
-fn method_call(
-    serial: NonZeroU32,
-    method: &str,
-    body: &(impl Serialize + DynamicType),
-) -> io::Result<zbus::Message> {
-    zbus::Message::method_call(PATH, method)
-        .interface(MANAGER)
-        .destination("org.freedesktop.systemd1")
-        .serial(serial)
-        .build(body)
-        .map_err(io::Error::other)
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixListener;
 
-    use zbus::message::Builder;
-    use zbus::{Message, Variant};
-
+    use super::super::message::tests::message;
     use super::*;
-
-    /// With the sender that systemd gives, which zbus refuses to write.
-    fn encode(message: Builder, body: &(impl Serialize + DynamicType)) -> Vec<u8> {
-        let message = message.sender(":rg.freedesktop.systemd1").build(body).unwrap();
-        let mut bytes = message.data().to_vec();
-        let sender = bytes.windows(4).position(|part| part == b":rg.").unwrap();
-        bytes[sender] = b'o';
-        bytes
-    }
-
-    fn first_call() -> Message {
-        method_call(NonZeroU32::MIN, "M", &()).unwrap()
-    }
 
     /// A manager that reads a call and sends a given answer, for each answer. Like systemd, it does not look at data
     /// behind the last line of the authentication before more arrives.
@@ -158,45 +126,14 @@ mod tests {
         (directory, path)
     }
 
-    fn path(path: &str) -> OwnedObjectPath {
-        path.try_into().unwrap()
-    }
-
-    #[test]
-    fn a_call_is_laid_out_as_the_specification_has_it() {
-        let properties = vec![("Delegate", Variant::Bool(true))];
-        let bytes = method_call(NonZeroU32::MIN, "M", &("x", properties))
-            .unwrap()
-            .data()
-            .to_vec();
-        assert_eq!(&bytes[..4], b"l\x01\x00\x01");
-        let body = u32::from_le_bytes(bytes[4..8].try_into().unwrap()) as usize;
-        let expected = [
-            b"\x01\0\0\0x\0\0\0".as_slice(),
-            // The first element of the array is aligned to eight bytes, which its length does not include.
-            b"\x14\0\0\0\0\0\0\0",
-            b"\x08\0\0\0Delegate\0\x01b\0\x01\0\0\0",
-        ];
-        assert_eq!(bytes[bytes.len() - body..], expected.concat());
-        let signature = b"\x08\x01g\0\x06sa(sv)\0";
-        assert!(bytes.windows(signature.len()).any(|part| part == signature));
-    }
-
-    #[test]
-    fn a_single_argument_is_no_structure() {
-        let call = method_call(NonZeroU32::MIN, "GetUnit", &("x",)).unwrap();
-        assert!(call.data().windows(7).any(|part| part == b"\x08\x01g\0\x01s\0"));
-    }
-
     #[test]
     fn a_job_ends_with_its_own_signal_and_says_how() {
         let removed = |job: &str, result: &str| {
-            encode(
-                Message::signal(PATH, MANAGER, "JobRemoved"),
-                &(1u32, path(job), "x.scope", result),
-            )
+            let number = Body::default().bool(true);
+            let body = number.text(job).text("x.scope").text(result);
+            message(SIGNAL, &[(3, "s", "JobRemoved")], 0, &body)
         };
-        let reply = encode(Message::method_return(&first_call().header()), &(path("/job/7"),));
+        let reply = message(REPLY, &[], 1, &Body::default().text("/job/7"));
         let all = [
             removed("/job/6", "failed"),
             reply.clone(),
@@ -205,27 +142,29 @@ mod tests {
         .concat();
         let (_kept, path) = manager(vec![all]);
         let mut connection = Connection::open(&path).unwrap();
-        connection.job("StartTransientUnit", &("x",)).unwrap();
+        connection.job("StartTransientUnit", Body::default()).unwrap();
 
         let (_kept, path) = manager(vec![[reply, removed("/job/7", "failed")].concat()]);
         let mut connection = Connection::open(&path).unwrap();
-        let error = connection.job("StartTransientUnit", &("x",)).unwrap_err();
+        let error = connection.job("StartTransientUnit", Body::default()).unwrap_err();
         assert_eq!(error.to_string(), "the job of x.scope ended as failed");
     }
 
     #[test]
     fn errors_and_invalid_messages_are_returned() {
-        let name = "org.freedesktop.systemd1.UnitExists";
-        let body = ("Unit x.scope already exists.",);
-        let (_kept, path) = manager(vec![encode(Message::error(&first_call().header(), name), &body)]);
+        let name = [(4, "s", "org.freedesktop.systemd1.UnitExists")];
+        let body = Body::default().text("Unit x.scope already exists.");
+        let (_kept, path) = manager(vec![message(FAILURE, &name, 1, &body)]);
         let mut connection = Connection::open(&path).unwrap();
-        let error = connection.call("StartTransientUnit", &("x",)).unwrap_err();
+        let error = connection
+            .call("StartTransientUnit", Body::default())
+            .unwrap_err();
         assert_eq!(
             error.to_string(),
             "org.freedesktop.systemd1.UnitExists: Unit x.scope already exists."
         );
         let (_kept, path) = manager(vec![vec![0xff; 64]]);
         let mut connection = Connection::open(&path).unwrap();
-        assert!(connection.call("M", &("x",)).is_err());
+        assert!(connection.call("M", Body::default()).is_err());
     }
 }

@@ -13,7 +13,7 @@ use creel_runtime::cgroup::Cgroup;
 
 use crate::Outcome;
 use dbus::Connection;
-use zbus::Variant;
+use message::{Body, Value};
 
 const BOOTED: &str = "/run/systemd/system";
 const SYSTEM_SLICE: &str = "system.slice";
@@ -72,20 +72,24 @@ impl Unit {
         let mut all = vec![
             (
                 "Description".to_owned(),
-                format!("creel-runtime container {id}").into(),
+                Value::Text(format!("creel-runtime container {id}")),
             ),
-            ("Slice".to_owned(), self.slice.as_str().into()),
-            ("PIDs".to_owned(), vec![pid].into()),
-            ("Delegate".to_owned(), Variant::Bool(true)),
-            ("DefaultDependencies".to_owned(), Variant::Bool(false)),
+            ("Slice".to_owned(), Value::Text(self.slice.clone())),
+            ("PIDs".to_owned(), Value::U32s(vec![pid])),
+            ("Delegate".to_owned(), Value::Bool(true)),
+            ("DefaultDependencies".to_owned(), Value::Bool(false)),
         ];
         for name in ["Memory", "CPU", "Tasks", "IO"] {
-            all.push((format!("{name}Accounting"), Variant::Bool(true)));
+            all.push((format!("{name}Accounting"), Value::Bool(true)));
         }
         all.extend(properties::of_annotations(annotations)?);
-        let auxiliary_units: Vec<(String, Vec<(String, Variant<'_>)>)> = Vec::new();
+        let body = Body::default()
+            .text(&self.name)
+            .text("fail")
+            .properties(&all)
+            .no_units();
         connect()?
-            .job("StartTransientUnit", &(&self.name, "fail", all, auxiliary_units))
+            .job("StartTransientUnit", body)
             .map_err(|err| format!("systemd: start {}: {err}", self.name))
     }
 }
@@ -105,12 +109,13 @@ pub fn sync_limits(unit: &str, cgroup: &str) -> Outcome<()> {
     let failed = |err: io::Error| format!("systemd: limit {unit}: {err}");
     let weight = cgroup.read(BFQ_WEIGHT_V1);
     let mut systemd = connect()?;
-    systemd
-        .call("SetUnitProperties", &(unit, true, limits))
-        .map_err(failed)?;
+    let body = Body::default().text(unit).bool(true).properties(&limits);
+    systemd.call("SetUnitProperties", body).map_err(failed)?;
     if let Some(weight) = weight {
         // systemd may write its default weight between this call and the next.
-        systemd.call("GetUnit", &(unit,)).map_err(failed)?;
+        systemd
+            .call("GetUnit", Body::default().text(unit))
+            .map_err(failed)?;
         cgroup.write(BFQ_WEIGHT_V1, weight.trim()).map_err(failed)?;
     }
     Ok(())
@@ -120,11 +125,11 @@ pub fn sync_limits(unit: &str, cgroup: &str) -> Outcome<()> {
 pub fn stop(unit: &str) -> Outcome<()> {
     let mut systemd = connect()?;
     let gone = |err: &io::Error| err.to_string().contains(".NoSuchUnit");
-    match systemd.job("StopUnit", &(unit, "replace")) {
+    match systemd.job("StopUnit", Body::default().text(unit).text("replace")) {
         Err(err) if !gone(&err) => return Err(format!("systemd: stop {unit}: {err}")),
         _ => {}
     }
-    match systemd.call("ResetFailedUnit", &(unit,)) {
+    match systemd.call("ResetFailedUnit", Body::default().text(unit)) {
         Err(err) if !gone(&err) => Err(format!("systemd: forget {unit}: {err}")),
         _ => Ok(()),
     }

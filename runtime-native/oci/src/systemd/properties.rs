@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use creel_runtime::cgroup::Cgroup;
-use zbus::Variant;
 
+use super::message::Value;
 use crate::Outcome;
 
 const PREFIX: &str = "org.systemd.property.";
@@ -29,11 +29,11 @@ const SETS: [(&str, &str); 2] = [
 const UNLIMITED: u64 = 1 << 62;
 
 /// The limits of a cgroup as properties, and the allowed devices on v1.
-pub fn of_cgroup(cgroup: &Cgroup) -> Vec<(String, Variant<'static>)> {
+pub fn of_cgroup(cgroup: &Cgroup) -> Vec<(String, Value)> {
     let mut all = Vec::new();
     for (file, property) in NUMBERS {
         if let Some(number) = cgroup.read(file).as_deref().and_then(number) {
-            all.push((property.to_owned(), Variant::U64(number)));
+            all.push((property.to_owned(), Value::U64(number)));
         }
     }
     let on_v1 = || {
@@ -42,8 +42,8 @@ pub fn of_cgroup(cgroup: &Cgroup) -> Vec<(String, Variant<'static>)> {
     };
     let quota_and_period = cgroup.read("cpu.max").or_else(on_v1);
     if let Some((quota, period)) = quota_and_period.as_deref().and_then(quota) {
-        all.push(("CPUQuotaPerSecUSec".to_owned(), Variant::U64(quota)));
-        all.push(("CPUQuotaPeriodUSec".to_owned(), Variant::U64(period)));
+        all.push(("CPUQuotaPerSecUSec".to_owned(), Value::U64(quota)));
+        all.push(("CPUQuotaPeriodUSec".to_owned(), Value::U64(period)));
     }
     let weight = |file: &str| {
         let text = cgroup.read_unified(file)?;
@@ -53,11 +53,11 @@ pub fn of_cgroup(cgroup: &Cgroup) -> Vec<(String, Variant<'static>)> {
         .map(of_bfq)
         .or_else(|| weight("io.weight"))
     {
-        all.push(("IOWeight".to_owned(), Variant::U64(weight)));
+        all.push(("IOWeight".to_owned(), Value::U64(weight)));
     }
     for (file, property) in SETS {
         if let Some(bits) = cgroup.read_unified(file).as_deref().and_then(bits) {
-            all.push((property.to_owned(), bits.into()));
+            all.push((property.to_owned(), Value::Bytes(bits)));
         }
     }
     all.extend(
@@ -72,12 +72,12 @@ pub fn of_cgroup(cgroup: &Cgroup) -> Vec<(String, Variant<'static>)> {
 }
 
 /// The allowed devices of a v1 cgroup; none if all are allowed. On v2 they are in a BPF program that systemd does not change.
-fn devices(list: &str) -> Option<[(String, Variant<'static>); 2]> {
-    let allowed = || list.lines().filter_map(device).collect::<Vec<_>>();
+fn devices(list: &str) -> Option<[(String, Value); 2]> {
+    let allowed = || list.lines().filter_map(device).collect();
     (!list.starts_with("a ")).then(|| {
         [
-            ("DevicePolicy".to_owned(), "strict".into()),
-            ("DeviceAllow".to_owned(), allowed().into()),
+            ("DevicePolicy".to_owned(), Value::Text("strict".to_owned())),
+            ("DeviceAllow".to_owned(), Value::Pairs(allowed())),
         ]
     })
 }
@@ -142,7 +142,7 @@ fn bits(list: &str) -> Option<Vec<u8>> {
 }
 
 /// Converts annotations `org.systemd.property.NAME` to properties. Their values are GVariant texts.
-pub fn of_annotations(annotations: &HashMap<String, String>) -> Outcome<Vec<(String, Variant<'static>)>> {
+pub fn of_annotations(annotations: &HashMap<String, String>) -> Outcome<Vec<(String, Value)>> {
     let mut all = Vec::new();
     for (annotation, text) in annotations {
         let Some(name) = annotation.strip_prefix(PREFIX) else {
@@ -157,13 +157,13 @@ pub fn of_annotations(annotations: &HashMap<String, String>) -> Outcome<Vec<(Str
         let value = value(text).ok_or_else(bad)?;
         all.push(match (name.strip_suffix("Sec"), value) {
             // Over D-Bus, times are in microseconds.
-            (Some(stem), Variant::I32(seconds)) if !name.ends_with("USec") => {
+            (Some(stem), Value::I32(seconds)) if !name.ends_with("USec") => {
                 let seconds = u64::try_from(seconds).map_err(|_| bad())?;
-                (format!("{stem}USec"), Variant::U64(seconds * MICROSECONDS))
+                (format!("{stem}USec"), Value::U64(seconds * MICROSECONDS))
             }
-            (Some(stem), Variant::U64(seconds)) if !name.ends_with("USec") => {
+            (Some(stem), Value::U64(seconds)) if !name.ends_with("USec") => {
                 let time = seconds.checked_mul(MICROSECONDS).ok_or_else(bad)?;
-                (format!("{stem}USec"), Variant::U64(time))
+                (format!("{stem}USec"), Value::U64(time))
             }
             (_, value) => (name.to_owned(), value),
         });
@@ -172,22 +172,22 @@ pub fn of_annotations(annotations: &HashMap<String, String>) -> Outcome<Vec<(Str
     Ok(all)
 }
 
-fn value(text: &str) -> Option<Variant<'static>> {
+fn value(text: &str) -> Option<Value> {
     let text = text.trim();
     for quote in ['\'', '"'] {
         if let Some(inner) = text.strip_prefix(quote) {
             let inner = inner.strip_suffix(quote)?;
-            return (!inner.contains([quote, '\\'])).then(|| inner.to_owned().into());
+            return (!inner.contains([quote, '\\'])).then(|| Value::Text(inner.to_owned()));
         }
     }
     Some(match text.split_once(' ') {
-        Some(("int32", number)) => Variant::I32(number.trim().parse().ok()?),
-        Some(("uint32", number)) => Variant::U32(number.trim().parse().ok()?),
-        Some(("int64", number)) => Variant::I64(number.trim().parse().ok()?),
-        Some(("uint64", number)) => Variant::U64(number.trim().parse().ok()?),
+        Some(("int32", number)) => Value::I32(number.trim().parse().ok()?),
+        Some(("uint32", number)) => Value::U32(number.trim().parse().ok()?),
+        Some(("int64", number)) => Value::I64(number.trim().parse().ok()?),
+        Some(("uint64", number)) => Value::U64(number.trim().parse().ok()?),
         Some(_) => return None,
-        None if text == "true" || text == "false" => Variant::Bool(text == "true"),
-        None => Variant::I32(text.parse().ok()?),
+        None if text == "true" || text == "false" => Value::Bool(text == "true"),
+        None => Value::I32(text.parse().ok()?),
     })
 }
 
@@ -231,18 +231,18 @@ mod tests {
         let is = |name: &str, value| Ok((name.to_owned(), value));
         assert_eq!(
             of("TimeoutStopUSec", "uint64 123"),
-            is("TimeoutStopUSec", Variant::U64(123))
+            is("TimeoutStopUSec", Value::U64(123))
         );
         assert_eq!(
             of("TimeoutStopSec", "2"),
-            is("TimeoutStopUSec", Variant::U64(2_000_000))
+            is("TimeoutStopUSec", Value::U64(2_000_000))
         );
         assert_eq!(
             of("CollectMode", "'inactive'"),
-            is("CollectMode", "inactive".into())
+            is("CollectMode", Value::Text("inactive".into()))
         );
-        assert_eq!(of("SendSIGHUP", "true"), is("SendSIGHUP", Variant::Bool(true)));
-        assert_eq!(of("KillSignal", "15"), is("KillSignal", Variant::I32(15)));
+        assert_eq!(of("SendSIGHUP", "true"), is("SendSIGHUP", Value::Bool(true)));
+        assert_eq!(of("KillSignal", "15"), is("KillSignal", Value::I32(15)));
         for (name, text) in [
             ("X", "1"),
             ("After-", "1"),
