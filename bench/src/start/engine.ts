@@ -40,7 +40,8 @@ function byRest(rest: Rest, image: string): Starter {
 
 /** Starts containers by creel-engine's socket, as creeld does, to measure the engine alone. */
 export function bySocket(socket: string, image: string, cleanup: Cleanup): Starter {
-  const build = ["build", "--release", "--locked", "--quiet", "-p", "creel-engine", "--example", "start"];
+  // Selecting the package with -p would change the features of its dependencies, and compile them all again.
+  const build = ["build", "--release", "--locked", "--quiet", "--example", "start"];
   const env = { ...process.env };
   delete env.CARGO_TARGET_DIR;
   execFileSync("cargo", build, { cwd: root, env, stdio: "inherit" });
