@@ -35,6 +35,11 @@ export function invalid(message: string, cause?: unknown): CreelError {
   return new CreelError("invalid_parameter", { message }, cause === undefined ? undefined : { cause });
 }
 
+/** The error for a request that the current state does not allow. */
+export function conflict(message: string): CreelError {
+  return new CreelError("conflict", { message });
+}
+
 /** Whether `error` is one of Creel's and, if `code` is given, has that code. */
 export function isCreelError(error: unknown, code?: ErrorCode): error is CreelError {
   return error instanceof CreelError && (code === undefined || error.code === code);

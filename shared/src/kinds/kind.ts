@@ -54,3 +54,8 @@ export function defineKind<T extends Stored>(name: string, codec: Codec<T>): Kin
 export function write(writes: ObjectWrite[]): { kind: { $case: "writeObjects"; value: WriteObjects } } {
   return { kind: { $case: "writeObjects", value: { writes } } };
 }
+
+/** Like {@link write}, but returns no action if there is nothing to write. */
+export function writeIfAny(writes: ObjectWrite[]): ReturnType<typeof write>[] {
+  return writes.length > 0 ? [write(writes)] : [];
+}

@@ -32,6 +32,13 @@ export function changesOf<T extends Stored>(kind: Kind<T>, changes: ChangeSet): 
     .map(({ before, after }) => ({ before: decode(kind, before), after: decode(kind, after) }) as Change<T>);
 }
 
+/** Whether an object of any of the kinds has changed. Unlike {@link changesOf}, this decodes nothing. */
+export function hasChangesOf({ objects }: ChangeSet, ...kinds: { name: string }[]): boolean {
+  return objects
+    .values()
+    .some(({ before, after }) => kinds.some(({ name }) => name === (before ?? after)?.kind));
+}
+
 /** Whether the object is in the state that a write is based on. */
 export function hasVersion(row: StoredObject | undefined, ifVersion: number): boolean {
   return ifVersion === 0 || ifVersion === (row?.meta?.version ?? ABSENT);

@@ -14,7 +14,7 @@ export {
 } from "./changes.ts";
 export { listenersOn, type PortHolder, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
-export { changesOf } from "./kinds.ts";
+export { changesOf, hasChangesOf } from "./kinds.ts";
 export { hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,

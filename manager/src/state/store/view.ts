@@ -11,10 +11,11 @@ import {
   type TaskState,
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Kind, Objects, Stored } from "@creel/shared/kind";
+import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import type { CowTableView } from "./cow-table.ts";
 import type { HandleIndexView } from "./handle-index.ts";
 import { objectsIn } from "./kinds.ts";
+import { stackOf } from "./service-state.ts";
 import type { TaskRecord, TaskRow } from "./task-row.ts";
 
 /** The views that {@link StoreView} combines. */
@@ -78,6 +79,9 @@ export class StoreView {
   serviceByName(name: string): Service | undefined {
     return this.parts.services.named(name);
   }
+  servicesOfStack(stack: string | undefined): Service[] {
+    return this.services().filter((service) => stackOf(service) === stack);
+  }
 
   networks(): Network[] {
     return this.parts.networks.list();
@@ -123,6 +127,9 @@ export class StoreView {
   /** The objects of a kind that `defineKind` has made. */
   of<T extends Stored>(kind: Kind<T>): Objects<T> {
     return objectsIn(kind, this.parts.kinds.get(kind.name));
+  }
+  list<T extends Stored>(kind: Kind<T>): WithMeta<T>[] {
+    return this.of(kind).list();
   }
   /** The objects of all those kinds, as they are stored. */
   storedObjects(): StoredObject[] {
