@@ -2,7 +2,6 @@ import type { AllocateAttachments, SetAttachments } from "@creel/shared/gen/clus
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { CowTable } from "./cow-table.ts";
-import { freeze } from "./freeze.ts";
 import { deny, type Outcome, type Transaction } from "./transaction.ts";
 
 /** Replaces the node's attachments. `meta` stays, so that updates of the node are not out of sequence. */
@@ -15,7 +14,7 @@ export function setAttachments(tx: Transaction, { nodeId, attachments }: SetAtta
       const existing = node.attachments.find(({ id }) => id === requested.id);
       return { ...requested, address: existing?.address ?? "", err: existing?.err ?? "" };
     });
-  tx.putNode(freeze({ ...node, attachments: next }));
+  tx.nodes.replace({ ...node, attachments: next });
 }
 
 /** Sets addresses or errors of attachments that still exist. `meta` stays. */
@@ -26,7 +25,7 @@ export function allocateAttachments(tx: Transaction, { nodeId, addresses }: Allo
     const allocated = addresses.find(({ id }) => id === attachment.id);
     return allocated ? { ...attachment, address: allocated.address, err: allocated.err } : attachment;
   });
-  tx.putNode(freeze({ ...node, attachments }));
+  tx.nodes.replace({ ...node, attachments });
 }
 
 /** The parameters of the error `network_attached`, if a container is attached to the network. */

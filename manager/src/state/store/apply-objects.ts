@@ -7,6 +7,7 @@ import type {
   PutNetwork,
   PutNode,
   PutService,
+  PutVolume,
   ScaleService,
   SetJobStatus,
   SetNodeStatus,
@@ -14,6 +15,7 @@ import type {
   SetUpdateStatus,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
+  Cause,
   CauseKind,
   type JobStatus,
   type Service,
@@ -26,6 +28,7 @@ import { findMissingReference } from "./apply-secrets.ts";
 import { isNameTaken } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import { findPortClash, taskPorts } from "./published-ports.ts";
+import { isJob } from "./service-state.ts";
 import { isFinished } from "./task-state.ts";
 import { deny, metaOf, type Outcome, type Transaction, versionMatches } from "./transaction.ts";
 
@@ -50,26 +53,16 @@ export function putNode(tx: Transaction, { node, ifVersion }: PutNode): Outcome 
   if (!node?.id || !node.spec) return deny("invalid_parameter", { message: "a node needs an id and a spec" });
   const existing = tx.tables.nodes.get(node.id);
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
-  const meta = metaOf(tx, existing);
-  tx.putNode(
-    freeze(existing ? { ...existing, meta, spec: node.spec, manager: node.manager } : { ...node, meta }),
-  );
+  tx.nodes.put(existing ? { ...existing, spec: node.spec, manager: node.manager } : { ...node });
 }
 
 /** Removes the node and orphans its tasks, as nobody will report their state any more. */
 export function removeNode(tx: Transaction, id: string): Outcome {
   const node = tx.tables.nodes.get(id);
   if (!node) return deny("no_such_node", { id });
-  tx.removeNode(id);
+  tx.nodes.remove(id);
   const detail = node.description?.hostname ?? "";
-  const cause = tx.cause({
-    kind: CauseKind.CAUSE_NODE_REMOVED,
-    subject: id,
-    detail,
-    count: 0,
-    at: 0,
-    backoff: 0,
-  });
+  const cause = tx.cause(Cause.fromPartial({ kind: CauseKind.CAUSE_NODE_REMOVED, subject: id, detail }));
   for (const task of tx.tables.tasksOnNode(id)) {
     if (isFinished(task)) continue;
     const row = task.clone();
@@ -85,21 +78,18 @@ export function removeNode(tx: Transaction, id: string): Outcome {
 export function setNodeStatus(tx: Transaction, action: SetNodeStatus): Outcome {
   const existing = tx.tables.nodes.get(action.nodeId);
   if (!existing) return deny("no_such_node", { id: action.nodeId });
-  tx.putNode(
-    freeze({
-      ...existing,
-      meta: metaOf(tx, existing),
-      status: action.status ?? existing.status,
-      description: action.description ?? existing.description,
-      dataPathAddr: action.dataPathAddr || existing.dataPathAddr,
-    }),
-  );
+  tx.nodes.put({
+    ...existing,
+    status: action.status ?? existing.status,
+    description: action.description ?? existing.description,
+    dataPathAddr: action.dataPathAddr || existing.dataPathAddr,
+  });
 }
 
 export function allocateNode(tx: Transaction, action: AllocateNode): Outcome {
   const existing = tx.tables.nodes.get(action.nodeId);
   if (!existing) return deny("no_such_node", { id: action.nodeId });
-  tx.putNode(freeze({ ...existing, meta: metaOf(tx, existing), addresses: action.addresses }));
+  tx.nodes.put({ ...existing, addresses: action.addresses });
 }
 
 /**
@@ -122,35 +112,30 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   const clash = findPortClash(others, service.id, spec, { ingressOnly: true });
   if (clash) return deny("published_port_taken", clash);
 
-  const meta = metaOf(tx, existing);
   if (!existing) {
-    tx.putService(freeze({ ...service, meta, specVersion: tx.index, jobStatus: nextIteration(tx, service) }));
+    tx.services.put({ ...service, specVersion: tx.index, jobStatus: nextIteration(tx, service) });
     return undefined;
   }
   const sameTask = isDeepStrictEqual(existing.spec?.task, spec.task);
   const sameVersion = sameTask && isDeepStrictEqual(portsOf(existing.spec), portsOf(spec));
   // a change to a scheduled job takes effect with its next run
   const sameRun = sameVersion || (existing.jobStatus?.schedule !== undefined && hasSchedule(spec));
-  tx.putService(
-    freeze({
-      ...existing,
-      meta,
-      spec: sameTask ? { ...spec, task: existing.spec.task } : spec,
-      specVersion: sameVersion ? existing.specVersion : tx.index,
-      previousSpec: service.previousSpec,
-      scaling: service.scaling,
-      updateStatus,
-      jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
-    }),
-  );
+  tx.services.put({
+    ...existing,
+    spec: sameTask ? { ...spec, task: existing.spec.task } : spec,
+    specVersion: sameVersion ? existing.specVersion : tx.index,
+    previousSpec: service.previousSpec,
+    scaling: service.scaling,
+    updateStatus,
+    jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
+  });
 }
 
 const portsOf = (spec: ServiceSpec | undefined) => taskPorts(spec?.endpoint?.ports ?? []);
 
 /** Starts the job's next iteration; undefined if the service is not a job. */
 function nextIteration(tx: Transaction, service: Service): JobStatus | undefined {
-  const mode = service.spec?.mode?.$case;
-  if (mode !== "replicatedJob" && mode !== "globalJob") return undefined;
+  if (!isJob(service)) return undefined;
   const iteration = (service.jobStatus?.iteration ?? 0) + 1;
   return { iteration, lastExecution: tx.time, schedule: undefined, restingIteration: undefined };
 }
@@ -159,7 +144,7 @@ export function setJobStatus(tx: Transaction, { serviceId, ifVersion, status }: 
   const existing = tx.tables.services.get(serviceId);
   if (!existing?.jobStatus || !status) return deny("no_such_service", { id: serviceId });
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
-  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), jobStatus: status }));
+  tx.services.put({ ...existing, jobStatus: status });
 }
 
 export function scaleService(tx: Transaction, action: ScaleService): Outcome {
@@ -173,12 +158,12 @@ export function scaleService(tx: Transaction, action: ScaleService): Outcome {
       : { ...existing.spec, mode: { $case: "replicated", value: { replicas } } };
   // scaling is not an update: timers that start at `updatedAt`, such as the idle time, keep running
   const meta = { ...metaOf(tx, existing), updatedAt: existing.meta?.updatedAt ?? tx.time };
-  tx.putService(freeze({ ...existing, meta, spec, scaling }));
+  tx.services.replace({ ...existing, meta, spec, scaling });
 }
 
 export function removeService(tx: Transaction, id: string): Outcome {
   if (!tx.tables.services.get(id)) return deny("no_such_service", { id });
-  tx.removeService(id);
+  tx.services.remove(id);
   tx.tables.removeGroup(id);
 }
 
@@ -186,14 +171,14 @@ export function setUpdateStatus(tx: Transaction, action: SetUpdateStatus): Outco
   const existing = tx.tables.services.get(action.serviceId);
   if (!existing) return deny("no_such_service", { id: action.serviceId });
   if (!versionMatches(existing, action.ifVersion ?? 0)) return;
-  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), updateStatus: action.status }));
+  tx.services.put({ ...existing, updateStatus: action.status });
 }
 
 export function allocateService(tx: Transaction, action: AllocateService): Outcome {
   const existing = tx.tables.services.get(action.serviceId);
   if (!existing) return deny("no_such_service", { id: action.serviceId });
   const { virtualIps, ports } = action;
-  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), virtualIps, ports }));
+  tx.services.put({ ...existing, virtualIps, ports });
 }
 
 /** Stores a new network as proposed; of an existing network only the spec changes. */
@@ -205,8 +190,7 @@ export function putNetwork(tx: Transaction, { network }: PutNetwork): Outcome {
     return deny("network_name_taken", { name });
   }
   const existing = tx.tables.networks.get(network.id);
-  const meta = metaOf(tx, existing);
-  tx.putNetwork(freeze(existing ? { ...existing, meta, spec: network.spec } : { ...network, meta }));
+  tx.networks.put(existing ? { ...existing, spec: network.spec } : { ...network });
 }
 
 export function removeNetwork(tx: Transaction, id: string): Outcome {
@@ -215,7 +199,7 @@ export function removeNetwork(tx: Transaction, id: string): Outcome {
   if (user) return deny("swarm_network_in_use", { id, user: `service ${user.id}` });
   const attached = findAttachment(tx.tables.nodes, id);
   if (attached) return deny("network_attached", attached);
-  tx.removeNetwork(id);
+  tx.networks.remove(id);
 }
 
 export function allocateNetwork(tx: Transaction, action: AllocateNetwork): Outcome {
@@ -224,6 +208,14 @@ export function allocateNetwork(tx: Transaction, action: AllocateNetwork): Outco
   const { vni, subnet, gateway } = action;
   const encrypted = existing.encrypted || action.encrypted;
   const grown = action.secondSubnet && !existing.secondSubnet ? { secondSubnet: action.secondSubnet } : {};
-  const meta = metaOf(tx, existing);
-  tx.putNetwork(freeze({ ...existing, meta, vni, subnet, gateway, encrypted, ...grown }));
+  tx.networks.put({ ...existing, vni, subnet, gateway, encrypted, ...grown });
+}
+
+/** Stores the record of a volume as proposed, except `meta`; removes it if it has no copies. */
+export function putVolume(tx: Transaction, { volume, ifVersion }: PutVolume): Outcome {
+  if (!volume?.id) return deny("invalid_parameter", { message: "a volume needs a name" });
+  const existing = tx.tables.volumes.get(volume.id);
+  if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
+  if (volume.copies.length > 0) tx.volumes.put({ ...volume });
+  else if (existing) tx.volumes.remove(volume.id);
 }

@@ -32,10 +32,10 @@ export function mapCoreTimes(view: StoreView, map: TimeMap, tx?: Transaction): v
     if (changed !== object) put(freeze(changed));
   };
   update(view.cluster(), (cluster) => tx?.setCluster(cluster));
-  for (const each of view.nodes()) update(each, (node) => tx?.putNode(node));
-  for (const each of view.services()) update(each, (service) => tx?.putService(service));
-  for (const each of view.secrets()) update(each, (secret) => tx?.putSecret(secret));
-  for (const each of view.configs()) update(each, (config) => tx?.putConfig(config));
+  for (const each of view.nodes()) update(each, (node) => tx?.nodes.replace(node));
+  for (const each of view.services()) update(each, (service) => tx?.services.replace(service));
+  for (const each of view.secrets()) update(each, (secret) => tx?.secrets.replace(secret));
+  for (const each of view.configs()) update(each, (config) => tx?.configs.replace(config));
   for (const task of view.records()) {
     const { createdAt, updatedAt, runningSince, madeBy, stoppedBy } = task;
     update({ createdAt, updatedAt, runningSince, madeBy, stoppedBy }, (times) =>

@@ -8,9 +8,6 @@ import type {
   ResumeTasks,
   SetDesiredState,
   StatusBatch,
-  TaskAllocation,
-  TaskAssignment,
-  TaskStatusUpdate,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { setNodeStatus } from "./apply-objects.ts";
@@ -27,11 +24,8 @@ export function createTasks(tx: Transaction, action: CreateTasks): Outcome {
   if (!service) return deny("no_such_service", { id: action.serviceId });
   const group = tx.tables.groupOf(service);
   const madeBy = tx.cause(action.cause);
-  for (const [item, task] of action.tasks.entries()) {
-    if (tx.tables.tasks.get(task.id)) {
-      tx.record(deny("conflict", { message: `task ${task.id} already exists` }), item);
-      continue;
-    }
+  tx.applyEach(action.tasks, (task) => {
+    if (tx.tables.tasks.get(task.id)) return deny("conflict", { message: `task ${task.id} already exists` });
     const row = new TaskRow(task.id, group);
     row.slot = task.slot;
     row.nodeId = tx.tables.nodes.get(task.nodeId)?.id ?? task.nodeId;
@@ -41,60 +35,56 @@ export function createTasks(tx: Transaction, action: CreateTasks): Outcome {
     row.message = "created";
     row.madeBy = madeBy;
     tx.putTask(row);
-  }
+  });
 }
 
 /** NEW → PENDING: sets the task's addresses, and adds published ports that were allocated after its creation. */
-export function allocateTasks(tx: Transaction, action: AllocateTasks): void {
-  for (const [item, allocation] of action.tasks.entries()) tx.record(allocateTask(tx, allocation), item);
-}
-
-function allocateTask(tx: Transaction, { taskId, attachments }: TaskAllocation): Outcome {
-  const existing = tx.tables.tasks.get(taskId);
-  if (!existing) return deny("no_such_task", { id: taskId });
-  if (existing.state !== TaskState.TASK_STATE_NEW) {
-    return deny("conflict", { message: `task ${taskId} is already allocated` });
-  }
-  const row = existing.clone();
-  const service = tx.tables.services.get(row.serviceId);
-  if (service && service.specVersion === row.specVersion) row.group = tx.tables.groupOf(service);
-  row.attach(tx.tables.taskNetworksOf(row.group, attachments), attachments);
-  row.state = TaskState.TASK_STATE_PENDING;
-  row.statusAt = tx.time;
-  row.message = "pending task scheduling";
-  row.err = "";
-  tx.putTask(row);
+export function allocateTasks(tx: Transaction, action: AllocateTasks): undefined {
+  tx.applyEach(action.tasks, ({ taskId, attachments }) => {
+    const existing = tx.tables.tasks.get(taskId);
+    if (!existing) return deny("no_such_task", { id: taskId });
+    if (existing.state !== TaskState.TASK_STATE_NEW) {
+      return deny("conflict", { message: `task ${taskId} is already allocated` });
+    }
+    const row = existing.clone();
+    const service = tx.tables.services.get(row.serviceId);
+    if (service && service.specVersion === row.specVersion) row.group = tx.tables.groupOf(service);
+    row.attach(tx.tables.taskNetworksOf(row.group, attachments), attachments);
+    row.state = TaskState.TASK_STATE_PENDING;
+    row.statusAt = tx.time;
+    row.message = "pending task scheduling";
+    row.err = "";
+    tx.putTask(row);
+  });
 }
 
 /** PENDING → ASSIGNED, or without a node: records why the task stays pending. */
-export function assignTasks(tx: Transaction, action: AssignTasks): void {
-  for (const [item, assignment] of action.tasks.entries()) tx.record(assignTask(tx, assignment), item);
-}
-
-function assignTask(tx: Transaction, { taskId, nodeId, err, genericResources }: TaskAssignment): Outcome {
-  const existing = tx.tables.tasks.get(taskId);
-  if (!existing) return deny("no_such_task", { id: taskId });
-  if (existing.state > TaskState.TASK_STATE_PENDING) {
-    return deny("conflict", { message: `task ${taskId} is already assigned` });
-  }
-  const row = existing.clone();
-  if (nodeId === "") {
-    if (row.err === err) return undefined;
-    row.err = tx.tables.intern(err);
-  } else {
-    if (row.state !== TaskState.TASK_STATE_PENDING) {
-      return deny("conflict", { message: `task ${taskId} is not allocated yet` });
+export function assignTasks(tx: Transaction, action: AssignTasks): undefined {
+  tx.applyEach(action.tasks, ({ taskId, nodeId, err, genericResources }) => {
+    const existing = tx.tables.tasks.get(taskId);
+    if (!existing) return deny("no_such_task", { id: taskId });
+    if (existing.state > TaskState.TASK_STATE_PENDING) {
+      return deny("conflict", { message: `task ${taskId} is already assigned` });
     }
-    const node = tx.tables.nodes.get(nodeId);
-    if (!node) return deny("no_such_node", { id: nodeId });
-    row.nodeId = node.id;
-    row.state = TaskState.TASK_STATE_ASSIGNED;
-    row.message = "scheduler assigned task to node";
-    if (genericResources.length > 0) row.genericResources = freeze(genericResources);
-    row.err = "";
-  }
-  row.statusAt = tx.time;
-  tx.putTask(row);
+    const row = existing.clone();
+    if (nodeId === "") {
+      if (row.err === err) return undefined;
+      row.err = tx.tables.intern(err);
+    } else {
+      if (row.state !== TaskState.TASK_STATE_PENDING) {
+        return deny("conflict", { message: `task ${taskId} is not allocated yet` });
+      }
+      const node = tx.tables.nodes.get(nodeId);
+      if (!node) return deny("no_such_node", { id: nodeId });
+      row.nodeId = node.id;
+      row.state = TaskState.TASK_STATE_ASSIGNED;
+      row.message = "scheduler assigned task to node";
+      if (genericResources.length > 0) row.genericResources = freeze(genericResources);
+      row.err = "";
+    }
+    row.statusAt = tx.time;
+    tx.putTask(row);
+  });
 }
 
 /** Moves tasks to the current spec version. Tasks that no node was suitable for are scheduled again. */
@@ -103,38 +93,33 @@ export function adoptTasks(tx: Transaction, action: AdoptTasks): Outcome {
   if (!service) return deny("no_such_service", { id: action.serviceId });
   if (!versionMatches(service, action.ifVersion ?? 0)) return;
   const group = tx.tables.groupOf(service);
-  for (const [item, id] of action.taskIds.entries()) {
+  tx.applyEach(action.taskIds, (id) => {
     const existing = tx.tables.tasks.get(id);
-    if (existing?.serviceId !== service.id) {
-      tx.record(deny("no_such_task", { id }), item);
-      continue;
-    }
+    if (existing?.serviceId !== service.id) return deny("no_such_task", { id });
     const row = existing.clone();
     row.group = group;
     if (row.state < TaskState.TASK_STATE_ASSIGNED) row.err = "";
     tx.putTask(row);
-  }
+  });
 }
 
 /**
  * Except through `resumeTasks`, the desired state only advances: READY, RUNNING, SHUTDOWN, REMOVE. The first stop's cause is
  * kept.
  */
-export function setDesiredState(tx: Transaction, action: SetDesiredState): void {
+export function setDesiredState(tx: Transaction, action: SetDesiredState): undefined {
   const cause = tx.cause(action.cause);
-  for (const [item, id] of action.taskIds.entries()) {
+  tx.applyEach(action.taskIds, (id) => {
     const existing = tx.tables.tasks.get(id);
-    if (!existing) {
-      tx.record(deny("no_such_task", { id }), item);
-    } else if (action.state < existing.desiredState) {
-      tx.record(deny("conflict", { message: `task ${id} has already passed this state` }), item);
-    } else if (action.state !== existing.desiredState) {
-      const row = existing.clone();
-      row.desiredState = action.state;
-      if (!isWanted(row)) row.stoppedBy ??= cause;
-      tx.putTask(row);
-    }
-  }
+    if (!existing) return deny("no_such_task", { id });
+    if (action.state < existing.desiredState)
+      return deny("conflict", { message: `task ${id} has already passed this state` });
+    if (action.state === existing.desiredState) return undefined;
+    const row = existing.clone();
+    row.desiredState = action.state;
+    if (!isWanted(row)) row.stoppedBy ??= cause;
+    tx.putTask(row);
+  });
 }
 
 /** Revokes the stop of tasks whose node has not received it yet, and stops their replacements. */
@@ -157,48 +142,46 @@ export function resumeTasks(
 }
 
 /** Applies statuses reported by the agent of the tasks' node. A task's state never goes back. */
-export function statusBatch(tx: Transaction, { nodeId, updates }: StatusBatch): void {
-  for (const [item, update] of updates.entries()) tx.record(updateStatus(tx, nodeId, update), item);
+export function statusBatch(tx: Transaction, { nodeId, updates }: StatusBatch): undefined {
+  tx.applyEach(updates, ({ taskId, status }) => {
+    const existing = tx.tables.tasks.get(taskId);
+    if (!existing) return deny("no_such_task", { id: taskId });
+    if (!status || existing.nodeId !== nodeId || existing.state < TaskState.TASK_STATE_ASSIGNED) {
+      return deny("permission_denied", { role: `node ${nodeId}`, method: "StatusReport for this task" });
+    }
+    if (!STATES.has(status.state)) {
+      return deny("invalid_parameter", { message: `${status.state} is not a valid task state` });
+    }
+    if (status.state < existing.state) {
+      return deny("conflict", { message: `task ${taskId} has already passed this state` });
+    }
+    const row = existing.clone();
+    row.state = status.state;
+    if (row.state === TaskState.TASK_STATE_RUNNING) row.runningSince ||= tx.time;
+    row.statusAt = status.timestamp || tx.time;
+    row.message = tx.tables.intern(status.message);
+    row.err = tx.tables.intern(status.err);
+    row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
+    row.containerId = status.containerId;
+    row.pid = status.pid;
+    row.exitCode = status.exitCode;
+    row.listeners = tx.tables.internListeners(status.listeners);
+    if (status.dataUnchanged) row.dataUnchanged = true;
+    if (row.spec.members) {
+      row.checkExit = status.checkExit;
+      if (row.checkExit !== 0) row.promotedAt = 0;
+      else if (existing.checkExit) row.promotedAt = tx.index;
+    }
+    if (status.hostPorts.length > 0 || row.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
+    if (!sameStatus(existing, row)) tx.putTask(row);
+  });
 }
 
-function updateStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskStatusUpdate): Outcome {
-  const existing = tx.tables.tasks.get(taskId);
-  if (!existing) return deny("no_such_task", { id: taskId });
-  if (!status || existing.nodeId !== nodeId || existing.state < TaskState.TASK_STATE_ASSIGNED) {
-    return deny("permission_denied", { role: `node ${nodeId}`, method: "StatusReport for this task" });
-  }
-  if (!STATES.has(status.state)) {
-    return deny("invalid_parameter", { message: `${status.state} is not a valid task state` });
-  }
-  if (status.state < existing.state) {
-    return deny("conflict", { message: `task ${taskId} has already passed this state` });
-  }
-  const row = existing.clone();
-  row.state = status.state;
-  if (row.state === TaskState.TASK_STATE_RUNNING) row.runningSince ||= tx.time;
-  row.statusAt = status.timestamp || tx.time;
-  row.message = tx.tables.intern(status.message);
-  row.err = tx.tables.intern(status.err);
-  row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
-  row.containerId = status.containerId;
-  row.pid = status.pid;
-  row.exitCode = status.exitCode;
-  row.listeners = tx.tables.internListeners(status.listeners);
-  if (status.dataUnchanged) row.dataUnchanged = true;
-  if (row.spec.members) {
-    row.checkExit = status.checkExit;
-    if (row.checkExit !== 0) row.promotedAt = 0;
-    else if (existing.checkExit) row.promotedAt = tx.index;
-  }
-  if (status.hostPorts.length > 0 || row.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
-  if (!sameStatus(existing, row)) tx.putTask(row);
-}
-
-export function removeTasks(tx: Transaction, action: RemoveTasks): void {
-  for (const [item, id] of action.taskIds.entries()) {
-    if (tx.tables.tasks.get(id)) tx.removeTask(id);
-    else tx.record(deny("no_such_task", { id }), item);
-  }
+export function removeTasks(tx: Transaction, action: RemoveTasks): undefined {
+  tx.applyEach(action.taskIds, (id) => {
+    if (!tx.tables.tasks.get(id)) return deny("no_such_task", { id });
+    tx.removeTask(id);
+  });
 }
 
 /**

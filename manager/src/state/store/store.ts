@@ -5,14 +5,26 @@ import * as attachments from "./apply-attachments.ts";
 import { writeObjects } from "./apply-kinds.ts";
 import * as objects from "./apply-objects.ts";
 import { rewindTime } from "./apply-rewind.ts";
-import * as data from "./apply-secrets.ts";
+import * as secrets from "./apply-secrets.ts";
 import * as tasks from "./apply-tasks.ts";
-import { putVolume } from "./apply-volumes.ts";
 import { type ChangeSet, fullChange } from "./changes.ts";
 import { readSnapshot } from "./snapshot.ts";
 import { Tables } from "./tables.ts";
 import { type Outcome, Transaction } from "./transaction.ts";
 import type { StoreView } from "./view.ts";
+
+type ActionKind = NonNullable<Action["kind"]>;
+type ActionHandlers = { [K in ActionKind as K["$case"]]: (tx: Transaction, value: K["value"]) => Outcome };
+
+/** Each action is applied by the function of the same name. */
+const HANDLERS: ActionHandlers = {
+  ...attachments,
+  ...objects,
+  ...secrets,
+  ...tasks,
+  writeObjects,
+  rewindTime,
+};
 
 /**
  * The cluster's state. `apply` is its only writer; it is deterministic, so that the same log results in the same state
@@ -36,7 +48,8 @@ export class Store {
     const tx = new Transaction(this.tables, this.index, index, time);
     entry.actions.forEach(({ kind }, position) => {
       tx.action = position;
-      tx.record(applyAction(tx, kind!));
+      const { $case, value } = kind!;
+      tx.record(HANDLERS[$case](tx, value as never));
     });
     this.index = index;
     this.time = tx.time;
@@ -67,81 +80,5 @@ export class Store {
     this.time = time;
     this.current = undefined;
     return fullChange(index, time);
-  }
-}
-
-function applyAction(tx: Transaction, kind: NonNullable<Action["kind"]>): Outcome {
-  switch (kind.$case) {
-    case "putCluster":
-      return objects.putCluster(tx, kind.value);
-    case "setRebalance":
-      return objects.setRebalance(tx, kind.value);
-    case "putNode":
-      return objects.putNode(tx, kind.value);
-    case "removeNode":
-      return objects.removeNode(tx, kind.value);
-    case "setNodeStatus":
-      return objects.setNodeStatus(tx, kind.value);
-    case "allocateNode":
-      return objects.allocateNode(tx, kind.value);
-    case "setAttachments":
-      return attachments.setAttachments(tx, kind.value);
-    case "allocateAttachments":
-      return attachments.allocateAttachments(tx, kind.value);
-    case "putService":
-      return objects.putService(tx, kind.value);
-    case "removeService":
-      return objects.removeService(tx, kind.value);
-    case "setUpdateStatus":
-      return objects.setUpdateStatus(tx, kind.value);
-    case "scaleService":
-      return objects.scaleService(tx, kind.value);
-    case "setJobStatus":
-      return objects.setJobStatus(tx, kind.value);
-    case "allocateService":
-      return objects.allocateService(tx, kind.value);
-    case "putNetwork":
-      return objects.putNetwork(tx, kind.value);
-    case "removeNetwork":
-      return objects.removeNetwork(tx, kind.value);
-    case "allocateNetwork":
-      return objects.allocateNetwork(tx, kind.value);
-    case "putSecret":
-      return data.putSecret(tx, kind.value);
-    case "removeSecret":
-      return data.removeSecret(tx, kind.value);
-    case "putConfig":
-      return data.putConfig(tx, kind.value);
-    case "removeConfig":
-      return data.removeConfig(tx, kind.value);
-    case "setRevision":
-      return data.setRevision(tx, kind.value);
-    case "putVolume":
-      return putVolume(tx, kind.value);
-    case "writeObjects":
-      return writeObjects(tx, kind.value);
-    case "rewindTime":
-      return rewindTime(tx, kind.value);
-    case "createTasks":
-      return tasks.createTasks(tx, kind.value);
-    case "allocateTasks":
-      tasks.allocateTasks(tx, kind.value);
-      return undefined;
-    case "assignTasks":
-      tasks.assignTasks(tx, kind.value);
-      return undefined;
-    case "adoptTasks":
-      return tasks.adoptTasks(tx, kind.value);
-    case "setDesiredState":
-      tasks.setDesiredState(tx, kind.value);
-      return undefined;
-    case "resumeTasks":
-      return tasks.resumeTasks(tx, kind.value);
-    case "statusBatch":
-      tasks.statusBatch(tx, kind.value);
-      return undefined;
-    case "removeTasks":
-      tasks.removeTasks(tx, kind.value);
-      return undefined;
   }
 }

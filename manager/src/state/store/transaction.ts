@@ -11,7 +11,10 @@ import type {
   Service,
   VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Stored } from "@creel/shared/kind";
 import { type Change, type ChangeSet, noteChange, type Refusal } from "./changes.ts";
+import type { CowTable } from "./cow-table.ts";
+import { freeze } from "./freeze.ts";
 import type { Tables } from "./tables.ts";
 import type { TaskRecord, TaskRow } from "./task-row.ts";
 
@@ -22,21 +25,49 @@ export function deny(code: ErrorCode, params: Record<string, string | number> = 
   return { code, params };
 }
 
+/** Writes to one table during a transaction, and records the changes. */
+class TableWriter<R extends Stored> {
+  readonly changes = new Map<string, Change<R>>();
+  private readonly tx: Transaction;
+  private readonly table: CowTable<R>;
+
+  constructor(tx: Transaction, table: CowTable<R>) {
+    this.tx = tx;
+    this.table = table;
+  }
+
+  /** Stores the object with the entry's version and time. */
+  put(object: R): void {
+    this.replace({ ...object, meta: metaOf(this.tx, this.table.get(object.id)) });
+  }
+
+  /** Like `put`, but keeps the object's `meta`. */
+  replace(object: R): void {
+    noteChange(this.changes, object.id, this.table.get(object.id), object);
+    this.table.put(freeze(object));
+  }
+
+  remove(id: string): void {
+    noteChange(this.changes, id, this.table.get(id), undefined);
+    this.table.remove(id);
+  }
+}
+
 /** Applies one log entry: all writes go through it, and it records the changes. */
 export class Transaction {
   readonly index: number;
   readonly time: Millis;
   readonly tables: Tables;
+  readonly nodes: TableWriter<Node>;
+  readonly services: TableWriter<Service>;
+  readonly networks: TableWriter<Network>;
+  readonly secrets: TableWriter<Secret>;
+  readonly configs: TableWriter<Config>;
+  readonly volumes: TableWriter<VolumeRecord>;
   /** Position of the current action. */
   action = 0;
   private readonly from: number;
   private clusterChanged = false;
-  private readonly nodes = new Map<string, Change<Node>>();
-  private readonly services = new Map<string, Change<Service>>();
-  private readonly networks = new Map<string, Change<Network>>();
-  private readonly secrets = new Map<string, Change<Secret>>();
-  private readonly configs = new Map<string, Change<Config>>();
-  private readonly volumes = new Map<string, Change<VolumeRecord>>();
   private readonly objects = new Map<string, Change<StoredObject>>();
   private readonly tasks = new Map<string, Change<TaskRecord>>();
   private readonly refusals: Refusal[] = [];
@@ -46,11 +77,22 @@ export class Transaction {
     this.from = from;
     this.index = index;
     this.time = time;
+    this.nodes = new TableWriter(this, tables.nodes);
+    this.services = new TableWriter(this, tables.services);
+    this.networks = new TableWriter(this, tables.networks);
+    this.secrets = new TableWriter(this, tables.secrets);
+    this.configs = new TableWriter(this, tables.configs);
+    this.volumes = new TableWriter(this, tables.volumes);
   }
 
   /** Records a refusal of the action, or of the item at that position in its list. */
   record(outcome: Outcome, item = -1): void {
     if (outcome) this.refusals.push({ action: this.action, item, ...outcome });
+  }
+
+  /** Applies each item of an action's list. A refused item does not affect the others. */
+  applyEach<T>(items: T[], apply: (item: T) => Outcome): void {
+    for (const [position, item] of items.entries()) this.record(apply(item), position);
   }
 
   /** The cause with the entry's time, as tasks store it. */
@@ -61,60 +103,6 @@ export class Transaction {
   setCluster(cluster: Cluster): void {
     this.tables.cluster = cluster;
     this.clusterChanged = true;
-  }
-
-  putNode(node: Node): void {
-    noteChange(this.nodes, node.id, this.tables.nodes.get(node.id), node);
-    this.tables.nodes.put(node);
-  }
-  removeNode(id: string): void {
-    noteChange(this.nodes, id, this.tables.nodes.get(id), undefined);
-    this.tables.nodes.remove(id);
-  }
-
-  putService(service: Service): void {
-    noteChange(this.services, service.id, this.tables.services.get(service.id), service);
-    this.tables.services.put(service);
-  }
-  removeService(id: string): void {
-    noteChange(this.services, id, this.tables.services.get(id), undefined);
-    this.tables.services.remove(id);
-  }
-
-  putNetwork(network: Network): void {
-    noteChange(this.networks, network.id, this.tables.networks.get(network.id), network);
-    this.tables.networks.put(network);
-  }
-  removeNetwork(id: string): void {
-    noteChange(this.networks, id, this.tables.networks.get(id), undefined);
-    this.tables.networks.remove(id);
-  }
-
-  putSecret(secret: Secret): void {
-    noteChange(this.secrets, secret.id, this.tables.secrets.get(secret.id), secret);
-    this.tables.secrets.put(secret);
-  }
-  removeSecret(id: string): void {
-    noteChange(this.secrets, id, this.tables.secrets.get(id), undefined);
-    this.tables.secrets.remove(id);
-  }
-
-  putConfig(config: Config): void {
-    noteChange(this.configs, config.id, this.tables.configs.get(config.id), config);
-    this.tables.configs.put(config);
-  }
-  removeConfig(id: string): void {
-    noteChange(this.configs, id, this.tables.configs.get(id), undefined);
-    this.tables.configs.remove(id);
-  }
-
-  putVolume(volume: VolumeRecord): void {
-    noteChange(this.volumes, volume.id, this.tables.volumes.get(volume.id), volume);
-    this.tables.volumes.put(volume);
-  }
-  removeVolume(name: string): void {
-    noteChange(this.volumes, name, this.tables.volumes.get(name), undefined);
-    this.tables.volumes.remove(name);
   }
 
   /** Stores the object, or removes it. */
@@ -148,12 +136,12 @@ export class Transaction {
       time: this.time,
       full: false,
       cluster: this.clusterChanged,
-      nodes: this.nodes,
-      services: this.services,
-      networks: this.networks,
-      secrets: this.secrets,
-      configs: this.configs,
-      volumes: this.volumes,
+      nodes: this.nodes.changes,
+      services: this.services.changes,
+      networks: this.networks.changes,
+      secrets: this.secrets.changes,
+      configs: this.configs.changes,
+      volumes: this.volumes.changes,
       objects: this.objects,
       tasks: this.tasks,
       refusals: this.refusals,
