@@ -144,17 +144,12 @@ export class Control {
     const context = { view: replica.view(), raft: replica.status(), clock, random, checks: FEATURES };
     const { kind } = request;
     if (kind?.$case === "updateCluster") checkFeatures(request, context.view);
-    const {
-      actions,
-      id,
-      warnings,
-      moves = [],
-    } = kind?.$case === "updateCluster"
-      ? await updateCluster(kind.value, context)
-      : proposalFor(request, context);
-    if (actions.length === 0) return { id, index: context.view.index, warnings, moves };
-    const { index, refusals } = await replica.propose(actions);
-    if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
+    const proposal =
+      kind?.$case === "updateCluster"
+        ? await updateCluster(kind.value, context)
+        : proposalFor(request, context);
+    const { actions, id, warnings, moves = [] } = proposal;
+    const index = actions.length > 0 ? await replica.commit(actions) : context.view.index;
     return { id, index, warnings, moves };
   }
 }

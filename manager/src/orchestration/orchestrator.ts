@@ -101,8 +101,7 @@ export class Orchestrator {
       view: () => replica.view(),
       async propose(actions) {
         if (signal.aborted) throw new CreelError("no_leader");
-        const [refusal] = actions.length > 0 ? (await replica.propose(actions)).refusals : [];
-        if (refusal) throw new CreelError(refusal.code, refusal.params);
+        if (actions.length > 0) await replica.commit(actions);
       },
       signal,
       clock,

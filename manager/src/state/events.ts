@@ -39,46 +39,37 @@ export function eventsOf(changes: ChangeSet, view: () => StoreView): ClusterEven
   const timeNanos = changes.time * 1_000_000;
   const events: ClusterEvent[] = [];
   const sequence = () => `${changes.index}.${events.length}`;
-  const add = <T extends { spec?: unknown }>(
+  const add = <T extends { spec?: { name: string } }>(
     type: ClusterEvent["type"],
     map: ReadonlyMap<string, Change<T>>,
-    name: (object: T) => string,
-    differences: (before: T, after: T) => Record<string, string>,
+    differences: (before: T, after: T) => Record<string, string> = () => ({}),
+    name = (object: T): string => object.spec?.name ?? "",
   ) => {
-    for (const [id, { before, after }] of map) {
-      const object = after ?? before;
-      if (!object) continue;
-      const action = !before ? "create" : !after ? "remove" : "update";
+    for (const [id, change] of map) {
+      const { before, after } = change;
+      const action = actionOf(change);
       const changed = before && after ? differences(before, after) : {};
       if (action === "update" && Object.keys(changed).length === 0 && before?.spec === after?.spec) continue;
-      const attributes = { name: name(object), ...changed };
+      const attributes = { name: name(change.after ?? change.before!), ...changed };
       events.push({ sequence: sequence(), timeNanos, type, action, id, attributes });
     }
   };
-  add("node", changes.nodes, (node) => node.spec?.name || hostnameOf(node), nodeDifferences);
-  add("service", changes.services, (service) => service.spec?.name ?? "", serviceDifferences);
-  add(
-    "network",
-    changes.networks,
-    (network) => network.spec?.name ?? "",
-    () => ({}),
-  );
-  const revision = (object: Secret) => String(object.revision);
-  for (const [type, map] of [
-    ["secret", changes.secrets],
-    ["config", changes.configs],
-  ] as const) {
-    add(
-      type,
-      new Map([...map].filter(([, change]) => !onlyDeletesRevisions(change))),
-      (object) => object.spec?.name ?? "",
-      (before, after) => changed({ revision: [revision(before), revision(after)] }),
-    );
+  add("node", changes.nodes, nodeDifferences, (node) => node.spec?.name || hostnameOf(node));
+  add("service", changes.services, serviceDifferences);
+  add("network", changes.networks);
+  for (const type of ["secret", "config"] as const) {
+    const visible = new Map([...changes[`${type}s`]].filter(([, change]) => !onlyDeletesRevisions(change)));
+    add(type, visible, (before, after) => changed({ revision: [`${before.revision}`, `${after.revision}`] }));
   }
   for (const [id, change] of changes.tasks) {
     if (changesState(change)) events.push(new TaskEvent(sequence(), timeNanos, id, change, view));
   }
   return events;
+}
+
+function actionOf({ before, after }: Change<unknown>): ClusterEvent["action"] {
+  if (!before) return "create";
+  return after ? "update" : "remove";
 }
 
 function changesState({ before, after }: Change<TaskRecord>): boolean {
@@ -109,7 +100,7 @@ class TaskEvent implements ClusterEvent {
   }
 
   get action(): ClusterEvent["action"] {
-    return !this.change.before ? "create" : !this.change.after ? "remove" : "update";
+    return actionOf(this.change);
   }
 
   get attributes(): Record<string, string> {

@@ -8,7 +8,7 @@ import { FEATURES } from "../../src/all-features.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import { stuckText, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { Control } from "../../src/requests.ts";
-import type { Replica } from "../../src/state/replica/replica.ts";
+import { Replica } from "../../src/state/replica/replica.ts";
 import { Store } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, putNetwork, putNode } from "../support/specs.ts";
@@ -60,6 +60,7 @@ describe("published ports of two services created at the same time", () => {
         view: () => store.view(),
         status: () => ({}),
         onChange: () => () => {},
+        commit: Replica.prototype.commit,
         propose: async (actions: Action[]) => {
           await new Promise((resolve) => setImmediate(resolve));
           const { refusals } = apply(actions);

@@ -90,7 +90,7 @@ describe("allocator", () => {
     sim.service("a", spec(6));
     sim.run(5_000);
     assert.equal(sim.live("a").length, 4);
-    const stuck = () => sim.view.tasksInState(TaskState.TASK_STATE_NEW).map((t) => t.status!.err);
+    const stuck = () => sim.view.recordsInState(TaskState.TASK_STATE_NEW).map((t) => t.err);
     assert.deepEqual(new Set(stuck()), new Set(["no address is left on network small (10.5.0.0/29)"]));
     assert.match(fullNetworks(sim.view)[0]!.Summary, /network small uses 6 of its 6 IP addresses/);
     sim.service("a", spec(3));

@@ -154,7 +154,7 @@ function dump(view: StoreView) {
     tasks: byId(view.tasks()),
     onNodes: byId(view.nodes()).map((n) => byId(view.tasksOnNode(n.id)).map((t) => t.id)),
     ofServices: [0, 1, 2, 3, 4, 5].map((i) => byId(view.tasksOfService(`s${i}`)).map((t) => t.id)),
-    inStates: STATES.map((s) => byId(view.tasksInState(s)).map((t) => t.id)),
+    inStates: STATES.map((s) => byId(view.recordsInState(s)).map((t) => t.id)),
     waiting: view
       .recordsWaiting()
       .map((t) => t.id)

@@ -119,10 +119,9 @@ export class CertificateAuthority {
     const role = roleForToken(request.token, this.#root(), this.#options.clock.now());
     const id = newId(random);
     const reply = await this.#issueFor(id, role, request.csr);
-    const { refusals } = await replica.propose([
+    await replica.commit([
       { kind: { $case: "putNode", value: { node: newNode(id, role, request.availability), ifVersion: 0 } } },
     ]);
-    if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
     logger.info({ node: id, role: roleName(role) }, "node joined the cluster");
     return reply;
   }

@@ -1,4 +1,4 @@
-import { CreelError, type Logger, type Random } from "@creel/shared";
+import { CreelError, type Logger, type Random, retryOutOfSequence } from "@creel/shared";
 import type {
   JoinReply,
   JoinRequest,
@@ -17,9 +17,6 @@ import { peerHost } from "../grpc/addresses.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import { requireLevelOfManager } from "./feature-level.ts";
 import { effectiveRole } from "./roles.ts";
-
-/** Limit on attempts to update a node when versions conflict. */
-const MAX_UPDATE_ATTEMPTS = 10;
 
 export interface MembershipOptions {
   replica: Replica;
@@ -139,17 +136,12 @@ export class Membership {
 
   async #update(nodeId: string, change: (node: Node) => Node): Promise<void> {
     const { replica } = this.#options;
-    for (let attempt = 0; attempt < MAX_UPDATE_ATTEMPTS; attempt++) {
+    await retryOutOfSequence(async () => {
       const node = replica.view().node(nodeId);
       if (!node) return;
-      const { refusals } = await replica.propose([
-        {
-          kind: { $case: "putNode", value: { node: change(node), ifVersion: node.meta?.version ?? 0 } },
-        },
-      ]);
-      if (refusals.length === 0) return;
-    }
-    throw new CreelError("out_of_sequence");
+      const value = { node: change(node), ifVersion: node.meta?.version ?? 0 };
+      await replica.commit([{ kind: { $case: "putNode", value } }]);
+    });
   }
 }
 

@@ -1,4 +1,4 @@
-import { CreelError, newId, type Random } from "@creel/shared";
+import { newId, type Random } from "@creel/shared";
 import { NetworkSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { newNetwork } from "../../control/networks.ts";
 import type { Replica } from "../../state/replica/replica.ts";
@@ -21,10 +21,9 @@ export async function bootstrap(
     newId(random),
     NetworkSpec.fromPartial({ name: INGRESS, driver: "overlay", ingress: true }),
   );
-  const { refusals } = await replica.propose([
+  await replica.commit([
     { kind: { $case: "putCluster", value: { cluster, ifVersion: 0 } } },
     { kind: { $case: "putNode", value: { node, ifVersion: 0 } } },
     { kind: { $case: "putNetwork", value: { network } } },
   ]);
-  if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
 }

@@ -7,6 +7,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import { checkClusterSpec, checkPool } from "../../control/cluster.ts";
+import { DEFAULT_POOLS, DEFAULT_SUBNET_SIZE } from "../../state/store/subnets.ts";
 import {
   DEFAULT_CERT_LIFE_MS,
   issueCertificate,
@@ -16,8 +17,6 @@ import {
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
 
-const DEFAULT_POOL = ["10.0.0.0/8"];
-const DEFAULT_SUBNET_SIZE = 24;
 const DEFAULT_DATA_PATH_PORT = 4789;
 
 /** The settings of a new cluster, with Docker's defaults. */
@@ -43,7 +42,7 @@ export async function newCluster(
 ): Promise<NewCluster> {
   const spec = { ...DEFAULT_SPEC, ...options.spec };
   checkClusterSpec(spec);
-  const pool = options.defaultAddrPool?.length ? options.defaultAddrPool : DEFAULT_POOL;
+  const pool = options.defaultAddrPool?.length ? options.defaultAddrPool : DEFAULT_POOLS;
   const subnetSize = options.subnetSize || DEFAULT_SUBNET_SIZE;
   checkPool(pool, subnetSize);
   const dataPathPort = options.dataPathPort || DEFAULT_DATA_PATH_PORT;

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { isDeviceKind } from "@creel/shared/devices";
 import { type Feature, featuresOfTask } from "@creel/shared/features";
-import { type PortConfig, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { isIngress, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
+import { isIngress, portName, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
 
 /** An amount of `cpu` (in billionths), `memory` (in bytes) or a kind of generic resource. */
@@ -74,6 +74,8 @@ export type TaskTemplate = Pick<TaskGroup, "serviceId" | "spec" | "ports">;
 
 export function requirementsOf(view: StoreView, template: TaskTemplate): Requirements {
   const { serviceId, spec } = template;
+  const networks = spec.networks.map(({ target }) => view.network(target));
+  if (template.ports.some(isIngress)) networks.push(view.ingressNetwork());
   return {
     serviceId,
     spec,
@@ -89,12 +91,8 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
             task.state >= TaskState.TASK_STATE_ASSIGNED &&
             isDeepStrictEqual(task.spec, spec),
         ),
-    encrypted:
-      spec.networks.some(({ target }) => view.network(target)?.encrypted) ||
-      (template.ports.some(isIngress) && view.ingressNetwork()?.encrypted === true),
-    ipv6:
-      spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
-      (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
+    encrypted: networks.some((network) => network?.encrypted),
+    ipv6: networks.some((network) => network?.spec?.ipv6),
     ...reservationOf(template),
     isCache: policyOf(view.service(serviceId)?.spec).data.isCache,
     maxReplicas: spec.members ? 1 : (spec.placement?.maxReplicas ?? 0),
@@ -117,7 +115,7 @@ export function reservationOf(group: TaskTemplate): Reservation {
     return {
       amounts: all.filter((amount) => !devices.includes(amount)),
       devices,
-      hostPorts: hostPortsOf(group.ports),
+      hostPorts: group.ports.filter((port) => !isIngress(port) && port.publishedPort !== 0).map(portName),
     };
   });
 }
@@ -134,12 +132,6 @@ function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {
       names: reservations.named.find(({ kind }) => kind === resource)?.names,
     })),
   ].filter(({ count }) => count > 0);
-}
-
-function hostPortsOf(ports: PortConfig[]): string[] {
-  return ports
-    .filter((p) => p.publishMode === "host" && p.publishedPort !== 0)
-    .map((p) => `${p.publishedPort}/${p.protocol}`);
 }
 
 function pluginsOf(view: StoreView, { container, logDriver, networks }: TaskSpec): string[] {

@@ -66,21 +66,17 @@ export class Batcher {
     if (this.#queue.length >= MAX_QUEUED) return Promise.reject(new CreelError("queue_full"));
     return new Promise((resolve, reject) => {
       this.#queue.push({ action, resolve, reject });
-      this.#schedule();
+      if (!this.#scheduled) this.#clock.after(0, () => void this.#drain());
+      this.#scheduled = true;
     });
-  }
-
-  #schedule(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
-    this.#clock.after(0, () => void this.#drain());
   }
 
   async #drain(): Promise<void> {
     while (this.#queue.length > 0) {
-      const batch = this.#nextBatch();
+      const [entry = []] = splitIntoEntries(this.#queue.map(({ action }) => action));
+      const batch = this.#queue.splice(0, entry.length);
       try {
-        const { refusals } = await this.#propose(batch.map(({ action }) => action));
+        const { refusals } = await this.#propose(entry);
         batch.forEach(({ resolve }, position) => {
           resolve(refusals.filter((refusal) => refusal.action === position));
         });
@@ -89,16 +85,5 @@ export class Batcher {
       }
     }
     this.#scheduled = false;
-  }
-
-  #nextBatch(): QueuedAction[] {
-    let size = 0;
-    let count = 0;
-    while (count < this.#queue.length) {
-      size += changeCount(this.#queue[count]!.action);
-      if (count > 0 && size > MAX_CHANGES_PER_ENTRY) break;
-      count++;
-    }
-    return this.#queue.splice(0, count);
   }
 }

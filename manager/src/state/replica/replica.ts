@@ -6,6 +6,7 @@ import {
   type Millis,
   messageOf,
   Semaphore,
+  sleep,
   withTimeout,
 } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
@@ -60,7 +61,7 @@ export class Replica {
   readonly #refusals = new Map<LogIndex, readonly Refusal[]>();
   readonly #changeListeners = new Set<ChangeListener>();
   readonly #leadershipListeners = new Set<LeadershipListener>();
-  #waiters: { index: LogIndex; resolve: () => void }[] = [];
+  readonly #waiters = new Set<{ index: LogIndex; resolve: () => void }>();
   #applied: LogIndex = 0;
   #snapshotAt: LogIndex = 0;
   #snapshotBytes = 0;
@@ -151,19 +152,24 @@ export class Replica {
     });
   }
 
+  /** Like `propose`, but throws the error of the first action that is refused. */
+  async commit(actions: Action[]): Promise<LogIndex> {
+    const { index, refusals } = await this.propose(actions);
+    if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
+    return index;
+  }
+
   /** Resolves once the entry `index` has been applied here. */
-  async waitApplied(index: LogIndex, timeoutMs: Millis = PROPOSE_TIMEOUT_MS): Promise<void> {
+  async waitApplied(index: LogIndex): Promise<void> {
     if (this.#applied >= index) return;
     if (this.#stopped) throw new CreelError("stopped", { what: "this manager" });
-    const waiter = { index, resolve: () => {} };
-    const applied = new Promise<void>((resolve) => {
-      waiter.resolve = resolve;
-    });
-    this.#waiters.push(waiter);
+    const { promise: applied, resolve } = Promise.withResolvers<void>();
+    const waiter = { index, resolve };
+    this.#waiters.add(waiter);
     try {
-      await withTimeout(this.#clock, timeoutMs, "this manager's store", applied);
+      await withTimeout(this.#clock, PROPOSE_TIMEOUT_MS, "this manager's store", applied);
     } finally {
-      this.#waiters = this.#waiters.filter((other) => other !== waiter);
+      this.#waiters.delete(waiter);
     }
     if (this.#applied < index) throw new CreelError("stopped", { what: "this manager" });
   }
@@ -186,7 +192,6 @@ export class Replica {
     this.#unsubscribe();
     this.#setLeading(0);
     for (const waiter of this.#waiters) waiter.resolve();
-    this.#waiters = [];
   }
 
   /** Resolves when the last entry has been applied, after the Raft server has stopped. */
@@ -211,7 +216,8 @@ export class Replica {
     if (committed.kind === "entry") {
       changes = this.#store.apply(Entry.decode(committed.data), index);
       this.#bytesSinceSnapshot += committed.data.length;
-      if (changes.refusals.length > 0) this.#keepRefusals(index, changes.refusals);
+      if (changes.refusals.length > 0) this.#refusals.set(index, changes.refusals);
+      dropOldest(this.#refusals, MAX_KEPT_REFUSALS);
     } else if (committed.kind === "snapshot") {
       changes = this.#store.restore(committed.data);
       this.#snapshotAt = index;
@@ -221,7 +227,7 @@ export class Replica {
     this.#applied = index;
     this.#raft.applied(index);
     if (changes) this.#publish(changes);
-    this.#resolveWaiters();
+    for (const waiter of this.#waiters) if (waiter.index <= index) waiter.resolve();
     this.#maybeSnapshot();
   }
 
@@ -236,44 +242,28 @@ export class Replica {
     }
   }
 
-  #keepRefusals(index: LogIndex, refusals: readonly Refusal[]): void {
-    this.#refusals.set(index, refusals);
-    dropOldest(this.#refusals, MAX_KEPT_REFUSALS);
-  }
-
-  #resolveWaiters(): void {
-    if (this.#waiters.length === 0) return;
-    const due = this.#waiters.filter((waiter) => waiter.index <= this.#applied);
-    if (due.length === 0) return;
-    this.#waiters = this.#waiters.filter((waiter) => waiter.index > this.#applied);
-    for (const waiter of due) waiter.resolve();
-  }
-
   #maybeSnapshot(): void {
     const { snapshotInterval, oldSnapshots } = this.view().cluster().spec ?? {};
     const interval = snapshotInterval || DEFAULT_SNAPSHOT_INTERVAL;
     const isDue =
       this.#applied - this.#snapshotAt >= interval ||
       this.#bytesSinceSnapshot >= Math.max(SNAPSHOT_LOG_BYTES, this.#snapshotBytes);
-    if (this.#snapshotting || !isDue) return;
+    if (isDue && !this.#snapshotting) void this.#snapshot(oldSnapshots);
+  }
+
+  async #snapshot(oldSnapshots: number | undefined): Promise<void> {
     this.#bytesSinceSnapshot = 0;
     this.#snapshotting = true;
     const index = this.#applied;
-    const view = this.view();
-    this.#encode(view)
-      .then((data) => {
-        this.#snapshotBytes = data.length;
-        return this.#raft.snapshot(index, data, oldSnapshots);
-      })
-      .then(
-        () => {
-          this.#snapshotAt = index;
-        },
-        (error) => this.#log.error({ error: messageOf(error), index }, "cannot write a snapshot"),
-      )
-      .finally(() => {
-        this.#snapshotting = false;
-      });
+    try {
+      const data = await this.#encode(this.view());
+      this.#snapshotBytes = data.length;
+      await this.#raft.snapshot(index, data, oldSnapshots);
+      this.#snapshotAt = index;
+    } catch (error) {
+      this.#log.error({ error: messageOf(error), index }, "cannot write a snapshot");
+    }
+    this.#snapshotting = false;
   }
 
   /** Encodes in slices of a few milliseconds, so that heartbeats and reads are not delayed. */
@@ -312,7 +302,7 @@ export class Replica {
           { error: messageOf(error), term },
           "waiting for a majority to confirm the leadership; retrying",
         );
-        await new Promise<void>((resolve) => this.#clock.after(READ_RETRY_MS, resolve));
+        await sleep(this.#clock, READ_RETRY_MS);
       }
     }
     if (this.#electedTerm === term) this.#electedTerm = 0;

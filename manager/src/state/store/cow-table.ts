@@ -50,10 +50,6 @@ export class CowTable<R extends Row> {
     return handle === undefined ? undefined : this.rows.at(handle);
   }
 
-  handleOf(id: string): number | undefined {
-    return this.handles.get(id);
-  }
-
   /** Inserts the row, or replaces the row with the same id. `known` is its handle, if the caller has looked it up. */
   put(row: R, known?: number): number {
     let handle = known ?? this.handles.get(row.id);
@@ -150,13 +146,7 @@ export class CowTableView<R extends Row> {
 
   /** A new list of all rows. */
   list(): R[] {
-    if (!this.all) {
-      this.all = [];
-      for (let i = 0; i < this.rows.length; i++) {
-        const row = this.rows.at(i);
-        if (row !== undefined) this.all.push(row);
-      }
-    }
+    this.all ??= [...this];
     return this.all.slice();
   }
 

@@ -1,5 +1,5 @@
 import { CowList } from "./cow-list.ts";
-import { CowTable, type CowTableView } from "./cow-table.ts";
+import { CowTable } from "./cow-table.ts";
 
 interface Entry {
   readonly id: string;
@@ -56,7 +56,8 @@ export class HandleIndex {
 
   view(): HandleIndexView {
     this.epoch++;
-    return new HandleIndexView(this.keys.view());
+    const keys = this.keys.view();
+    return (key) => keys.get(key)?.list ?? NO_HANDLES;
   }
 
   private open(key: string): CowList<number> {
@@ -68,16 +69,5 @@ export class HandleIndex {
   }
 }
 
-/** An immutable view of a {@link HandleIndex}. */
-export class HandleIndexView {
-  private readonly keys: CowTableView<Entry>;
-
-  constructor(keys: CowTableView<Entry>) {
-    this.keys = keys;
-  }
-
-  /** The handles of `key`, in no particular order. */
-  of(key: string): CowList<number> {
-    return this.keys.get(key)?.list ?? NO_HANDLES;
-  }
-}
+/** An immutable view of a {@link HandleIndex}: returns the handles of `key`, in no particular order. */
+export type HandleIndexView = (key: string) => CowList<number>;

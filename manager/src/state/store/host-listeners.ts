@@ -11,11 +11,6 @@ export interface PortHolder {
   program: string;
 }
 
-/** The port with its protocol: `80/tcp`. */
-export function portName({ publishedPort, protocol }: PortConfig): string {
-  return `${publishedPort}/${protocol}`;
-}
-
 /** Host processes that listen on a routing mesh port, on all addresses. Their nodes do not serve that port for the service. */
 export function listenersOn(view: StoreView, port: PortConfig): PortHolder[] {
   if (port.publishedPort === 0 || !isIngress(port)) return [];

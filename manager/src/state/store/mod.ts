@@ -12,7 +12,7 @@ export {
   noChange,
   type Refusal,
 } from "./changes.ts";
-export { listenersOn, type PortHolder, portName } from "./host-listeners.ts";
+export { listenersOn, type PortHolder } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
 export { changesOf, hasChangesOf } from "./kinds.ts";
 export { hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
@@ -31,7 +31,7 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
-export { findPortClash, isIngress, taskPorts } from "./published-ports.ts";
+export { findPortClash, isIngress, portName, taskPorts } from "./published-ports.ts";
 export {
   isGlobal,
   isJob,

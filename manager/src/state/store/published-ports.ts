@@ -33,20 +33,21 @@ export function findPortClash(
   { ingressOnly }: { ingressOnly: boolean },
 ): PortClash | undefined {
   const fixed = (spec.endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
-  const ingress = new Set(fixed.filter(isIngress).map(portKey));
-  const all = ingressOnly ? ingress : new Set(fixed.map(portKey));
+  const ingress = new Set(fixed.filter(isIngress).map(portName));
+  const all = ingressOnly ? ingress : new Set(fixed.map(portName));
   if (all.size === 0) return undefined;
   for (const other of services) {
     if (other.id === serviceId) continue;
     const used = other.ports.length > 0 ? other.ports : (other.spec?.endpoint?.ports ?? []);
     const port = used.find((port) =>
-      isIngress(port) ? all.has(portKey(port)) : !ingressOnly && ingress.has(portKey(port)),
+      isIngress(port) ? all.has(portName(port)) : !ingressOnly && ingress.has(portName(port)),
     );
     if (port) return { port: port.publishedPort, service: other.spec?.name ?? other.id };
   }
   return undefined;
 }
 
-function portKey({ publishedPort, protocol }: PortConfig): string {
+/** The port with its protocol: `80/tcp`. */
+export function portName({ publishedPort, protocol }: PortConfig): string {
   return `${publishedPort}/${protocol}`;
 }

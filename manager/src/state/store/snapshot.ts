@@ -1,6 +1,7 @@
 import { CreelError, type Millis } from "@creel/shared";
 import { Snapshot, type TaskSet } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { inBatches } from "./batches.ts";
 import { freeze } from "./freeze.ts";
 import { Tables } from "./tables.ts";
 import { type TaskGroup, type TaskRecord, TaskRow } from "./task-row.ts";
@@ -17,12 +18,12 @@ const MAX_OBJECTS = 128;
 export function* snapshotSlices(view: StoreView): Generator<Uint8Array> {
   const cluster = view.cluster().id === "" ? undefined : view.cluster();
   yield encode({ format: FORMAT, index: view.index, time: view.time, cluster });
-  for (const nodes of batches(view.nodes())) yield encode({ nodes });
-  for (const services of batches(view.services())) yield encode({ services });
-  for (const networks of batches(view.networks())) yield encode({ networks });
+  for (const nodes of inBatches(view.nodes(), MAX_OBJECTS)) yield encode({ nodes });
+  for (const services of inBatches(view.services(), MAX_OBJECTS)) yield encode({ services });
+  for (const networks of inBatches(view.networks(), MAX_OBJECTS)) yield encode({ networks });
   for (const secret of view.secrets()) yield encode({ secrets: [secret] });
   for (const config of view.configs()) yield encode({ configs: [config] });
-  for (const volumes of batches(view.volumes())) yield encode({ volumes });
+  for (const volumes of inBatches(view.volumes(), MAX_OBJECTS)) yield encode({ volumes });
   for (const object of view.storedObjects()) yield encode({ objects: [object] });
 
   const numbers = new Map<TaskGroup, number>();
@@ -84,10 +85,6 @@ const EMPTY_SNAPSHOT = Snapshot.fromPartial({});
 
 function encode(part: Partial<Snapshot>): Uint8Array {
   return Snapshot.encode({ ...EMPTY_SNAPSHOT, ...part }).finish();
-}
-
-function* batches<T>(all: T[]): Generator<T[]> {
-  for (let i = 0; i < all.length; i += MAX_OBJECTS) yield all.slice(i, i + MAX_OBJECTS);
 }
 
 const EMPTY_TASK = Task.fromPartial({});

@@ -2,8 +2,8 @@ import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.
 import { type Cidr, formatIp, overlaps, parseCidr } from "./ip.ts";
 import type { StoreView } from "./view.ts";
 
-const DEFAULT_POOLS = ["10.0.0.0/8"];
-const DEFAULT_SUBNET_SIZE = 24;
+export const DEFAULT_POOLS = ["10.0.0.0/8"];
+export const DEFAULT_SUBNET_SIZE = 24;
 /** The typical prefix length of a cloud's private network. A node has a route only to its own part of that network. */
 const CLOUD_NETWORK_SIZE = 16;
 const USUAL_CLOUD_NETWORK = "10.0.0.0/16";

@@ -105,8 +105,7 @@ export class Tables {
   }
 
   tasksOnNode(nodeId: string): TaskRow[] {
-    const handles = this.byNode.of(nodeId);
-    return Array.from({ length: handles.length }, (_, i) => this.tasks.at(handles.at(i)!)!);
+    return Array.from(this.byNode.of(nodeId), (handle) => this.tasks.at(handle)!);
   }
 
   removeGroup(serviceId: string): void {
@@ -115,7 +114,7 @@ export class Tables {
 
   /** Stores the row and returns the one it replaces. */
   putTask(row: TaskRow): TaskRow | undefined {
-    const known = this.tasks.handleOf(row.id);
+    const known = this.tasks.handles.get(row.id);
     const before = known === undefined ? undefined : this.tasks.at(known);
     const handle = this.tasks.put(row, known);
     if (!before) this.byService.add(row.group.serviceId, handle);

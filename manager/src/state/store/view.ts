@@ -161,9 +161,6 @@ export class StoreView {
   tasksOnNode(nodeId: string): Task[] {
     return this.recordsOnNode(nodeId).map((t) => t.toTask());
   }
-  tasksInState(state: TaskState): Task[] {
-    return this.recordsInState(state).map((t) => t.toTask());
-  }
 
   /** The stored task; cheaper than {@link task}. */
   record(id: string): TaskRecord | undefined {
@@ -187,14 +184,14 @@ export class StoreView {
   }
   /** The number of the service's tasks, including finished ones. */
   countOfService(serviceId: string): number {
-    return this.parts.byService.of(serviceId).length;
+    return this.parts.byService(serviceId).length;
   }
   countInState(state: TaskState): number {
-    return this.parts.byState.of(String(state)).length;
+    return this.parts.byState(String(state)).length;
   }
 
   private resolve(index: HandleIndexView, key: string): TaskRecord[] {
-    const handles = index.of(key);
+    const handles = index(key);
     const found = new Array<TaskRecord>(handles.length);
     for (let i = 0; i < found.length; i++) found[i] = this.parts.tasks.at(handles.at(i)!)!;
     return found;

@@ -1,6 +1,6 @@
 import { IPV6_PORTS, nodesWithout } from "@creel/shared/features";
 import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isIngress, type StoreView } from "../../../state/store/mod.ts";
+import { isIngress, portName, type StoreView } from "../../../state/store/mod.ts";
 
 const FIRST_PORT = 30_000;
 const LAST_PORT = 32_767;
@@ -70,13 +70,10 @@ export class PortPool {
   }
 
   private read(): Set<string> {
-    const taken = new Set<string>();
-    for (const { ports, spec } of this.view.services()) {
-      for (const port of [...ports, ...(spec?.endpoint?.ports ?? [])]) {
-        taken.add(`${port.publishedPort}/${port.protocol}`);
-      }
-    }
-    return taken;
+    const all = this.view
+      .services()
+      .flatMap(({ ports, spec }) => [...ports, ...(spec?.endpoint?.ports ?? [])]);
+    return new Set(all.map(portName));
   }
 }
 
