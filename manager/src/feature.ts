@@ -1,16 +1,14 @@
-import type { Clock, Logger, Millis, Plan, Random, Why } from "@creel/shared";
+import type { Millis, Plan, Why } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { IdentitySource, NodeConnector, NodeServer } from "@creel/shared/tls";
-import type { RaftServer } from "node-raft-server";
+import type { CoreContext } from "./cluster/context.ts";
 import type { Handlers, RequestChecks } from "./control/proposal.ts";
 import type { WriteCheck } from "./control/writes.ts";
 import type { Monitor } from "./diagnostics/status/monitor.ts";
 import type { StatusSource } from "./diagnostics/status/services.ts";
 import type { Controller } from "./orchestration/controllers/controller.ts";
 import type { NamedLoop } from "./orchestration/loops/mod.ts";
-import type { Replica } from "./state/replica/replica.ts";
 import type { Store, StoreView } from "./state/store/mod.ts";
 
 /** The hooks by which a feature extends the core. `Needs` is the subset of `ManagerDependencies` that it uses. */
@@ -48,14 +46,8 @@ export interface LoopOptions {
 }
 
 /** The manager's components that are available to features. */
-export interface ManagerContext {
-  replica: Replica;
-  raft: RaftServer;
+export interface ManagerContext extends CoreContext {
   monitor: Monitor;
-  identity: IdentitySource;
-  peers: NodeConnector;
-  /** For a feature's own gRPC service. */
-  server: NodeServer;
   /** Whether the cluster had no leader between this manager's start and its election. */
   leadsAfterOutage(): boolean;
   /** Runs the loops on a fork of the store. */
@@ -64,11 +56,6 @@ export interface ManagerContext {
   /** The leader comes first. */
   managers(): { addr: string }[];
   why(view: StoreView, kind: Why["kind"], id: string): Why;
-  /** Aborts when the manager stops. */
-  stopped: AbortSignal;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
 }
 
 /** A simulated cluster. */

@@ -13,7 +13,7 @@ import { connectToApi, connectToTask } from "./cluster/grpc/task-connection.ts";
 import { searchLogs, taskLogs } from "./cluster/grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./cluster/membership/leave.ts";
 import { MembershipReconciler } from "./cluster/membership/reconciler.ts";
-import { RemovalCheck } from "./cluster/membership/removal-check.ts";
+import { watchForRemoval } from "./cluster/membership/removal-check.ts";
 import { actingRole } from "./cluster/membership/roles.ts";
 import { Membership } from "./cluster/membership/service.ts";
 import { dependenciesOf, type ManagerDependencies } from "./cluster/startup/dependencies.ts";
@@ -76,6 +76,7 @@ export class Manager {
   /** The features' interfaces to the REST API. */
   readonly features: FeatureApis;
   readonly #options: ManagerOptions;
+  readonly #context: ManagerContext;
   readonly #raft: RaftServer;
   readonly #replica: Replica;
   readonly #control: Control;
@@ -84,14 +85,13 @@ export class Manager {
   readonly #orchestrator: Orchestrator;
   readonly #clockWatch: ClockWatch;
   readonly #membershipReconciler: MembershipReconciler;
-  readonly #removalCheck: RemovalCheck;
   readonly #startup: Startup;
   readonly #removeServices: () => void;
   /** One plan at a time: each may take seconds. */
   readonly #plans = new Semaphore(1, MAX_QUEUED_PLANS);
   readonly #eventListeners = new Set<(event: ClusterEvent) => void>();
   readonly #stopped = new AbortController();
-  #close: (error?: CreelError) => void = () => {};
+  readonly #close: (error?: CreelError) => void;
   #unsubscribe: () => void = () => {};
   #leadership: AbortController | undefined;
   #started = false;
@@ -104,21 +104,21 @@ export class Manager {
   constructor(options: ManagerOptions, raft: RaftServer, transport: GrpcTransport, store: Store) {
     const { server, clock, random, logger } = options;
     const dependencies = dependenciesOf(options);
-    const { peers, issueCertificate } = dependencies;
+    const { peers } = dependencies;
     this.#options = options;
     this.#raft = raft;
-    this.closed = new Promise((resolve) => {
-      this.#close = resolve;
-    });
+    const { promise, resolve } = Promise.withResolvers<CreelError | undefined>();
+    this.closed = promise;
+    this.#close = (error) => resolve(error);
     const replica = new Replica({ raft, store, clock, logger, onProposed: options.onProposed });
-    const common = { replica, clock, random, logger, identityOf: server.identityOf.bind(server) };
-    const membership = new Membership({ ...common, raft });
     this.#replica = replica;
     this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, clock, sources: FEATURES });
-    this.#control = new Control({ ...common, peers });
     const context: ManagerContext & ManagerDependencies = {
-      ...common,
       ...dependencies,
+      replica,
+      clock,
+      random,
+      logger,
       raft,
       monitor: this.monitor,
       identity: options.identity,
@@ -130,32 +130,26 @@ export class Manager {
       why: (view, kind, id) => this.#why(view, kind, id),
       stopped: this.#stopped.signal,
     };
+    const membership = new Membership(context);
+    this.#context = context;
+    this.#control = new Control(context);
     this.features = serveFeatures(context);
-    this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
+    this.#dispatcher = new Dispatcher(context, new RoutingTable());
     this.#clockWatch = new ClockWatch({
-      replica,
-      clock,
-      logger,
+      ...context,
       setWorking: this.#setLeaderComponentsRunning.bind(this),
     });
     this.#orchestrator = new Orchestrator({
-      ...common,
+      ...context,
       hasClockJumped: () => this.#clockWatch.hasJumped,
       createControllers: () =>
         FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(context) ?? {})).map(
           ([name, controller]) => ({ name, controller }),
         ),
     });
-    this.#membershipReconciler = new MembershipReconciler({ replica, raft, membership, clock, logger });
-    this.#startup = new Startup(options, { raft, replica, membership, dispatcher: this.#dispatcher });
-    this.#removalCheck = new RemovalCheck({
-      raft,
-      peers,
-      clock,
-      logger,
-      onRemoved: () => this.#close(),
-    });
-    this.#ca = new CertificateAuthority({ ...common, issueCertificate });
+    this.#membershipReconciler = new MembershipReconciler(context, membership);
+    this.#startup = new Startup(options, context, membership);
+    this.#ca = new CertificateAuthority(context);
     this.#removeServices = addServices(server, {
       raft: transport.implementation,
       ca: this.#ca.service(),
@@ -189,9 +183,9 @@ export class Manager {
       this.#close(error instanceof CreelError ? error : new CreelError("internal", { message }));
     });
     await (restarted ? this.#startup.resume() : this.#startup.join());
-    await this.#startup.waitForNodes();
+    await this.#startup.waitForNodes(this.#dispatcher);
     this.#started = true;
-    this.#removalCheck.start();
+    void watchForRemoval(this.#context, this.#close);
   }
 
   get nodeId(): string {
@@ -322,8 +316,7 @@ export class Manager {
 
   /** Removes this manager from the Raft group for good. The last manager has no group to leave. */
   leave(): Promise<void> {
-    const { peers } = dependenciesOf(this.#options);
-    return leaveRaftGroup(this.#raft, this.#replica, peers, this.#options.clock);
+    return leaveRaftGroup(this.#context);
   }
 
   /** Stops the manager; its log stays for the next start. */
@@ -353,8 +346,6 @@ export class Manager {
 
   async #shutDown(): Promise<void> {
     this.#unsubscribe();
-    this.#startup.cancel();
-    this.#removalCheck.stop();
     this.monitor.stop();
     this.#stopped.abort();
     if (this.#replica.leading) {

@@ -1,15 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import {
-  type Clock,
-  CreelError,
-  elapsed,
-  isCreelError,
-  type Logger,
-  type Random,
-  retryOutOfSequence,
-  Semaphore,
-  sleep,
-} from "@creel/shared";
+import { CreelError, elapsed, isCreelError, retryOutOfSequence, Semaphore, sleep } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import {
   type ControlReply,
@@ -19,8 +9,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { leaderOf, type NodeConnector } from "@creel/shared/tls";
+import { leaderOf } from "@creel/shared/tls";
 import { FEATURES } from "./all-features.ts";
+import type { CoreContext } from "./cluster/context.ts";
 import { unaryMethod } from "./cluster/grpc/unary-method.ts";
 import { updateCluster } from "./control/cluster.ts";
 import { coreProposalFor } from "./control/core-requests.ts";
@@ -28,7 +19,6 @@ import { checkFeatures, checkOldNodes } from "./control/features.ts";
 import type { Handler, Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
 import { checkWrites } from "./control/writes.ts";
-import type { Replica } from "./state/replica/replica.ts";
 import { isSameServiceSpec } from "./state/secrets-and-configs.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
@@ -41,13 +31,7 @@ const WRITES = FEATURES.flatMap(({ writes }) => writes ?? []);
 /** How often an update of a node or service is tried. */
 const UPDATE_ATTEMPTS = 3;
 
-export interface ControlOptions {
-  replica: Replica;
-  peers: NodeConnector;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
-}
+type ControlOptions = Pick<CoreContext, "replica" | "peers" | "clock" | "random">;
 
 /** Executes users' requests on the leader. Other managers forward them to the leader. */
 export class Control {

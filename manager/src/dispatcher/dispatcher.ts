@@ -5,7 +5,6 @@ import {
   isCreelError,
   type Logger,
   messageOf,
-  type Random,
   type Timer,
 } from "@creel/shared";
 import type {
@@ -18,9 +17,10 @@ import { type NodeDescription, NodeRole, TaskState } from "@creel/shared/gen/clu
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
-import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
+import type { NodeServer } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
 import { trustedRoots } from "../cluster/ca/root-rotation.ts";
+import type { CoreContext } from "../cluster/context.ts";
 import { peerHost } from "../cluster/grpc/addresses.ts";
 import { errorStatus, unaryMethod } from "../cluster/grpc/unary-method.ts";
 import { effectiveRole } from "../cluster/membership/roles.ts";
@@ -50,23 +50,13 @@ const FLUSH_DELAY_MS = 5;
 /** Sessions flushed before yielding to the event loop. */
 const MAX_SESSIONS_PER_TURN = 64;
 
-export interface DispatcherOptions {
-  replica: Replica;
-  routing: Routing;
-  /** Identifies the caller by its certificate. */
-  identityOf: (call: AuthenticatedCall) => Caller;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
-}
-
 /**
  * The leader's side of the agents' sessions: stores the task statuses they report, sends them their assignments, and
  * marks nodes as down that miss their heartbeats.
  */
 export class Dispatcher implements SessionHandler {
   readonly #replica: Replica;
-  readonly #identityOf: DispatcherOptions["identityOf"];
+  readonly #server: NodeServer;
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #batcher: Batcher;
@@ -85,20 +75,20 @@ export class Dispatcher implements SessionHandler {
   /** Since the last flush. */
   #tableChanges = 0;
 
-  constructor(options: DispatcherOptions) {
-    this.#replica = options.replica;
-    this.#routing = options.routing;
-    this.#identityOf = options.identityOf;
-    this.#clock = options.clock;
-    this.#log = options.logger.child({ part: "dispatcher" });
-    this.#batcher = new Batcher((actions) => this.#replica.propose(actions), options.clock);
-    this.#draining = new DrainingTasks(options.clock, () => this.#schedule());
+  constructor({ replica, server, clock, logger }: CoreContext, routing: Routing) {
+    this.#replica = replica;
+    this.#routing = routing;
+    this.#server = server;
+    this.#clock = clock;
+    this.#log = logger.child({ part: "dispatcher" });
+    this.#batcher = new Batcher((actions) => this.#replica.propose(actions), clock);
+    this.#draining = new DrainingTasks(clock, () => this.#schedule());
     this.#presence = new Presence({
       replica: this.#replica,
       batcher: this.#batcher,
       heartbeatPeriod: () => this.#heartbeatPeriod(),
       onSilent: (id) => this.#sessions.get(id)?.close(new CreelError("heartbeat_failure", { id })),
-      clock: options.clock,
+      clock,
       logger: this.#log,
     });
   }
@@ -111,7 +101,7 @@ export class Dispatcher implements SessionHandler {
         () => this.#replica.leaderAddr(),
         async ({ stage }, call) => {
           this.#requireServing();
-          const { nodeId } = this.#identityOf(call);
+          const { nodeId } = this.#server.identityOf(call);
           const addr = this.#sessions.get(nodeId)?.addr;
           if (addr !== undefined && addr !== peerHost(call.getPeer()))
             throw new CreelError("node_copied", { id: nodeId, addr });
@@ -288,7 +278,7 @@ export class Dispatcher implements SessionHandler {
   #accept(stream: AgentStream): void {
     try {
       this.#requireServing();
-      const peer = this.#identityOf(stream);
+      const peer = this.#server.identityOf(stream);
       if (!this.#replica.view().node(peer.nodeId)) throw new CreelError("node_removed", { id: peer.nodeId });
       const addr = peerHost(stream.getPeer());
       const older = this.#sessions.get(peer.nodeId);

@@ -4,10 +4,10 @@ import {
   isCreelError,
   type Logger,
   messageOf,
-  type Random,
   sleep,
   type Timer,
 } from "@creel/shared";
+import type { CoreContext } from "../cluster/context.ts";
 import { splitIntoEntries } from "../state/replica/batcher.ts";
 import type { Replica } from "../state/replica/replica.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "../state/store/mod.ts";
@@ -20,14 +20,10 @@ import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 /** Delay after a round whose proposals failed. */
 const RETRY_MS = 200;
 
-export interface OrchestratorOptions {
-  replica: Replica;
+export interface OrchestratorOptions extends Pick<CoreContext, "replica" | "clock" | "random" | "logger"> {
   createControllers(): NamedController[];
   /** While this is true, the loops do not run. */
   hasClockJumped(): boolean;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
 }
 
 /**
@@ -38,14 +34,11 @@ export class Orchestrator {
   readonly #options: OrchestratorOptions;
   readonly #replica: Replica;
   readonly #clock: Clock;
-  readonly #random: Random;
   readonly #log: Logger;
   #loops: NamedLoop[] = [];
   #controllers: ControllerRunner[] = [];
+  /** Set while this manager leads. Each start and stop aborts it, so that a round from before ends without effect. */
   #leadership: AbortController | undefined;
-  /** Incremented by each start and stop, so that a round from before ends without effect. */
-  #term = 0;
-  #leading = false;
   #running = false;
   /** Whether the last round's proposals may still be committed: they are in flight, or have timed out. */
   #needsBarrier = false;
@@ -56,14 +49,11 @@ export class Orchestrator {
     this.#options = options;
     this.#replica = options.replica;
     this.#clock = options.clock;
-    this.#random = options.random;
     this.#log = options.logger.child({ part: "orchestrator" });
   }
 
   /** Starts when this manager becomes the leader. The first round covers the whole state. */
   start(): void {
-    this.#term++;
-    this.#leading = true;
     this.#running = false;
     this.#leadership?.abort();
     this.#leadership = new AbortController();
@@ -74,15 +64,14 @@ export class Orchestrator {
       .createControllers()
       .map((controller) => new ControllerRunner(controller, context, failures));
     const { index, time } = this.#replica.view();
-    this.#pending = fullChange(index, time);
-    this.#wake();
+    this.#pending = undefined;
+    this.#addChanges(fullChange(index, time));
   }
 
   /** Stops when this manager loses leadership. */
   stop(): void {
-    this.#term++;
-    this.#leading = false;
     this.#leadership?.abort();
+    this.#leadership = undefined;
     this.#controllers = [];
     this.#pending = undefined;
     this.#timer?.cancel();
@@ -111,42 +100,38 @@ export class Orchestrator {
   }
 
   #addChanges(changes: ChangeSet): void {
-    if (!this.#leading) return;
+    if (!this.#leadership) return;
     this.#pending = this.#pending ? mergeChanges(this.#pending, changes) : changes;
-    this.#wake();
-  }
-
-  #wake(): void {
     if (this.#running) return;
     this.#running = true;
-    const term = this.#term;
-    this.#clock.after(0, () => void this.#runRounds(term));
+    const { signal } = this.#leadership;
+    this.#clock.after(0, () => void this.#runRounds(signal));
   }
 
-  async #runRounds(term: number): Promise<void> {
-    while (term === this.#term && this.#pending) {
+  async #runRounds(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && this.#pending) {
       if (this.#needsBarrier) {
-        await this.#barrier(term);
+        await this.#barrier(signal);
         continue;
       }
       const changes = this.#pending;
       this.#pending = undefined;
-      const succeeded = !this.#options.hasClockJumped() && (await this.#runRound(changes, term));
-      if (term !== this.#term) return;
+      const succeeded = !this.#options.hasClockJumped() && (await this.#runRound(changes, signal));
+      if (signal.aborted) return;
       if (succeeded) continue;
       await sleep(this.#clock, RETRY_MS);
-      if (term !== this.#term) return;
+      if (signal.aborted) return;
       const { index, time } = this.#replica.view();
       this.#pending = fullChange(index, time);
     }
-    if (term === this.#term) this.#running = false;
+    if (!signal.aborted) this.#running = false;
   }
 
   /** Commits an empty entry. Earlier proposals are then applied or lost for good, so the next round does not repeat them. */
-  async #barrier(term: number): Promise<void> {
+  async #barrier(signal: AbortSignal): Promise<void> {
     try {
       await this.#replica.propose([]);
-      if (term === this.#term) this.#needsBarrier = false;
+      if (!signal.aborted) this.#needsBarrier = false;
     } catch (error) {
       this.#log.warn({ error: messageOf(error) }, "cannot commit a barrier entry; retrying");
       await sleep(this.#clock, RETRY_MS);
@@ -154,12 +139,12 @@ export class Orchestrator {
   }
 
   /** Returns false if a proposal failed; the next round must then cover the whole state. */
-  async #runRound(changes: ChangeSet, term: number): Promise<boolean> {
+  async #runRound(changes: ChangeSet, signal: AbortSignal): Promise<boolean> {
     this.#timer?.cancel();
     this.#timer = undefined;
     try {
       const now = this.#clock.now();
-      const context = loopContext(now, this.#random);
+      const context = loopContext(now, this.#options.random);
       const { actions, wakeAt } = runLoops(this.#loops, this.#replica.view(), changes, context);
       if (wakeAt !== undefined) {
         this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#requestRound());
@@ -171,7 +156,7 @@ export class Orchestrator {
       const errors = results.flatMap((result): unknown[] =>
         result.status === "rejected" ? [result.reason] : [],
       );
-      if (term === this.#term) this.#needsBarrier = errors.some((error) => isCreelError(error, "timeout"));
+      if (!signal.aborted) this.#needsBarrier = errors.some((error) => isCreelError(error, "timeout"));
       if (errors.length > 0) throw errors[0];
       return true;
     } catch (error) {

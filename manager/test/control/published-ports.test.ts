@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CreelError, createLogger, isCreelError, seededRandom, systemClock } from "@creel/shared";
+import { CreelError, isCreelError, seededRandom, systemClock } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
@@ -72,7 +72,6 @@ describe("published ports of two services created at the same time", () => {
         peers: {} as NodeConnector,
         clock: systemClock,
         random: seededRandom(1),
-        logger: createLogger("silent"),
       });
       const create = (spec: ServiceSpec) => control.do({ kind: { $case: "createService", value: { spec } } });
       const results = await Promise.allSettled([

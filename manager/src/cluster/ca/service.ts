@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { type Clock, CreelError, invalid, type Logger, type Millis, newId, type Random } from "@creel/shared";
+import { CreelError, invalid, type Millis, newId } from "@creel/shared";
 import type {
   CaServer,
   IssueReply,
@@ -13,15 +13,9 @@ import {
   NodeState,
   type RootCa,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  type AuthenticatedCall,
-  type Identity,
-  issuerOf,
-  type PeerIdentity,
-  roleName,
-} from "@creel/shared/tls";
+import { type Identity, issuerOf, roleName } from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
-import type { Replica } from "../../state/replica/replica.ts";
+import type { CoreContext } from "../context.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { DEFAULT_CERT_LIFE_MS, type issueCertificate, newCertificateRequest } from "./certificates.ts";
@@ -30,30 +24,23 @@ import { identityFrom } from "./join.ts";
 import { signerOf, trustedRoots } from "./root-rotation.ts";
 import { sameToken } from "./tokens.ts";
 
-export interface CaOptions {
-  replica: Replica;
-  identityOf: (call: AuthenticatedCall) => PeerIdentity;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
-  issueCertificate: typeof issueCertificate;
-}
+type CaContext = CoreContext & { issueCertificate: typeof issueCertificate };
 
 /** Serves the root certificate, and issues certificates to new nodes with a join token and to nodes that renew theirs. */
 export class CertificateAuthority {
-  readonly #options: CaOptions;
+  readonly #context: CaContext;
 
-  constructor(options: CaOptions) {
-    this.#options = options;
+  constructor(context: CaContext) {
+    this.#context = context;
   }
 
   /** The gRPC service. Its methods accept calls without a client certificate, and check their callers themselves. */
   service(): CaServer {
-    const leader = () => this.#options.replica.leaderAddr();
+    const leader = () => this.#context.replica.leaderAddr();
     return {
       getRoot: unaryMethod(leader, async () => ({
         certificate: Buffer.from(this.#root().certificate),
-        time: this.#options.clock.now(),
+        time: this.#context.clock.now(),
       })),
       issue: unaryMethod(leader, (request, call) => this.#issue(request, call)),
       recertify: unaryMethod(leader, (request) => this.#recertify(request)),
@@ -65,7 +52,7 @@ export class CertificateAuthority {
    * a leader. Returns undefined while the store is behind the log or lacks the root that issued `current`.
    */
   async renewOwn(current: Identity): Promise<Identity | undefined> {
-    const { replica } = this.#options;
+    const { replica } = this.#context;
     const { applied, commit } = replica.status();
     const { rootCa } = replica.view().cluster();
     if (!rootCa || applied < commit) return undefined;
@@ -76,7 +63,7 @@ export class CertificateAuthority {
   }
 
   async #recertify(request: RecertifyRequest): Promise<IssueReply> {
-    const { replica, clock, logger } = this.#options;
+    const { replica, clock, logger } = this.#context;
     const { nodeId, clusterId, certificate } = authenticateRecertify(
       request,
       trustedRoots(this.#root()).toString(),
@@ -99,24 +86,24 @@ export class CertificateAuthority {
   }
 
   #root(): RootCa {
-    const root = this.#options.replica.view().cluster().rootCa;
+    const root = this.#context.replica.view().cluster().rootCa;
     if (!root) throw new CreelError("no_leader");
     return root;
   }
 
   async #issue(request: IssueRequest, call: ServerUnaryCall<IssueRequest, IssueReply>): Promise<IssueReply> {
     if (request.token !== "") return await this.#admitNode(request);
-    const peer = this.#options.identityOf(call);
-    const node = (await this.#options.replica.linearizableView()).node(peer.nodeId);
+    const peer = this.#context.server.identityOf(call);
+    const node = (await this.#context.replica.linearizableView()).node(peer.nodeId);
     if (!node) throw new CreelError("node_removed", { id: peer.nodeId });
     return await this.#issueFor(node.id, effectiveRole(node), request.csr);
   }
 
   /** Adds a node with the role of its join token. It is in the store before it receives its certificate. */
   async #admitNode(request: IssueRequest): Promise<IssueReply> {
-    const { replica, random, logger } = this.#options;
+    const { replica, random, logger } = this.#context;
     replica.requireLeader();
-    const role = roleForToken(request.token, this.#root(), this.#options.clock.now());
+    const role = roleForToken(request.token, this.#root(), this.#context.clock.now());
     const id = newId(random);
     const reply = await this.#issueFor(id, role, request.csr);
     await replica.commit([
@@ -127,7 +114,7 @@ export class CertificateAuthority {
   }
 
   async #issueFor(nodeId: string, role: NodeRole, csr: Uint8Array): Promise<IssueReply> {
-    const { replica, clock, random, issueCertificate } = this.#options;
+    const { replica, clock, random, issueCertificate } = this.#context;
     const { id: clusterId, spec, dataPathPort } = replica.view().cluster();
     const root = this.#root();
     const signer = signerOf(root);

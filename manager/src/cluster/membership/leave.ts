@@ -1,9 +1,9 @@
-import { type Clock, CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
+import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
 import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer, RaftStatus } from "node-raft-server";
-import type { Replica } from "../../state/replica/replica.ts";
+import type { CoreContext } from "../context.ts";
 
 const LEAVE_TIMEOUT_MS = 20_000;
 const RETRY_MS = 200;
@@ -24,12 +24,7 @@ export async function transferLeadership(raft: RaftServer): Promise<void> {
 }
 
 /** Requests this manager's removal from the Raft group. Does nothing if it is the only voter. */
-export async function leaveRaftGroup(
-  raft: RaftServer,
-  replica: Replica,
-  peers: NodeConnector,
-  clock: Clock,
-): Promise<void> {
+export async function leaveRaftGroup({ raft, replica, peers, clock }: CoreContext): Promise<void> {
   const deadline = elapsed(clock) + LEAVE_TIMEOUT_MS;
   for (let attempt = 0; ; attempt++) {
     const { id, voters, role, peers: members } = raft.status();

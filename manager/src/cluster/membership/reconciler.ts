@@ -3,6 +3,7 @@ import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftServer } from "node-raft-server";
 import type { Replica } from "../../state/replica/replica.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import type { CoreContext } from "../context.ts";
 import { successors } from "./leave.ts";
 import type { Membership } from "./service.ts";
 
@@ -30,18 +31,12 @@ export class MembershipReconciler {
   #pending = false;
   #timer: Timer | undefined;
 
-  constructor(options: {
-    replica: Replica;
-    raft: RaftServer;
-    membership: Membership;
-    clock: Clock;
-    logger: Logger;
-  }) {
-    this.#replica = options.replica;
-    this.#raft = options.raft;
-    this.#membership = options.membership;
-    this.#clock = options.clock;
-    this.#log = options.logger.child({ part: "membership" });
+  constructor(context: CoreContext, membership: Membership) {
+    this.#replica = context.replica;
+    this.#raft = context.raft;
+    this.#membership = membership;
+    this.#clock = context.clock;
+    this.#log = context.logger.child({ part: "membership" });
   }
 
   start(): void {

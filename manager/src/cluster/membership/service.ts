@@ -1,4 +1,4 @@
-import { CreelError, type Logger, type Random, retryOutOfSequence } from "@creel/shared";
+import { CreelError, type Random, retryOutOfSequence } from "@creel/shared";
 import type {
   JoinReply,
   JoinRequest,
@@ -9,38 +9,29 @@ import type {
   RemovalCheckRequest,
 } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { AuthenticatedCall, PeerIdentity } from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 import type { RaftServer } from "node-raft-server";
-import type { Replica } from "../../state/replica/replica.ts";
+import type { CoreContext } from "../context.ts";
 import { peerHost } from "../grpc/addresses.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import { requireLevelOfManager } from "./feature-level.ts";
 import { effectiveRole } from "./roles.ts";
 
-export interface MembershipOptions {
-  replica: Replica;
-  raft: RaftServer;
-  identityOf: (call: AuthenticatedCall) => PeerIdentity;
-  random: Random;
-  logger: Logger;
-}
-
 /** Adds managers to the Raft group and removes them. Only the leader serves these requests. */
 export class Membership {
-  readonly #options: MembershipOptions;
+  readonly #context: CoreContext;
   /** Raft ids of joins in progress. No node has them yet; the reconciler must not remove them. */
   readonly joining = new Set<number>();
   /** Nodes whose Raft member is being replaced; the reconciler must not demote them. */
   readonly rejoining = new Set<string>();
 
-  constructor(options: MembershipOptions) {
-    this.#options = options;
+  constructor(context: CoreContext) {
+    this.#context = context;
   }
 
   /** The gRPC service. */
   service(): MembershipServer {
-    const leader = () => this.#options.replica.leaderAddr();
+    const leader = () => this.#context.replica.leaderAddr();
     return {
       join: unaryMethod(leader, (request, call) => this.#join(request, call)),
       leave: unaryMethod(leader, (_request, call) => this.#leave(call)),
@@ -50,14 +41,14 @@ export class Membership {
 
   /** Updates the leader's own address if it has changed. */
   async updateOwnAddress(nodeId: string, address: string): Promise<void> {
-    const node = this.#options.replica.view().node(nodeId);
+    const node = this.#context.replica.view().node(nodeId);
     if (node?.manager && node.manager.addr !== address)
       await this.#updateAddress(node, node.manager.raftId, address);
   }
 
   /** Removes the node from the Raft group and gives it the role `role`. */
   async removeManager(node: Node, role: NodeRole): Promise<void> {
-    const { raft, logger } = this.#options;
+    const { raft, logger } = this.#context;
     const raftId = node.manager?.raftId ?? 0;
     if (isMember(raft, raftId)) {
       logger.info({ node: node.id, raft: raftId }, "removing a manager from the Raft group");
@@ -71,9 +62,9 @@ export class Membership {
   }
 
   async #join(request: JoinRequest, call: ServerUnaryCall<JoinRequest, JoinReply>): Promise<JoinReply> {
-    const { replica, raft, identityOf, random, logger } = this.#options;
+    const { replica, raft, server, random, logger } = this.#context;
     replica.requireLeader();
-    const { nodeId } = identityOf(call);
+    const { nodeId } = server.identityOf(call);
     const node = replica.view().node(nodeId);
     if (!node) throw new CreelError("node_removed", { id: nodeId });
     if (effectiveRole(node) !== NodeRole.NODE_ROLE_MANAGER) {
@@ -103,7 +94,7 @@ export class Membership {
   }
 
   async #updateAddress(node: Node, raftId: number, address: string): Promise<JoinReply> {
-    const { raft, logger } = this.#options;
+    const { raft, logger } = this.#context;
     if (node.manager?.raftId !== raftId || !isMember(raft, raftId)) {
       throw new CreelError("node_removed", { id: node.id });
     }
@@ -114,14 +105,14 @@ export class Membership {
   }
 
   #joinReply(raftId: number): JoinReply {
-    const { peers } = this.#options.raft.status();
+    const { peers } = this.#context.raft.status();
     return { raftId, peers: peers.map((peer) => ({ raftId: peer.id, addr: peer.address })) };
   }
 
   async #leave(call: ServerUnaryCall<LeaveRequest, LeaveReply>): Promise<LeaveReply> {
-    const { replica, identityOf } = this.#options;
+    const { replica, server } = this.#context;
     replica.requireLeader();
-    const { nodeId } = identityOf(call);
+    const { nodeId } = server.identityOf(call);
     const node = replica.view().node(nodeId);
     if (node) await this.removeManager(node, NodeRole.NODE_ROLE_WORKER);
     return {};
@@ -129,13 +120,13 @@ export class Membership {
 
   /** Raft ids are never reused, so a former member that is missing now was removed. */
   async #checkRemoval({ raftId }: RemovalCheckRequest): Promise<RemovalCheckReply> {
-    const { replica, raft } = this.#options;
+    const { replica, raft } = this.#context;
     await replica.linearizableView();
     return { removed: !raft.status().peers.some((peer) => peer.id === raftId) };
   }
 
   async #update(nodeId: string, change: (node: Node) => Node): Promise<void> {
-    const { replica } = this.#options;
+    const { replica } = this.#context;
     await retryOutOfSequence(async () => {
       const node = replica.view().node(nodeId);
       if (!node) return;

@@ -109,16 +109,8 @@ async function recordJoin(options: ManagerOptions, reply: JoinReply): Promise<Ra
   return { id: reply.raftId, join: peers };
 }
 
-/** Reports the new address of member `raftId` to the leader. */
-export async function reportAddress(
-  options: ManagerOptions,
-  managers: string[],
-  raftId: number,
-): Promise<void> {
-  await requestJoin(options, managers, raftId);
-}
-
-async function requestJoin(
+/** Joins the Raft group if `raftId` is 0. Otherwise reports the new address of that member. */
+export async function requestJoin(
   options: ManagerOptions,
   managers: string[],
   raftId: number,

@@ -2,10 +2,11 @@ import { CreelError, elapsed, isCreelError, type Millis, messageOf, sleep } from
 import type { RaftServer } from "node-raft-server";
 import type { Dispatcher } from "../../dispatcher/dispatcher.ts";
 import type { Replica } from "../../state/replica/replica.ts";
+import type { CoreContext } from "../context.ts";
 import type { Membership } from "../membership/service.ts";
 import { bootstrap } from "./bootstrap.ts";
 import type { ManagerOptions } from "./options.ts";
-import { reportAddress } from "./raft-member.ts";
+import { requestJoin } from "./raft-member.ts";
 
 /** How long a new manager waits for each of: a leader, the log, and its promotion to voter. */
 const JOIN_TIMEOUT_MS = 60_000;
@@ -22,18 +23,14 @@ export class Startup {
   readonly #raft: RaftServer;
   readonly #replica: Replica;
   readonly #membership: Membership;
-  readonly #dispatcher: Dispatcher;
-  #cancelled = false;
+  readonly #stopped: AbortSignal;
 
-  constructor(
-    options: ManagerOptions,
-    parts: { raft: RaftServer; replica: Replica; membership: Membership; dispatcher: Dispatcher },
-  ) {
+  constructor(options: ManagerOptions, { raft, replica, stopped }: CoreContext, membership: Membership) {
     this.#options = options;
-    this.#raft = parts.raft;
-    this.#replica = parts.replica;
-    this.#membership = parts.membership;
-    this.#dispatcher = parts.dispatcher;
+    this.#raft = raft;
+    this.#replica = replica;
+    this.#membership = membership;
+    this.#stopped = stopped;
   }
 
   /** Starts a new manager. Resolves when there is a leader, the store is up to date and this manager is a voter. */
@@ -62,7 +59,8 @@ export class Startup {
         await this.#replica.linearizableView();
         return;
       } catch (error) {
-        if (!isCreelError(error, "timeout") || this.#cancelled || elapsed(clock) >= deadline) throw error;
+        if (!isCreelError(error, "timeout") || this.#stopped.aborted || elapsed(clock) >= deadline)
+          throw error;
       }
     }
   }
@@ -86,9 +84,9 @@ export class Startup {
 
   async #updateAddressLater(): Promise<void> {
     const { clock, logger } = this.#options;
-    while (!this.#cancelled && !this.#isAddressKnown()) {
+    while (!this.#stopped.aborted && !this.#isAddressKnown()) {
       await sleep(clock, ADDRESS_RETRY_MS);
-      if (this.#cancelled || this.#raft.status().leader === 0) continue;
+      if (this.#stopped.aborted || this.#raft.status().leader === 0) continue;
       await this.#updateAddress().catch((error: unknown) =>
         logger.warn({ error: messageOf(error) }, "could not record this manager's new address; retrying"),
       );
@@ -107,13 +105,8 @@ export class Startup {
    * After an outage of all managers, the leader waits briefly for the nodes to report which tasks still run. Users would
    * otherwise see no running tasks.
    */
-  async waitForNodes(): Promise<void> {
-    await this.#waitFor(() => this.#dispatcher.nodesConfirmed, NODES_TIMEOUT_MS);
-  }
-
-  /** Makes a wait in progress reject with `stopped`. */
-  cancel(): void {
-    this.#cancelled = true;
+  async waitForNodes(dispatcher: Dispatcher): Promise<void> {
+    await this.#waitFor(() => dispatcher.nodesConfirmed, NODES_TIMEOUT_MS);
   }
 
   get #nodeId(): string {
@@ -134,7 +127,7 @@ export class Startup {
     if (this.#replica.leading) return await this.#membership.updateOwnAddress(this.#nodeId, addr);
     const others = peers.filter((peer) => peer.id !== id).map((peer) => peer.address);
     const managers = [this.#replica.leaderAddr(), ...others].filter((manager) => manager !== "");
-    await reportAddress(this.#options, managers, id);
+    await requestJoin(this.#options, managers, id);
   }
 
   async #waitForLeader(timeoutMs: Millis): Promise<void> {
@@ -151,7 +144,7 @@ export class Startup {
     const deadline = elapsed(clock) + timeoutMs;
     while (!condition()) {
       if (elapsed(clock) >= deadline) return false;
-      if (this.#cancelled) throw new CreelError("stopped", { what: "this manager" });
+      if (this.#stopped.aborted) throw new CreelError("stopped", { what: "this manager" });
       await sleep(clock, POLL_MS);
     }
     return true;
