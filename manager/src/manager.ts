@@ -8,9 +8,8 @@ import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { FEATURES, type FeatureApis, RoutingTable, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./cluster/ca/service.ts";
 import { ImageNodes } from "./cluster/grpc/image-nodes.ts";
+import { connectToApi, nodeOfTask, streamFromNode } from "./cluster/grpc/node-streams.ts";
 import { addServices } from "./cluster/grpc/services.ts";
-import { connectToApi, connectToTask } from "./cluster/grpc/task-connection.ts";
-import { searchLogs, taskLogs } from "./cluster/grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./cluster/membership/leave.ts";
 import { MembershipReconciler } from "./cluster/membership/reconciler.ts";
 import { watchForRemoval } from "./cluster/membership/removal-check.ts";
@@ -283,24 +282,28 @@ export class Manager {
       .sort((a, b) => Number(b.addr === leader) - Number(a.addr === leader));
   }
 
-  /** Streams the log of a task from its node until `signal` aborts. */
-  taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }> {
-    return taskLogs(request, this.view(), this.#options.identity, signal);
+  /** Streams the log of a task from its node until `signal` aborts. A task without a node has no log. */
+  async *taskLogs(
+    request: TaskLogsRequest,
+    signal: AbortSignal,
+  ): AsyncIterable<{ data: Uint8Array; raw: boolean }> {
+    const nodeId = nodeOfTask(this.view(), request.taskId);
+    if (nodeId !== "") yield* streamFromNode(this.#context, nodeId, (node) => node.logs(request, { signal }));
   }
 
   /** Streams a node's logs of several tasks, including removed ones, until `signal` aborts. */
   searchLogs(request: SearchLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array }> {
-    return searchLogs(request, this.view(), this.#options.identity, signal);
+    return streamFromNode(this.#context, request.nodeId, (node) => node.searchLogs(request, { signal }));
   }
 
   /** Connects to the REST API of a node, limited to a container that has only this volume. */
   connectToVolume(nodeId: string, volume: string): Duplex {
-    return connectToApi(nodeId, { taskId: "", volume }, this.view(), this.#options.identity);
+    return connectToApi(this.#context, nodeId, { taskId: "", volume });
   }
 
   /** Connects to the REST API of the task's node, limited to the task's container. */
   connectToTask(taskId: string): Duplex {
-    return connectToTask(taskId, this.view(), this.#options.identity);
+    return connectToApi(this.#context, nodeOfTask(this.view(), taskId), { taskId, volume: "" });
   }
 
   /** Calls `listener` for each change of a cluster object; returns a function that removes it. */

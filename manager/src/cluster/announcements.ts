@@ -9,7 +9,7 @@ import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector, NodeServer } from "@creel/shared/tls";
 import type { Manager } from "../manager.ts";
 import { isReady } from "../state/store/mod.ts";
-import { nodeAddress } from "./grpc/addresses.ts";
+import { nodeAddress, openNode } from "./grpc/addresses.ts";
 
 const INTERVAL_MS = 3_000;
 const CALL_TIMEOUT_MS = 2_000;
@@ -34,16 +34,9 @@ export async function announce(
   signal: AbortSignal,
 ): Promise<void> {
   async function notify(node: Node, managers: string[]): Promise<void> {
-    const address = nodeAddress(node);
-    const peer = peers.open<AnnouncementsServer>(
-      AnnouncementsService,
-      address,
-      { nodeId: node.id },
-      CALL_TIMEOUT_MS,
-    );
+    using peer = openNode<AnnouncementsServer>(peers, AnnouncementsService, node, CALL_TIMEOUT_MS);
     // the node is down or of an older release; the next round tries again
     await peer.calls.announce({ managers }).catch(() => {});
-    peer.close();
   }
   while (!signal.aborted) {
     const manager = currentManager();

@@ -8,6 +8,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/ca.ts";
 import {
   Availability,
+  type Cluster,
   type Node,
   NodeRole,
   NodeState,
@@ -58,8 +59,7 @@ export class CertificateAuthority {
     if (!rootCa || applied < commit) return undefined;
     if (!issuerOf(new X509Certificate(current.certificate), trustedRoots(rootCa).toString()))
       return undefined;
-    const { key, csr } = await newCertificateRequest();
-    return identityFrom(await this.#issueFor(current.nodeId, current.role, csr), key);
+    return await issueIdentity(replica.view().cluster(), current, this.#context);
   }
 
   async #recertify(request: RecertifyRequest): Promise<IssueReply> {
@@ -82,7 +82,7 @@ export class CertificateAuthority {
       { node: nodeId, expired: certificate.validTo },
       "replacing the expired certificate of a node",
     );
-    return await this.#issueFor(nodeId, role, request.csr);
+    return await issueFor(replica.view().cluster(), { nodeId, role }, request.csr, this.#context);
   }
 
   #root(): RootCa {
@@ -94,9 +94,11 @@ export class CertificateAuthority {
   async #issue(request: IssueRequest, call: ServerUnaryCall<IssueRequest, IssueReply>): Promise<IssueReply> {
     if (request.token !== "") return await this.#admitNode(request);
     const peer = this.#context.server.identityOf(call);
-    const node = (await this.#context.replica.linearizableView()).node(peer.nodeId);
+    const view = await this.#context.replica.linearizableView();
+    const node = view.node(peer.nodeId);
     if (!node) throw new CreelError("node_removed", { id: peer.nodeId });
-    return await this.#issueFor(node.id, effectiveRole(node), request.csr);
+    const subject = { nodeId: node.id, role: effectiveRole(node) };
+    return await issueFor(view.cluster(), subject, request.csr, this.#context);
   }
 
   /** Adds a node with the role of its join token. It is in the store before it receives its certificate. */
@@ -105,31 +107,36 @@ export class CertificateAuthority {
     replica.requireLeader();
     const role = roleForToken(request.token, this.#root(), this.#context.clock.now());
     const id = newId(random);
-    const reply = await this.#issueFor(id, role, request.csr);
+    const reply = await issueFor(replica.view().cluster(), { nodeId: id, role }, request.csr, this.#context);
     await replica.commit([
       { kind: { $case: "putNode", value: { node: newNode(id, role, request.availability), ifVersion: 0 } } },
     ]);
     logger.info({ node: id, role: roleName(role) }, "node joined the cluster");
     return reply;
   }
+}
 
-  async #issueFor(nodeId: string, role: NodeRole, csr: Uint8Array): Promise<IssueReply> {
-    const { replica, clock, random, issueCertificate } = this.#context;
-    const { id: clusterId, spec, dataPathPort } = replica.view().cluster();
-    const root = this.#root();
-    const signer = signerOf(root);
-    const lifetime = spec?.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
-    const subject = { nodeId, role, clusterId };
-    const certificate = await issueCertificate(signer.root, csr, subject, lifetime, clock.now(), random);
-    return {
-      nodeId,
-      role,
-      clusterId,
-      certificate: Buffer.from(certificate + signer.intermediate),
-      root: trustedRoots(root),
-      dataPathPort,
-    };
-  }
+type Subject = Pick<Identity, "nodeId" | "role">;
+type Issuer = Pick<CaContext, "clock" | "random" | "issueCertificate">;
+
+/** Creates a key on this machine, and signs its certificate with the cluster's root. */
+export async function issueIdentity(cluster: Cluster, subject: Subject, issuer: Issuer): Promise<Identity> {
+  const { key, csr } = await newCertificateRequest();
+  return identityFrom(await issueFor(cluster, subject, csr, issuer), key);
+}
+
+async function issueFor(
+  { id: clusterId, spec, rootCa, dataPathPort }: Cluster,
+  { nodeId, role }: Subject,
+  csr: Uint8Array,
+  { clock, random, issueCertificate }: Issuer,
+): Promise<IssueReply> {
+  const { root, intermediate } = signerOf(rootCa);
+  const lifetime = spec?.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
+  const subject = { nodeId, role, clusterId };
+  const leaf = await issueCertificate(root, csr, subject, lifetime, clock.now(), random);
+  const certificate = Buffer.from(leaf + intermediate);
+  return { ...subject, certificate, root: trustedRoots(rootCa), dataPathPort };
 }
 
 function roleForToken(token: string, root: RootCa, now: Millis): NodeRole {

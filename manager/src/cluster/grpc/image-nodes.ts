@@ -1,4 +1,4 @@
-import { type Clock, isCreelError, withTimeout } from "@creel/shared";
+import { type Clock, isCreelError, unary, withTimeout } from "@creel/shared";
 import {
   type ImageNode,
   type ImageNodesServer,
@@ -6,13 +6,12 @@ import {
   type NodeImagesServer,
   NodeImagesService,
 } from "@creel/shared/gen/cluster/v1/images.ts";
-import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, repositoryOf } from "@creel/shared/image-reference";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
-import { isFinished, type StoreView } from "../../state/store/mod.ts";
+import { isFinished, isReady, type StoreView } from "../../state/store/mod.ts";
 import { nodeAddress } from "./addresses.ts";
-import { unaryMethod } from "./unary-method.ts";
 
 /** In clusters up to this size, a node that needs an image queries all other nodes itself. */
 const SMALL_CLUSTER_NODES = 6;
@@ -41,19 +40,14 @@ export class ImageNodes {
 
   /** The gRPC service. */
   service(): ImageNodesServer {
-    return {
-      list: unaryMethod(
-        () => "",
-        async (request) => ({ nodes: await this.list(request) }),
-      ),
-    };
+    return { list: unary(async (request) => ({ nodes: await this.list(request) })) };
   }
 
   async list({ image, search }: ListImageNodesRequest): Promise<ImageNode[]> {
     const nodes = nodesWithImage(image, this.#view());
     const digest = digestOf(image);
-    if (!search || !digest || nodes.length <= SMALL_CLUSTER_NODES || nodes.some(({ hasImage }) => hasImage))
-      return nodes;
+    const needsSearch = nodes.length > SMALL_CLUSTER_NODES && !nodes.some(({ hasImage }) => hasImage);
+    if (!search || !digest || !needsSearch) return nodes;
     const results = await this.#searches.getOrInsertComputed(image, () =>
       this.#search(nodes, repositoryOf(image), digest).finally(() =>
         this.#clock.after(SEARCH_VALID_MS, () => this.#searches.delete(image)),
@@ -94,7 +88,7 @@ function nodesWithImage(image: string, view: StoreView): ImageNode[] {
   const states = furthestStates(image, view);
   return view
     .nodes()
-    .filter((node) => node.status?.state === NodeState.NODE_STATE_READY && nodeAddress(node) !== "")
+    .filter((node) => isReady(node) && nodeAddress(node) !== "")
     .map((node) => ({
       id: node.id,
       hostname: hostnameOf(node),

@@ -1,19 +1,10 @@
 import { type Clock, invalid, newId, type Random } from "@creel/shared";
-import {
-  Availability,
-  type Cluster,
-  type ClusterSpec,
-  NodeRole,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, Cluster, type ClusterSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import { checkClusterSpec, checkPool } from "../../control/cluster.ts";
 import { DEFAULT_POOLS, DEFAULT_SUBNET_SIZE } from "../../state/store/subnets.ts";
-import {
-  DEFAULT_CERT_LIFE_MS,
-  issueCertificate,
-  newCertificateRequest,
-  newRoot,
-} from "../ca/certificates.ts";
+import { DEFAULT_CERT_LIFE_MS, issueCertificate, newRoot } from "../ca/certificates.ts";
+import { issueIdentity } from "../ca/service.ts";
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
 
@@ -49,39 +40,25 @@ export async function newCluster(
   if (dataPathPort < 1024 || dataPathPort > 49_151)
     throw invalid(`data path port ${dataPathPort} is not between 1024 and 49151`);
   const clusterId = newId(random);
-  const nodeId = newId(random);
-  const now = clock.now();
-  const root = await newRoot(clusterId, now, random);
-  const { key, csr } = await newCertificateRequest();
-  const role = NodeRole.NODE_ROLE_MANAGER;
-  const lifetime = spec.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
-  const certificate = await issueCertificate(root, csr, { nodeId, role, clusterId }, lifetime, now, random);
+  const subject = { nodeId: newId(random), role: NodeRole.NODE_ROLE_MANAGER };
+  const root = await newRoot(clusterId, clock.now(), random);
   const rootPem = Buffer.from(root.certificate);
-  return {
-    identity: { nodeId, role, clusterId, certificate, key, root: root.certificate },
-    availability: options.availability ?? Availability.AVAILABILITY_ACTIVE,
-    cluster: {
-      id: clusterId,
-      meta: undefined,
-      spec,
-      rootCa: {
-        certificate: rootPem,
-        key: Buffer.from(root.key),
-        workerToken: newToken(rootPem, random),
-        managerToken: newToken(rootPem, random),
-        rotation: undefined,
-        workerTokenExpires: 0,
-        managerTokenExpires: 0,
-      },
-      networkKeys: [],
-      unlockKey: spec.autolock ? newUnlockKey(random) : "",
-      defaultAddrPool: pool,
-      subnetSize,
-      dataPathPort,
-      rebalance: undefined,
-      failingLoops: [],
+  const cluster = Cluster.fromPartial({
+    id: clusterId,
+    spec,
+    rootCa: {
+      certificate: rootPem,
+      key: Buffer.from(root.key),
+      workerToken: newToken(rootPem, random),
+      managerToken: newToken(rootPem, random),
     },
-  };
+    unlockKey: spec.autolock ? newUnlockKey(random) : "",
+    defaultAddrPool: pool,
+    subnetSize,
+    dataPathPort,
+  });
+  const identity = await issueIdentity(cluster, subject, { clock, random, issueCertificate });
+  return { identity, cluster, availability: options.availability ?? Availability.AVAILABILITY_ACTIVE };
 }
 
 const DEFAULT_SPEC: ClusterSpec = {

@@ -8,8 +8,9 @@ import { HTTP_SETTINGS } from "@creel/shared/kinds/routes";
 import type { Identity } from "@creel/shared/tls";
 import { asFinishedOperation, isActive } from "../../state/locations/mod.ts";
 import { Store } from "../../state/store/mod.ts";
-import { DEFAULT_CERT_LIFE_MS, issueCertificate, newCertificateRequest } from "../ca/certificates.ts";
-import { signerOf, trustedRoots } from "../ca/root-rotation.ts";
+import { issueCertificate } from "../ca/certificates.ts";
+import { signerOf } from "../ca/root-rotation.ts";
+import { issueIdentity } from "../ca/service.ts";
 
 /** A cluster restored from a backup, and the identity of its single initial manager. */
 export interface RestoredCluster {
@@ -38,26 +39,14 @@ export async function restoreCluster(
 ): Promise<RestoredCluster> {
   const store = new Store();
   store.restore(state);
-  const cluster = store.view().cluster();
-  const sameAddress = store
-    .view()
-    .nodes()
-    .find((node) => node.manager?.addr === replaced.addr);
+  const view = store.view();
+  const cluster = view.cluster();
+  const sameAddress = view.nodes().find((node) => node.manager?.addr === replaced.addr);
   const nodeId = sameAddress?.id ?? replaced.nodeId;
-  const before = store.view().of(RECOVERIES).get(BACKUP_CONFIG_ID);
+  const before = view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
   const role = NodeRole.NODE_ROLE_MANAGER;
-  const { root, intermediate } = signerOf(cluster.rootCa);
-  const { key, csr } = await newCertificateRequest();
-  const subject = { nodeId, role, clusterId: cluster.id };
-  const lifetime = cluster.spec?.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
-  const certificate = await issueCertificate(root, csr, subject, lifetime, clock.now(), random);
   return {
-    identity: {
-      ...subject,
-      certificate: certificate + intermediate,
-      key,
-      root: trustedRoots(cluster.rootCa).toString(),
-    },
+    identity: await issueIdentity(cluster, { nodeId, role }, { clock, random, issueCertificate }),
     cluster,
     state,
     recovery: Recovery.fromPartial({
@@ -67,7 +56,7 @@ export async function restoreCluster(
       rehearsal: replaced.rehearsal === true || before?.rehearsal === true,
       ancestors: [
         ...(before?.ancestors ?? []),
-        { writer: before?.writer ?? "", until: clock.now(), stateTime: store.view().time },
+        { writer: before?.writer ?? "", until: clock.now(), stateTime: view.time },
       ],
     }),
   };
