@@ -1,9 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import {
-  type AssignedNetwork,
-  type Assignments,
-  Primaries,
-} from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { type AssignedNetwork, Assignments, Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
@@ -92,22 +88,8 @@ export class AssignmentTracker {
 
   /** The changes for this node since the last call; undefined if there are none. */
   next(view: StoreView, endpoints: Endpoints, routing?: Routing): Assignments | undefined {
-    const message: Assignments = {
-      sequence: this.#sequence + 1,
-      full: this.#full,
-      setTasks: [],
-      removeTasks: [],
-      setNetworks: [],
-      removeNetworks: [],
-      endpoints: [],
-      backendChanges: [],
-      setData: [],
-      removeData: [],
-      specs: [],
-      specOf: [],
-      attachments: undefined,
-      routing: routing && this.#routing.next(routing),
-    };
+    const message = Assignments.fromPartial({ sequence: this.#sequence + 1, full: this.#full });
+    message.routing = routing && this.#routing.next(routing);
     if (this.#full)
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
     for (const id of this.#changed) this.#diffTask(view, id, message);
@@ -228,14 +210,8 @@ function isAssigned(task: TaskRecord): boolean {
 }
 
 function isEmpty(message: Assignments): boolean {
-  const { sequence, full, attachments, routing, primaries, leases, ...lists } = message;
-  return (
-    !attachments &&
-    !routing &&
-    !primaries &&
-    !leases &&
-    Object.values(lists).every((list) => list.length === 0)
-  );
+  const { sequence, full, ...changes } = message;
+  return Object.values(changes).every((part) => (Array.isArray(part) ? part.length === 0 : !part));
 }
 
 function add<K>(counts: Map<K, number>, key: K, sign: 1 | -1): void {

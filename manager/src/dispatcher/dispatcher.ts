@@ -67,7 +67,7 @@ export class Dispatcher implements SessionHandler {
   #endpoints = new Endpoints();
   readonly #routing: Routing;
   /** Computed lazily, and invalidated by relevant changes. */
-  #needs: RetainedResources | undefined;
+  #retained: RetainedResources | undefined;
   #serving = false;
   #flushTimer: Timer | undefined;
   #holdTimer: Timer | undefined;
@@ -105,7 +105,7 @@ export class Dispatcher implements SessionHandler {
           const addr = this.#sessions.get(nodeId)?.addr;
           if (addr !== undefined && addr !== peerHost(call.getPeer()))
             throw new CreelError("node_copied", { id: nodeId, addr });
-          return await this.#presence.shutsDown(nodeId, stage);
+          return await this.#presence.onShutdown(nodeId, stage);
         },
       ),
     };
@@ -124,7 +124,7 @@ export class Dispatcher implements SessionHandler {
   /** Starts serving as the leader. `afterOutage`: the cluster had no leader before. */
   start(view: StoreView, afterOutage: boolean): void {
     this.#serving = true;
-    this.#needs = undefined;
+    this.#retained = undefined;
     this.#endpoints = new Endpoints();
     this.#endpoints.apply(fullChange(view.index, view.time), view);
     this.#routing.apply(fullChange(view.index, view.time), view);
@@ -163,12 +163,10 @@ export class Dispatcher implements SessionHandler {
     let affectsAllNodes =
       this.#routing.apply(changes, view) || changes.full || changes.cluster || changes.networks.size > 0;
     if (affectsRetainedResources(changes)) {
-      this.#needs = undefined;
+      this.#retained = undefined;
       affectsAllNodes = true;
     }
-    affectsAllNodes ||=
-      changes.objects.size > 0 &&
-      changesOf(CLUSTER_PLUGINS, changes).length + changesOf(LEASES, changes).length > 0;
+    affectsAllNodes ||= changesOf(CLUSTER_PLUGINS, changes).length + changesOf(LEASES, changes).length > 0;
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);
@@ -221,7 +219,7 @@ export class Dispatcher implements SessionHandler {
     const running = new Set(hello.tasks?.running);
     // never revoke a stop that the node has already begun
     session.tracker.keepsRunning = (task) => running.has(task.id) && this.#draining.keepsRunning(task);
-    await this.#presence.arrived(session.nodeId, session.addr, hello);
+    await this.#presence.register(session.nodeId, session.addr, hello);
     if (!this.#serving) return;
     session.begin(this.#heartbeatPeriod(), this.#replica.view().cluster().id);
     this.#pending.add(session);
@@ -229,7 +227,7 @@ export class Dispatcher implements SessionHandler {
   }
 
   onMessage(session: Session): void {
-    if (this.#sessions.get(session.nodeId) === session) this.#presence.heard(session.nodeId);
+    if (this.#sessions.get(session.nodeId) === session) this.#presence.onHeartbeat(session.nodeId);
   }
 
   async report(session: Session, report: StatusReport): Promise<void> {
@@ -254,12 +252,12 @@ export class Dispatcher implements SessionHandler {
   }
 
   async unregister(session: Session): Promise<void> {
-    await this.#presence.left(session.nodeId);
+    await this.#presence.unregister(session.nodeId);
     session.close();
   }
 
   onAcknowledged(session: Session): void {
-    this.#presence.reported(session.nodeId, session.addr).catch((error) => session.close(error));
+    this.#presence.confirm(session.nodeId, session.addr).catch((error) => session.close(error));
     this.#pending.add(session);
     this.#schedule();
   }
@@ -290,7 +288,7 @@ export class Dispatcher implements SessionHandler {
       const session = new Session(stream, peer, addr, this, this.#log);
       this.#sessions.set(peer.nodeId, session);
       // The heartbeat timeout also applies to streams that never send Hello.
-      this.#presence.heard(peer.nodeId);
+      this.#presence.onHeartbeat(peer.nodeId);
       older?.close(new CreelError("session_replaced", { id: peer.nodeId }));
     } catch (error) {
       this.refuse(stream, error);
@@ -307,7 +305,7 @@ export class Dispatcher implements SessionHandler {
   }
 
   #onNodeRemoved(nodeId: string): void {
-    this.#presence.removed(nodeId);
+    this.#presence.forget(nodeId);
     this.#sessions.get(nodeId)?.close(new CreelError("node_removed", { id: nodeId }));
   }
 
@@ -339,20 +337,20 @@ export class Dispatcher implements SessionHandler {
   #flush(due: Session[]): void {
     const view = this.#replica.view();
     const managers = managerAddrs(view, this.#replica.leaderAddr());
-    const period = this.#heartbeatPeriod();
+    const welcome = { heartbeatPeriod: this.#heartbeatPeriod(), clusterId: view.cluster().id };
     const plugins = view.of(CLUSTER_PLUGINS).list();
     const { rootCa } = view.cluster();
     const roots = rootCa && trustedRoots(rootCa);
     for (const session of due.splice(0, MAX_SESSIONS_PER_TURN)) {
       try {
         const node = view.node(session.nodeId);
-        session.sendHeartbeatPeriod(period, view.cluster().id);
-        if (node) session.sendRole(effectiveRole(node));
-        session.sendManagers(managers);
-        if (roots) session.sendTrustedRoots(roots);
+        session.sendSetting({ $case: "welcome", value: welcome });
+        if (node) session.sendSetting({ $case: "role", value: effectiveRole(node) });
+        session.sendSetting({ $case: "managers", value: { addrs: managers } });
+        if (roots) session.sendSetting({ $case: "trustedRoots", value: roots });
         session.sendPlugins(plugins, node?.description?.clusterPlugins !== undefined);
-        this.#needs ??= new RetainedResources(view);
-        if (node && session.open) session.sendNeeds(this.#needs.of(node));
+        this.#retained ??= new RetainedResources(view);
+        if (node && session.open) session.sendSetting({ $case: "needs", value: this.#retained.of(node) });
         // wait until the `returns` loop has decided which of the node's tasks keep running
         if (!node?.status?.survivors)
           session.flush(view, this.#endpoints, this.#routing, elapsed(this.#clock));

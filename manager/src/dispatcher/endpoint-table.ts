@@ -78,18 +78,14 @@ export class EndpointTable {
 
   /** Replaces the owner's addresses. */
   setPeers(owner: string, nodeId: string, peers: PeerLocation[]): void {
+    const addresses = peers.map(({ address }) => address);
     for (const address of this.#byOwner.get(owner) ?? []) {
-      if (peers.some((peer) => peer.address === address) || this.#peers.get(address)?.owner !== owner)
-        continue;
+      if (addresses.includes(address) || this.#peers.get(address)?.owner !== owner) continue;
       this.#peers.delete(address);
       this.#recordChange({ address });
     }
     if (peers.length === 0) this.#byOwner.delete(owner);
-    else
-      this.#byOwner.set(
-        owner,
-        peers.map((peer) => peer.address),
-      );
+    else this.#byOwner.set(owner, addresses);
     for (const peer of peers) {
       const known = this.#peers.get(peer.address);
       this.#peers.set(peer.address, { peer, owner, nodeId });

@@ -19,11 +19,13 @@ import { SlotFinder } from "../orchestration/loops/slots.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
+  type Change,
   type ChangeSet,
   changesOf,
   hasMemberCheck,
   hasMembers,
   isDown,
+  occupiesNode,
   preferListening,
   type StoreView,
   type TaskRecord,
@@ -37,10 +39,6 @@ import { memberBackends } from "./member-names.ts";
 function macOf(address: string): string {
   const hex = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
   return `02:42:${hex.join(":")}`;
-}
-
-function isAddress(address: string): boolean {
-  return address !== "" && address !== "0.0.0.0";
 }
 
 /** The node's key for the network's packets; empty on networks that are not encrypted. */
@@ -80,18 +78,6 @@ function isStarting(task: TaskRecord): boolean {
 /** Ids of the DNS-only balancers: one adds non-serving tasks to `tasks.NAME`, the other holds the members' names. */
 const dnsOnlyId = (serviceId: string) => `${serviceId}-starting`;
 const membersId = (serviceId: string) => `${serviceId}-members`;
-
-/**
- * Whether the task has its addresses on its node. A task that is being stopped keeps them until it ends, for its open
- * connections.
- */
-function holdsAddresses(task: TaskRecord): boolean {
-  return (
-    task.nodeId !== "" &&
-    task.state >= TaskState.TASK_STATE_ASSIGNED &&
-    task.state <= TaskState.TASK_STATE_RUNNING
-  );
-}
 
 /** The endpoint tables of all overlay networks, updated with each change of the store. */
 export class Endpoints {
@@ -147,7 +133,7 @@ export class Endpoints {
       this.#setNode(node.id, node, view);
       this.#setAttachments(undefined, node, view);
     }
-    for (const task of view.records()) if (holdsAddresses(task)) this.#setTask(task, view);
+    for (const task of view.records()) if (occupiesNode(task)) this.#setTask(task, view);
   }
 
   #update(changes: ChangeSet, view: StoreView): void {
@@ -158,20 +144,14 @@ export class Endpoints {
       else if (!this.#tables.has(id)) this.#add(id);
     }
     // the peers of a network that becomes encrypted need their keys
-    if (
-      changes.networks
-        .values()
-        .some(({ before, after }) => before?.vni && !before.encrypted && after?.encrypted)
-    )
-      this.#setAllPeers(view);
+    const becomesEncrypted = ({ before, after }: Change<Network>) =>
+      before?.vni && !before.encrypted && after?.encrypted;
+    if (changes.networks.values().some(becomesEncrypted)) this.#setAllPeers(view);
     for (const [id, { before, after }] of changes.nodes) {
       this.#setNode(id, after, view);
       this.#setAttachments(before, after, view);
-      if (
-        before?.dataPathAddr !== after?.dataPathAddr ||
-        !hasSameKey(before, after) ||
-        isDown(before) !== isDown(after)
-      ) {
+      const hasOtherTunnel = before?.dataPathAddr !== after?.dataPathAddr || !hasSameKey(before, after);
+      if (hasOtherTunnel || isDown(before) !== isDown(after)) {
         for (const task of view.recordsOnNode(id)) {
           this.#setTask(task, view);
           if (task.spec.members) services.add(task.serviceId);
@@ -183,26 +163,11 @@ export class Endpoints {
       if (lease?.state === "revoked")
         for (const task of view.recordsOnNode(lease.nodeId)) this.#setTask(task, view);
     }
-    for (const [id, { before, after }] of changes.tasks) {
-      if (after) this.#setTask(after, view);
-      else if (before)
-        this.#removeOwner(
-          id,
-          before.taskNetworks.map((network) => network.networkId),
-        );
-      const task = after ?? before;
-      const differs = (test: (each: TaskRecord) => boolean) =>
-        !before || !after || test(before) !== test(after);
-      if (
-        task &&
-        (differs(acceptsTraffic) ||
-          before?.listeners !== after?.listeners ||
-          this.#holds.has(task.serviceId) ||
-          hasMembers(view.service(task.serviceId)) ||
-          (differs(isStarting) && policyOf(view.service(task.serviceId)?.spec).resolvesStartingTasks))
-      ) {
-        services.add(task.serviceId);
-      }
+    for (const [id, change] of changes.tasks) {
+      const { serviceId, taskNetworks } = change.after ?? change.before;
+      if (change.after) this.#setTask(change.after, view);
+      else for (const { networkId } of taskNetworks) this.#tables.get(networkId)?.setPeers(id, "", []);
+      if (this.#holds.has(serviceId) || affectsBalancers(change, view)) services.add(serviceId);
     }
     const finder = new SlotFinder(view);
     for (const task of affectedLostTasks(view, changes)) {
@@ -246,7 +211,7 @@ export class Endpoints {
     const current = after?.attachments ?? [];
     for (const { id, networkId } of before?.attachments ?? []) {
       if (current.some((other) => other.id === id)) continue;
-      this.#removeOwner(id, [networkId]);
+      this.#tables.get(networkId)?.setPeers(id, "", []);
       this.#tables.get(networkId)?.removeBalancer(id);
     }
     const vtep = after?.dataPathAddr ?? "";
@@ -264,8 +229,9 @@ export class Endpoints {
   }
 
   #setTask(task: TaskRecord, view: StoreView, finder?: SlotFinder): void {
+    // a task that is being stopped keeps its addresses until it ends, for its open connections
     const node =
-      holdsAddresses(task) && lostTaskVerdict(view, task, finder) !== "disconnected"
+      occupiesNode(task) && lostTaskVerdict(view, task, finder) !== "disconnected"
         ? view.node(task.nodeId)
         : undefined;
     const vtep = node?.dataPathAddr ?? "";
@@ -281,10 +247,6 @@ export class Endpoints {
     }
   }
 
-  #removeOwner(owner: string, networks: string[]): void {
-    for (const id of networks) this.#tables.get(id)?.setPeers(owner, "", []);
-  }
-
   #setService(service: Service, view: StoreView, now = view.time): void {
     this.#holds.delete(service.id);
     const networks = networksOf(service);
@@ -297,21 +259,12 @@ export class Endpoints {
     const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;
     if (hold) this.#holds.set(service.id, until);
-    const [withStarting, withHealthy] = [
-      policyOf(service?.spec).resolvesStartingTasks,
-      hasMemberCheck(service),
-    ];
-    const dnsOnlyTasks =
-      withStarting || withHealthy || notListening.size > 0
-        ? view
-            .recordsOfService(service.id)
-            .filter(
-              (task) =>
-                notListening.has(task) ||
-                (withStarting && isStarting(task)) ||
-                (withHealthy && acceptsTraffic(task)),
-            )
-        : undefined;
+    const withStarting = policyOf(service.spec).resolvesStartingTasks;
+    const withHealthy = hasMemberCheck(service);
+    const isDnsOnly = (task: TaskRecord): boolean =>
+      notListening.has(task) || (withStarting && isStarting(task)) || (withHealthy && acceptsTraffic(task));
+    const hasDnsOnly = withStarting || withHealthy || notListening.size > 0;
+    const dnsOnlyTasks = hasDnsOnly ? view.recordsOfService(service.id).filter(isDnsOnly) : undefined;
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;
@@ -330,6 +283,14 @@ export class Endpoints {
   }
 }
 
+function affectsBalancers({ before, after }: Change<TaskRecord>, view: StoreView): boolean {
+  if (!before || !after) return true;
+  if (acceptsTraffic(before) !== acceptsTraffic(after) || before.listeners !== after.listeners) return true;
+  const service = view.service(after.serviceId);
+  if (hasMembers(service)) return true;
+  return isStarting(before) !== isStarting(after) && policyOf(service?.spec).resolvesStartingTasks;
+}
+
 function hasSameKey(before: Node | undefined, after: Node | undefined): boolean {
   return (before?.description?.tunnelKey ?? NO_KEY).equals(after?.description?.tunnelKey ?? NO_KEY);
 }
@@ -339,7 +300,7 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
   const backends: Backend[] = [];
   for (const task of serving) {
     const address = task.attachments().find((at) => at.networkId === networkId)?.address;
-    if (!address || !isAddress(address)) continue;
+    if (!address || address === "0.0.0.0") continue;
     const names = ingress ? [] : [...ownNames(task, view), ...replicaNames(service, task.slot)];
     backends.push({ address, names });
   }

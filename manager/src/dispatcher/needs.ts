@@ -33,9 +33,7 @@ export class RetainedResources {
     const services = view.services().filter(hasNeeds);
     this.#volumes = [
       ...services.flatMap((service) => volumesOf(view, service)),
-      ...arrivingVolumes(view),
-      ...volumesLeftBehind(view),
-      ...originalsOfRestores(view),
+      ...volumesOfOperations(view),
     ];
     this.#images = serviceImages(
       services.filter((each) => maySleep(each) || isJob(each)).map(({ spec }) => spec),
@@ -58,8 +56,7 @@ export function affectsRetainedResources(changes: ChangeSet): boolean {
     changes.full ||
     changes.volumes.size > 0 ||
     changes.services.values().some(({ before, after }) => hasNeeds(before) || hasNeeds(after)) ||
-    (changes.objects.size > 0 &&
-      changesOf(OPERATIONS, changes).length + changesOf(FAILOVERS, changes).length > 0)
+    changesOf(OPERATIONS, changes).length + changesOf(FAILOVERS, changes).length > 0
   );
 }
 
@@ -114,39 +111,22 @@ function expandedNames(service: Service, source: string, { id, description }: No
   }
 }
 
-/** Volumes on the old node after a failover. They contain the writes that the failover lost. */
-function volumesLeftBehind(view: StoreView): VolumeNeed[] {
-  return view
-    .of(FAILOVERS)
-    .list()
-    .map(({ fromNodeId, volumes }) => ({
-      sleeper: "",
-      namesOn: ({ id }) => (id === fromNodeId ? volumes.map(({ kept }) => kept) : []),
-    }));
-}
-
-/** After a restore on another node, the original volumes are not pruned until the record of the restore expires. */
-function originalsOfRestores(view: StoreView): VolumeNeed[] {
-  return view
-    .of(OPERATIONS)
-    .list()
-    .filter(leavesOriginals)
-    .map(({ fromNodeId, volumes }) => ({
-      sleeper: "",
-      namesOn: ({ id }) => (id === fromNodeId ? volumes.map(({ name }) => name) : []),
-    }));
-}
-
-/** Protects a moved volume on its target before the data arrives, and thus before the source node deletes its copy. */
-function arrivingVolumes(view: StoreView): VolumeNeed[] {
-  return view
-    .of(OPERATIONS)
-    .list()
-    .filter((operation) => isActive(operation) && replacesData(operation))
-    .map(({ toNodeId, volumes }) => ({
-      sleeper: "",
-      namesOn: ({ id }) => (id === toNodeId ? volumes.map(({ name }) => name) : []),
-    }));
+function volumesOfOperations(view: StoreView): VolumeNeed[] {
+  const onNode = (nodeId: string, volumes: { name: string }[]): VolumeNeed => ({
+    sleeper: "",
+    namesOn: ({ id }) => (id === nodeId ? volumes.map(({ name }) => name) : []),
+  });
+  const operations = view.of(OPERATIONS).list();
+  const arriving = operations.filter((operation) => isActive(operation) && replacesData(operation));
+  // Protects a moved volume on its target before the data arrives, and thus before the source node deletes its copy.
+  const needs = arriving.map(({ toNodeId, volumes }) => onNode(toNodeId, volumes));
+  // The volumes on the old node contain the writes that a failover lost.
+  for (const { fromNodeId, volumes } of view.of(FAILOVERS).list())
+    for (const { kept } of volumes) needs.push(onNode(fromNodeId, [{ name: kept }]));
+  // After a restore on another node, the original volumes are not pruned until the record of the restore expires.
+  for (const { fromNodeId, volumes } of operations.filter(leavesOriginals))
+    needs.push(onNode(fromNodeId, volumes));
+  return needs;
 }
 
 /** Depends only on the spec, so that sleeping and waking send no messages to the nodes. */

@@ -97,12 +97,12 @@ export class Presence {
   }
 
   /** The node has sent a message. */
-  heard(nodeId: string): void {
+  onHeartbeat(nodeId: string): void {
     if (this.#isLeading) this.#liveness.touch(nodeId);
   }
 
   /** The node has begun a session from `addr`; resolves once that is committed. */
-  async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
+  async register(nodeId: string, addr: string, hello: Hello): Promise<void> {
     const view = this.#options.replica.view();
     const node = view.node(nodeId);
     const registration = Symbol();
@@ -126,11 +126,11 @@ export class Presence {
     if (this.#registrations.get(nodeId) !== registration) return;
     this.#timedOut.delete(nodeId);
     if (!waitForReport) this.#unconfirmed.delete(nodeId);
-    this.heard(nodeId);
+    this.onHeartbeat(nodeId);
   }
 
   /** The node has applied its assignments, and reported which of its tasks have ended. */
-  async reported(nodeId: string, addr: string): Promise<void> {
+  async confirm(nodeId: string, addr: string): Promise<void> {
     if (!this.#unconfirmed.has(nodeId)) return;
     const registration = this.#registrations.get(nodeId);
     await this.#write(nodeId, this.#ready(addr));
@@ -138,52 +138,51 @@ export class Presence {
   }
 
   /** The node has announced that it is leaving the cluster. */
-  async left(nodeId: string): Promise<void> {
+  async unregister(nodeId: string): Promise<void> {
     this.#liveness.forget(nodeId);
     await this.#markDown(nodeId, LEFT);
   }
 
   /** The node's machine has reached this stage of an orderly shutdown. */
-  async shutsDown(nodeId: string, stage: ShutdownNotice["stage"]): Promise<ShutdownReply> {
-    const { replica, clock, onSilent } = this.#options;
+  async onShutdown(nodeId: string, stage: ShutdownNotice["stage"]): Promise<ShutdownReply> {
+    const { replica, clock } = this.#options;
     const view = replica.view();
     const node = view.node(nodeId);
-    if (
-      !isReady(node) ||
-      view.nodes().filter(isReady).length === 1 ||
-      nodesWithout(ANNOUNCED_SHUTDOWNS, view.nodes()).length > 0
-    )
-      return { remainingTasks: 0, isIgnored: true };
-    this.heard(nodeId);
+    const isLastNode = view.nodes().filter(isReady).length === 1;
+    const isSupported = nodesWithout(ANNOUNCED_SHUTDOWNS, view.nodes()).length === 0;
+    if (!isReady(node) || isLastNode || !isSupported) return { remainingTasks: 0, isIgnored: true };
+    this.onHeartbeat(nodeId);
     if (!isShuttingDown(node))
       await this.#write(nodeId, {
         ...this.#status(nodeId, NodeState.NODE_STATE_READY, SHUTDOWN),
         shuttingDown: true,
       });
     if (stage === "stopped" || (stage === "stopping" && !hasExclusiveTask(view, nodeId))) {
-      this.#timedOut.add(nodeId);
-      this.#registrations.delete(nodeId);
-      onSilent(nodeId);
+      this.#endSession(nodeId);
       await this.#markDown(nodeId, SHUTDOWN);
       this.#liveness.forget(nodeId);
     }
     return { remainingTasks: tasksToHandOver(replica.view(), nodeId, clock.now()).length, isIgnored: false };
   }
 
-  removed(nodeId: string): void {
+  forget(nodeId: string): void {
     this.#liveness.forget(nodeId);
     this.#unconfirmed.delete(nodeId);
     this.#timedOut.delete(nodeId);
     this.#registrations.delete(nodeId);
   }
 
-  async #onTimeout(nodeId: string): Promise<void> {
-    const { replica, onSilent, logger } = this.#options;
-    const view = replica.view();
-    const hasWaited = view.node(nodeId)?.status?.state === NodeState.NODE_STATE_DISCONNECTED;
+  #endSession(nodeId: string): void {
     this.#timedOut.add(nodeId);
     this.#registrations.delete(nodeId);
-    onSilent(nodeId);
+    this.#options.onSilent(nodeId);
+  }
+
+  async #onTimeout(nodeId: string): Promise<void> {
+    const { replica, logger } = this.#options;
+    const view = replica.view();
+    const hasWaited = view.node(nodeId)?.status?.state === NodeState.NODE_STATE_DISCONNECTED;
+    this.#endSession(nodeId);
     try {
       if (!hasWaited && this.#hasLostMost(view, nodeId)) await this.#markDisconnected(nodeId);
       else await this.#markDown(nodeId, `heartbeat failure: missed ${GRACE_PERIODS} heartbeats`, hasWaited);

@@ -6,7 +6,6 @@ import type {
   AttachmentReport,
   DispatcherMessage,
   Hello,
-  ServiceNeeds,
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -18,6 +17,7 @@ import type { Endpoints } from "./endpoints.ts";
 import type { Routing } from "./routing.ts";
 
 export type AgentStream = ServerDuplexStream<AgentMessage, DispatcherMessage>;
+type Message = NonNullable<DispatcherMessage["kind"]>;
 
 /** The protocol version of this manager. */
 export const PROTOCOL = 1;
@@ -44,8 +44,6 @@ export interface SessionHandler {
 /** The stream of one agent: passes its messages to the dispatcher, and sends it assignments, one message at a time. */
 export class Session {
   readonly nodeId: string;
-  /** The role in the node's certificate. */
-  readonly role: NodeRole;
   readonly addr: string;
   readonly tracker: AssignmentTracker;
   readonly #stream: AgentStream;
@@ -55,12 +53,8 @@ export class Session {
   #unacknowledged = 0;
   #sentAt: Millis = 0;
   #pendingReports = 0;
-  #sentPeriod = 0;
-  #sentRole: NodeRole | undefined;
-  #sentManagers = "";
-  #sentRoots: Buffer | undefined;
-  #sentPlugins: string | undefined;
-  #sentNeeds: ServiceNeeds | undefined;
+  /** The last value of each setting that the node has. */
+  readonly #settings = new Map<Message["$case"], unknown>();
 
   constructor(
     stream: AgentStream,
@@ -70,7 +64,7 @@ export class Session {
     log: Logger,
   ) {
     this.nodeId = peer.nodeId;
-    this.role = peer.certifiedRole;
+    this.#settings.set("role", peer.certifiedRole).set("managers", { addrs: [] });
     this.addr = addr;
     this.tracker = new AssignmentTracker(peer.nodeId);
     this.#stream = stream;
@@ -95,14 +89,14 @@ export class Session {
   begin(heartbeatPeriod: number, clusterId: string): void {
     if (this.#state !== "joining") return;
     this.#state = "open";
-    this.sendHeartbeatPeriod(heartbeatPeriod, clusterId);
+    this.sendSetting({ $case: "welcome", value: { heartbeatPeriod, clusterId } });
   }
 
-  /** Sends the heartbeat period if it has changed. */
-  sendHeartbeatPeriod(heartbeatPeriod: number, clusterId: string): void {
-    if (!this.open || heartbeatPeriod === this.#sentPeriod) return;
-    this.#sentPeriod = heartbeatPeriod;
-    this.#send({ kind: { $case: "welcome", value: { heartbeatPeriod, clusterId } } });
+  /** Sends the message unless the node already has its value. */
+  sendSetting(kind: Message): void {
+    if (!this.open) return;
+    if (!isDeepStrictEqual(kind.value, this.#settings.get(kind.$case))) this.#stream.write({ kind });
+    this.#settings.set(kind.$case, kind.value);
   }
 
   /** Sends changed assignments, unless the last ones are not acknowledged yet; `onAcknowledged` is called then. */
@@ -112,48 +106,18 @@ export class Session {
     if (!assignments) return;
     this.#unacknowledged = assignments.sequence;
     this.#sentAt = now;
-    this.#send({ kind: { $case: "assignments", value: assignments } });
-  }
-
-  /** Sends the managers' addresses if they have changed. */
-  sendManagers(addrs: string[]): void {
-    const text = addrs.join(" ");
-    if (!this.open || text === this.#sentManagers) return;
-    this.#sentManagers = text;
-    this.#send({ kind: { $case: "managers", value: { addrs } } });
-  }
-
-  /** Sends the node's role if it differs from its certificate. */
-  sendRole(role: NodeRole): void {
-    if (!this.open || (this.#sentRole ?? this.role) === role) return;
-    this.#sentRole = role;
-    this.#send({ kind: { $case: "role", value: role } });
-  }
-
-  /** Sends the trusted root certificates if they have changed. */
-  sendTrustedRoots(roots: Buffer): void {
-    if (!this.open || this.#sentRoots?.equals(roots)) return;
-    this.#sentRoots = roots;
-    this.#send({ kind: { $case: "trustedRoots", value: roots } });
+    this.#stream.write({ kind: { $case: "assignments", value: assignments } });
   }
 
   /** Sends the cluster's plugins if they have changed. Skips the initial empty list for a node without plugins. */
   sendPlugins(plugins: ClusterPlugin[], nodeHasSome: boolean): void {
-    const text = plugins.map(({ id, meta }) => `${id} ${meta?.version}`).join();
-    if (!this.open || text === (this.#sentPlugins ?? (nodeHasSome ? undefined : ""))) return;
-    this.#sentPlugins = text;
-    this.#send({ kind: { $case: "plugins", value: { plugins } } });
-  }
-
-  /** Sends the volumes and images that the node must retain, if they have changed. */
-  sendNeeds(needs: ServiceNeeds): void {
-    if (!isDeepStrictEqual(needs, this.#sentNeeds)) this.#send({ kind: { $case: "needs", value: needs } });
-    this.#sentNeeds = needs;
+    if (plugins.length > 0 || nodeHasSome || this.#settings.has("plugins"))
+      this.sendSetting({ $case: "plugins", value: { plugins } });
   }
 
   /** Reports why a container cannot be attached to a network. */
   sendRefusal(refusal: AttachmentRefusal): void {
-    if (this.open) this.#send({ kind: { $case: "refusal", value: refusal } });
+    if (this.open) this.#stream.write({ kind: { $case: "refusal", value: refusal } });
   }
 
   /** Ends the stream, with an error if one is given. */
@@ -165,10 +129,6 @@ export class Session {
     else this.#handler.refuse(this.#stream, error);
   }
 
-  #send(message: DispatcherMessage): void {
-    this.#stream.write(message);
-  }
-
   #handleMessage({ kind }: AgentMessage): void {
     if (this.#state === "closed") return;
     if (kind?.$case === "hello") {
@@ -177,7 +137,8 @@ export class Session {
       this.close(invalid("the first message of a session must be Hello"));
     } else {
       this.#handler.onMessage(this);
-      if (kind?.$case === "heartbeat" && this.open) this.#send({ kind: { $case: "heartbeat", value: {} } });
+      if (kind?.$case === "heartbeat" && this.open)
+        this.#stream.write({ kind: { $case: "heartbeat", value: {} } });
       else if (kind?.$case === "ack") this.#acknowledged(kind.value.sequence);
       else if (kind?.$case === "report") this.#report(kind.value);
       else if (kind?.$case === "description")
@@ -217,7 +178,7 @@ export class Session {
       () => {
         this.#pendingReports--;
         if (this.#state === "closed") return;
-        this.#send({ kind: { $case: "reportAck", value: { sequence: report.sequence } } });
+        this.#stream.write({ kind: { $case: "reportAck", value: { sequence: report.sequence } } });
       },
       (error) => {
         this.#log.debug({ error: messageOf(error) }, "could not store a status report; closing the session");

@@ -33,7 +33,7 @@ describe("dispatcher/presence", () => {
     const { sim, clock, disk, presence } = leading();
     disk.resolve();
     clock.advance(3_000);
-    await presence.arrived("a", "10.0.0.1", Hello.create());
+    await presence.register("a", "10.0.0.1", Hello.create());
     assert.deepEqual(sim.view.node("a")?.status?.survivors, { taskIds: [] });
     assert.equal(isDown(sim.view.node("a")), false, "the tasks that it starts would be stopped");
     sim.run(100);
@@ -42,13 +42,13 @@ describe("dispatcher/presence", () => {
 
   it("marks a node ready that timed out and reconnected while its first registration was being written", async () => {
     const { sim, clock, disk, presence } = leading();
-    const first = presence.arrived("a", "10.0.0.1", Hello.create());
+    const first = presence.register("a", "10.0.0.1", Hello.create());
     clock.advance(3_000);
-    const second = presence.arrived("a", "10.0.0.1", Hello.create());
+    const second = presence.register("a", "10.0.0.1", Hello.create());
     disk.resolve();
     await Promise.all([first, second]);
     assert.equal(isReady(sim.view.node("a")), false, "it has yet to report its tasks");
-    await presence.reported("a", "10.0.0.1");
+    await presence.confirm("a", "10.0.0.1");
     assert.equal(isReady(sim.view.node("a")), true);
   });
 });
