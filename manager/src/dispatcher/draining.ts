@@ -3,7 +3,7 @@ import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { mayStillServe } from "../orchestration/loops/lost-tasks.ts";
-import { SlotFinder } from "../orchestration/loops/slots.ts";
+import { tasksInSlot } from "../orchestration/loops/slots.ts";
 import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -86,12 +86,11 @@ function redundantTasks(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
 
 /** Tasks whose slot has another serving task, and that may linger or must do so for a user's own proxy. */
 function replacedTasks(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
-  const finder = new SlotFinder(view);
   return tasks.filter((task) => {
     const service = view.service(task.serviceId);
     const isProxied = discoveryMs(view, task) > 0 && isReady(view.node(task.nodeId));
     return (
-      service && (isProxied || mayLinger(view, task)) && finder.slotOf(service, task).some(acceptsTraffic)
+      service && (isProxied || mayLinger(view, task)) && tasksInSlot(view, service, task).some(acceptsTraffic)
     );
   });
 }

@@ -15,7 +15,6 @@ import { expandName, taskName } from "@creel/shared/task-template";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
 import { heldUntil } from "../orchestration/loops/replacement.ts";
-import { SlotFinder } from "../orchestration/loops/slots.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
@@ -169,9 +168,8 @@ export class Endpoints {
       else for (const { networkId } of taskNetworks) this.#tables.get(networkId)?.setPeers(id, "", []);
       if (this.#holds.has(serviceId) || affectsBalancers(change, view)) services.add(serviceId);
     }
-    const finder = new SlotFinder(view);
     for (const task of affectedLostTasks(view, changes)) {
-      this.#setTask(task, view, finder);
+      this.#setTask(task, view);
       services.add(task.serviceId);
     }
     for (const id of services) {
@@ -228,10 +226,10 @@ export class Endpoints {
     }
   }
 
-  #setTask(task: TaskRecord, view: StoreView, finder?: SlotFinder): void {
+  #setTask(task: TaskRecord, view: StoreView): void {
     // a task that is being stopped keeps its addresses until it ends, for its open connections
     const node =
-      occupiesNode(task) && lostTaskVerdict(view, task, finder) !== "disconnected"
+      occupiesNode(task) && lostTaskVerdict(view, task) !== "disconnected"
         ? view.node(task.nodeId)
         : undefined;
     const vtep = node?.dataPathAddr ?? "";

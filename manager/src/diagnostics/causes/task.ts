@@ -1,7 +1,7 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { startTimeOf } from "../../orchestration/loops/restart/restart.ts";
-import { byAge, SlotFinder } from "../../orchestration/loops/slots.ts";
+import { byAge, tasksInSlot } from "../../orchestration/loops/slots.ts";
 import {
   conditionText,
   hasFailed,
@@ -42,13 +42,8 @@ export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
 
 /** Results shared between the explanations of one service's tasks. */
 export class WhyCache {
-  readonly slots: SlotFinder;
   /** Explanations of unschedulable tasks, keyed by spec version, node and scheduler error. */
   readonly unplaced = new Map<string, string>();
-
-  constructor(view: StoreView) {
-    this.slots = new SlotFinder(view);
-  }
 }
 
 /** Why a task does not run, or on which node it runs. */
@@ -56,7 +51,7 @@ export function presentCauses(
   view: StoreView,
   task: TaskRecord,
   now: Millis,
-  cache = new WhyCache(view),
+  cache = new WhyCache(),
 ): WhyCause[] {
   if (isFinished(task)) return terminationCauses(view, task);
   const on = nodeName(view, task.nodeId);
@@ -77,7 +72,7 @@ export function presentCauses(
   }
   if (unavailableText(view.node(task.nodeId)) === "is down")
     return [newCause("node-state", at, `${on} is down`)];
-  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task, cache.slots)];
+  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task)];
   switch (task.state) {
     case TaskState.TASK_STATE_RUNNING:
       if (task.err !== "") return [newCause("unhealthy", at, `${failureText(task.err)} on ${on}`)];
@@ -99,8 +94,8 @@ function startingText(task: TaskRecord, on: string): string {
 }
 
 /** A task in desired state READY waits for the restart delay, or for the previous task to stop. */
-function waitCause(view: StoreView, task: TaskRecord, slots: SlotFinder): WhyCause {
-  const until = startTimeOf(view, slots, task);
+function waitCause(view: StoreView, task: TaskRecord): WhyCause {
+  const until = startTimeOf(view, task);
   const { createdAt } = task;
   if (task.madeBy?.kind === CauseKind.CAUSE_RESTART && Number.isFinite(until)) {
     return newCause("restart-delay", createdAt, "is waiting for the restart delay", { until });
@@ -158,7 +153,7 @@ export function movesTasks(kind: CauseKind): boolean {
 /** Earlier tasks of the slot, the newest first. */
 function predecessors(view: StoreView, service: Service | undefined, task: TaskRecord): TaskRecord[] {
   if (!service) return [];
-  const slot = new SlotFinder(view).slotOf(service, task);
+  const slot = tasksInSlot(view, service, task);
   return slot
     .filter((other) => byAge(other, task) < 0)
     .reverse()

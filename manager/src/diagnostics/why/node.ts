@@ -3,7 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeText } from "@creel/shared/places";
-import { SlotFinder } from "../../orchestration/loops/slots.ts";
+import { tasksInSlot } from "../../orchestration/loops/slots.ts";
 import {
   amountText,
   FAILURE_LIMIT,
@@ -78,27 +78,26 @@ function availabilityCauses(view: StoreView, node: Node, live: TaskRecord[]): Wh
 }
 
 /** Describes the outcome for a task that was evicted from its node. */
-function evictionOutcome(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
+function evictionOutcome(view: StoreView, task: TaskRecord): string {
   const service = view.service(task.serviceId);
   const successor =
-    service && slots.slotOf(service, task).findLast((each) => each.createdAt > task.createdAt);
+    service && tasksInSlot(view, service, task).findLast((each) => each.createdAt > task.createdAt);
   if (!successor || successor.nodeId === task.nodeId) return "interrupted";
   return successor.nodeId === "" ? "without a node" : "moved away";
 }
 
 /** Tasks evicted from the node, grouped by cause, time and outcome. */
 function movedTasks(view: StoreView, node: Node): WhyCause[] {
-  const slots = new SlotFinder(view);
   const stopped = Iterator.from(view.records()).filter(
     (task) => task.nodeId === node.id && task.stoppedBy?.subject === node.id,
   );
   const groups = Map.groupBy(
     stopped,
-    (task) => `${task.stoppedBy?.at} ${task.stoppedBy?.kind} ${evictionOutcome(view, slots, task)}`,
+    (task) => `${task.stoppedBy?.at} ${task.stoppedBy?.kind} ${evictionOutcome(view, task)}`,
   );
   return [...groups.values()].map((tasks) => {
     const cause = tasks[0].stoppedBy!;
-    const text = `${plural(tasks.length, "task")} ${evictionOutcome(view, slots, tasks[0])}: ${stopText(view, cause)}`;
+    const text = `${plural(tasks.length, "task")} ${evictionOutcome(view, tasks[0])}: ${stopText(view, cause)}`;
     return newCause("moved", cause.at, text, exampleTasks(view, tasks));
   });
 }

@@ -36,7 +36,7 @@ export function whyService({ view, now, sources }: DiagnosticContext, service: S
   const tasks = view.recordsOfService(service.id);
   // a task that is rejected while it waits for its start stays until the restart delay has passed
   const current = tasks.filter((task) => isLive(task) || (isWanted(task) && hasFailed(task)));
-  const cache = new WhyCache(view);
+  const cache = new WhyCache();
   const verdict = verdictOf(view, service, now);
   const causes = mergeCauses(
     current.flatMap((task) =>

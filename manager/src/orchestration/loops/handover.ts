@@ -9,7 +9,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { byAge, type SlotFinder } from "./slots.ts";
+import { byAge, tasksInSlot } from "./slots.ts";
 
 /** A task keeps running for at most this long while its replacement starts on another node. */
 const HANDOVER_TIMEOUT = 120_000;
@@ -40,15 +40,13 @@ export function replacementState({ spec }: Service): TaskState {
  */
 export function handoverOf(
   view: StoreView,
-  finder: SlotFinder,
   task: TaskRecord,
   now: Millis,
   since?: Millis,
 ): Handover | undefined {
   const service = view.service(task.serviceId);
   if (!service || !isReplicated(service)) return undefined;
-  const replacements = finder
-    .slotOf(service, task)
+  const replacements = tasksInSlot(view, service, task)
     .filter((t) => isWanted(t) || (since === undefined ? !wasCancelled(t) : t.createdAt >= since))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
   if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };

@@ -25,7 +25,7 @@ import {
 } from "../../state/store/mod.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
 import { replacementState } from "./handover.ts";
-import { byAge, SlotFinder } from "./slots.ts";
+import { byAge, tasksInSlot } from "./slots.ts";
 
 export type NodeCondition =
   | "ready"
@@ -61,11 +61,7 @@ export function mayStillServe(view: StoreView, nodeId: string): boolean {
 }
 
 /** Decides how a lost task's traffic is handled; undefined if the task is not lost. The first matching rule wins. */
-export function lostTaskVerdict(
-  view: StoreView,
-  task: TaskRecord,
-  finder?: SlotFinder,
-): LostTaskVerdict | undefined {
+export function lostTaskVerdict(view: StoreView, task: TaskRecord): LostTaskVerdict | undefined {
   if (isPromotedElsewhere(view, task)) return "disconnected";
   const service = isLost(task) ? view.service(task.serviceId) : undefined;
   if (!service) return undefined;
@@ -73,7 +69,7 @@ export function lostTaskVerdict(
   if (condition === "ready") return "withdrawn";
 
   const stopsFirst = replacementState(service) === TaskState.TASK_STATE_READY;
-  const successors = successorsOf(view, service, task, finder ?? new SlotFinder(view));
+  const successors = successorsOf(view, service, task);
   if (successors.some(({ runningSince }) => stopsFirst || runningSince > 0))
     return stopsFirst || condition === "unreachable" ? "disconnected" : "withdrawn";
 
@@ -99,12 +95,12 @@ function isPromotedElsewhere(view: StoreView, task: TaskRecord): boolean {
 }
 
 /** Newer tasks on other nodes that have the lost task's slot, or a newer spec version (which may have migrated a database). */
-function successorsOf(view: StoreView, service: Service, lost: TaskRecord, finder: SlotFinder): TaskRecord[] {
+function successorsOf(view: StoreView, service: Service, lost: TaskRecord): TaskRecord[] {
   const updated =
     lost.specVersion === service.specVersion
       ? []
       : view.recordsOfService(service.id).filter(({ specVersion }) => specVersion > lost.specVersion);
-  return [...finder.slotOf(service, lost), ...updated].filter(
+  return [...tasksInSlot(view, service, lost), ...updated].filter(
     (task) =>
       task.state >= TaskState.TASK_STATE_ASSIGNED &&
       task.nodeId !== lost.nodeId &&
@@ -130,12 +126,7 @@ function isSafeToUse(view: StoreView, service: Service, lost: TaskRecord): boole
 export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
   const ready = addressedTasks(view, service);
   if (ready.length > 0) return ready;
-  const finder = new SlotFinder(view);
-  return servingTasks(
-    view,
-    service,
-    (task) => isLost(task) && lostTaskVerdict(view, task, finder) === "fallback",
-  );
+  return servingTasks(view, service, (task) => isLost(task) && lostTaskVerdict(view, task) === "fallback");
 }
 
 /** The tasks that load balancers and proxies send a service's traffic to. */

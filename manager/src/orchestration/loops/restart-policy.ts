@@ -29,7 +29,12 @@ export function runsOnce({ spec }: Service): boolean {
 }
 
 /** Whether the restart policy allows replacing a finished task. `slot`: all tasks of the slot, oldest first. */
-export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskRecord, now: Millis): boolean {
+export function mayRestart(
+  service: Service,
+  slot: readonly TaskRecord[],
+  ended: TaskRecord,
+  now: Millis,
+): boolean {
   const policy = service.spec?.task?.restart;
   const condition = restartConditionOf(service.spec);
   if (condition === "none" || runsOnce(service)) return false;
@@ -51,7 +56,7 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
 /**
  * Whether a reused container that once ran well exited right after a restart. A fresh container must be tried before giving up.
  */
-function mayHaveStaleFiles(slot: TaskRecord[], ended: TaskRecord): boolean {
+function mayHaveStaleFiles(slot: readonly TaskRecord[], ended: TaskRecord): boolean {
   const runs = slot.filter(({ containerId }) => containerId !== "" && containerId === ended.containerId);
   return endedWithin(ended, STARTUP_PERIOD) && runs.some((task) => !endedWithin(task, STARTUP_PERIOD));
 }

@@ -8,7 +8,7 @@ import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { newCause, setDesiredState } from "../../../orchestration/loops/actions.ts";
-import { SlotFinder } from "../../../orchestration/loops/slots.ts";
+import { tasksInSlot } from "../../../orchestration/loops/slots.ts";
 import {
   acceptsTraffic,
   isUnavailable,
@@ -43,7 +43,7 @@ export function keeping(rollout: Rollout, { specVersion }: Service, now: Millis)
 export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Rollout): Millis {
   const [service, kept] = [view.service(id), view.record(plan.keptTask)];
   if (!kept || !isWanted(kept) || service?.specVersion !== keptFor) return 0;
-  const slot = new SlotFinder(view).slotOf(service, kept).filter(isWanted);
+  const slot = tasksInSlot(view, service, kept).filter(isWanted);
   const isSteady =
     slot.length === 2 && slot.every((task) => acceptsTraffic(task) && !isUnavailable(view.node(task.nodeId)));
   return isSteady ? phaseSince + policyOf(service.spec).keepOldMs : 0;

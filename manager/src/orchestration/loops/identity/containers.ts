@@ -12,7 +12,7 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { endedWithin, exitedOnItsOwn } from "../restart-policy.ts";
-import { SlotFinder } from "../slots.ts";
+import { tasksInSlot } from "../slots.ts";
 import { identityOf } from "./policy.ts";
 
 /**
@@ -24,13 +24,11 @@ const MAX_FAILED_RESTARTS = 2;
 const RESTART_PERIOD = 60_000;
 const SIGKILLED = 137;
 
-const finders = new WeakMap<StoreView, SlotFinder>();
-
 /** The earlier task whose container this one restarts if it gets the same node. */
 export function containerSource(view: StoreView, task: TaskRecord): TaskRecord | undefined {
   const service = view.service(task.serviceId);
   if (!service || isFinished(task) || !identityOf(view, service).container.isKept) return undefined;
-  const slot = finders.getOrInsertComputed(view, () => new SlotFinder(view)).slotOf(service, task);
+  const slot = tasksInSlot(view, service, task);
   const runs = lastRuns(slot.filter(({ id }) => id !== task.id));
   const last = runs.at(-1);
   if (!last || isLive(last) || last.specVersion !== task.specVersion) return undefined;

@@ -18,7 +18,6 @@ import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { handoverOf, replacementState } from "../handover.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { memberWait } from "../member-turns.ts";
-import { SlotFinder } from "../slots.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
 import { tasksToHandOver } from "./shutdown.ts";
@@ -46,7 +45,6 @@ function stopTasks(
   const wake = (at: Millis) => {
     wakeAt = Math.min(wakeAt ?? at, at);
   };
-  const finder = new SlotFinder(view);
   const changedNodes = findChangedNodes(view, changed);
   for (const node of view.nodes()) {
     if (isDown(node)) {
@@ -61,7 +59,7 @@ function stopTasks(
       else wake(since + ORPHAN_AFTER);
     } else if (isDrained(node)) {
       const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
-      append(actions, moveTasks(view, finder, view.recordsOnNode(node.id), cause, context, wake));
+      append(actions, moveTasks(view, view.recordsOnNode(node.id), cause, context, wake));
     } else if (isShuttingDown(node) || hasFailedDisk(node)) {
       const cause = isShuttingDown(node)
         ? downCause(node)
@@ -70,12 +68,12 @@ function stopTasks(
             detail: "its node cannot write to its disk",
           });
       const stateless = tasksToHandOver(view, node.id, context.now);
-      append(actions, moveTasks(view, finder, stateless, cause, context, wake));
+      append(actions, moveTasks(view, stateless, cause, context, wake));
     }
   }
   for (const task of misplaced) {
     const cause = newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: task.nodeId });
-    append(actions, moveTasks(view, finder, [task], cause, context, wake));
+    append(actions, moveTasks(view, [task], cause, context, wake));
   }
   for (const id of changedNodes) {
     if (!view.node(id))
@@ -136,7 +134,6 @@ function orphan(view: StoreView, node: Node, now: Millis): Action[] {
 /** Evicts tasks from a node. A running replica stops only once its replacement on another node is ready or has failed. */
 function moveTasks(
   view: StoreView,
-  finder: SlotFinder,
   tasks: TaskRecord[],
   cause: Cause,
   context: LoopContext,
@@ -146,7 +143,7 @@ function moveTasks(
   const actions: Action[] = [];
   for (const task of tasks) {
     if (!isWanted(task) || isFinished(task) || memberWait(view, task, context.now)) continue;
-    const handover = handoverOf(view, finder, task, context.now);
+    const handover = handoverOf(view, task, context.now);
     if (!handover || task.state < TaskState.TASK_STATE_RUNNING) {
       stop.push(task.id);
     } else if (handover.state === "none") {

@@ -15,11 +15,9 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { handoverOf, replacementState } from "../handover.ts";
-import { SlotFinder } from "../slots.ts";
 
 /** The replicas that are still to be replaced elsewhere before they stop. All other tasks run to the last moment. */
 export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): TaskRecord[] {
-  const finder = new SlotFinder(view);
   return view.recordsOnNode(nodeId).filter((task) => {
     const service = view.service(task.serviceId);
     if (!service || !isReplicated(service) || !acceptsTraffic(task)) return false;
@@ -34,7 +32,7 @@ export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): T
       writtenData(task.spec.container.mounts).length > 0
     )
       return false;
-    return handoverOf(view, finder, task, now)?.state !== "failed";
+    return handoverOf(view, task, now)?.state !== "failed";
   });
 }
 

@@ -12,7 +12,6 @@ import {
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { type Handover, handoverOf, replacementState } from "../handover.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { SlotFinder } from "../slots.ts";
 import { updateSettings } from "../updater/settings.ts";
 
 /**
@@ -36,7 +35,6 @@ class RebalanceRound {
   wakeAt: Millis | undefined;
   private readonly view: StoreView;
   private readonly context: LoopContext;
-  private readonly finder: SlotFinder;
   private readonly created: Action[] = [];
   private readonly stop: string[] = [];
   private readonly cancelled: string[] = [];
@@ -47,14 +45,13 @@ class RebalanceRound {
   constructor(view: StoreView, context: LoopContext) {
     this.view = view;
     this.context = context;
-    this.finder = new SlotFinder(view);
   }
 
   /** Advances a move; false once it is finished or cancelled. */
   advance({ taskId }: Move): boolean {
     const task = this.view.record(taskId);
     const startedAt = this.view.cluster().rebalance?.startedAt;
-    const handover = task && handoverOf(this.view, this.finder, task, this.context.now, startedAt);
+    const handover = task && handoverOf(this.view, task, this.context.now, startedAt);
     if (!task || !handover) return false;
     if (!isLive(task)) return this.isReplacementStarting(task, handover);
     // the scheduler has found no better node after all

@@ -19,7 +19,7 @@ import { fitsSpec } from "../../scheduler/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
-import { byAge, SlotFinder } from "../slots.ts";
+import { byAge, tasksInSlot } from "../slots.ts";
 import { updateSettings } from "../updater/settings.ts";
 
 /** A task that is being stopped delays its replacement at most for its grace period plus this time. */
@@ -33,10 +33,9 @@ const MAY_BE_SURPLUS: ReadonlySet<CauseKind | undefined> = new Set([
 
 /** Replaces finished tasks as the restart policy allows, and starts waiting tasks when their delay is over. */
 export const restart: Loop = (view, changed, context) => {
-  const finder = new SlotFinder(view);
-  const actions = endedTasks(view, changed).flatMap((task) => replace(view, finder, task, context));
-  const waiting = waitingTasks(view, finder, context.now);
-  const superseded = new Set(waiting.ready.flatMap((task) => supersededBy(view, finder, task)));
+  const actions = endedTasks(view, changed).flatMap((task) => replace(view, task, context));
+  const waiting = waitingTasks(view, context.now);
+  const superseded = new Set(waiting.ready.flatMap((task) => supersededBy(view, task)));
   const starting = waiting.ready.map(({ id }) => id).filter((id) => !superseded.has(id));
   actions.push(
     ...setDesiredState([...superseded], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
@@ -57,16 +56,11 @@ function endedTasks(view: StoreView, changed: ChangeSet): TaskRecord[] {
   return found;
 }
 
-function replace(
-  view: StoreView,
-  finder: SlotFinder,
-  task: TaskRecord,
-  { now, newId }: LoopContext,
-): Action[] {
+function replace(view: StoreView, task: TaskRecord, { now, newId }: LoopContext): Action[] {
   const service = view.service(task.serviceId);
   if (!service || (isJob(service) && task.state === TaskState.TASK_STATE_COMPLETE)) return [];
   const stop = setDesiredState([task.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_ENDED));
-  const slot = finder.slotOf(service, task);
+  const slot = tasksInSlot(view, service, task);
   if (isJob(service) && !isOfCurrentRun(service, task)) return stop;
   const replaced = slot.some((t) => isWanted(t) && byAge(t, task) > 0);
   if (replaced || !mayRestart(service, slot, task, now)) return stop;
@@ -94,14 +88,14 @@ function restartCause(service: Service, ended: TaskRecord): Cause {
 }
 
 /** Waiting tasks that may start now, those that are no longer needed, and when the next one may start. */
-function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
+function waitingTasks(view: StoreView, now: Millis) {
   const ready: TaskRecord[] = [];
   const surplus: string[] = [];
   let next: Millis | undefined;
   for (const task of view.recordsWaiting()) {
-    const at = startTimeOf(view, finder, task);
+    const at = startTimeOf(view, task);
     if (at <= now) ready.push(task);
-    else if (isSurplus(view, finder, task)) surplus.push(task.id);
+    else if (isSurplus(view, task)) surplus.push(task.id);
     else if (at !== Number.POSITIVE_INFINITY) next = Math.min(next ?? at, at);
   }
   return { ready, surplus, next };
@@ -111,23 +105,23 @@ function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
  * The ids of earlier live tasks that `task` did not wait for, because they have no node that could run them. Unless versions
  * may overlap, they must never start: a node lets two wanted tasks share a volume.
  */
-function supersededBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
+function supersededBy(view: StoreView, task: TaskRecord): string[] {
   const service = view.service(task.serviceId)!;
   if (isFinished(task) || updateSettings(service, updatePlanOf(view, service)).startFirst) return [];
-  return predecessorsOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
+  return predecessorsOf(view, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
 }
 
 /**
  * The tasks that precede a waiting task in its slot. Age is not enough: creation times tie while the leader's clock is behind.
  */
-function predecessorsOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
-  return finder
-    .slotOf(service, task)
-    .filter((other) => byAge(other, task) < 0 || other.desiredState > TaskState.TASK_STATE_READY);
+function predecessorsOf(view: StoreView, service: Service, task: TaskRecord): TaskRecord[] {
+  return tasksInSlot(view, service, task).filter(
+    (other) => byAge(other, task) < 0 || other.desiredState > TaskState.TASK_STATE_READY,
+  );
 }
 
 /** Whether a waiting task is unnecessary because its predecessor stays: a rollback kept it, or its node is suitable again. */
-function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boolean {
+function isSurplus(view: StoreView, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
   if (!service || !MAY_BE_SURPLUS.has(task.madeBy?.kind)) return false;
   const isActive = (other: TaskRecord) =>
@@ -136,17 +130,17 @@ function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boole
     other.specVersion === task.specVersion &&
     !isUnavailable(view.node(other.nodeId)) &&
     fitsSpec(other.spec, view.node(other.nodeId)!);
-  return predecessorsOf(finder, service, task).some(isActive);
+  return predecessorsOf(view, service, task).some(isActive);
 }
 
 /** When a waiting task may start; infinite while another task of its slot has to run instead. */
-export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecord): Millis {
+export function startTimeOf(view: StoreView, task: TaskRecord): Millis {
   const service = view.service(task.serviceId);
   if (!service) return Number.POSITIVE_INFINITY;
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
   const { startFirst } = updateSettings(service, updatePlanOf(view, service));
-  for (const other of predecessorsOf(finder, service, task)) {
+  for (const other of predecessorsOf(view, service, task)) {
     if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
       return Number.POSITIVE_INFINITY;
     if (isFinished(other) || other.state < TaskState.TASK_STATE_ASSIGNED || isDown(view.node(other.nodeId)))

@@ -14,14 +14,13 @@ import { fitsSpec, suitsData } from "../../scheduler/mod.ts";
 import { newCause } from "../actions.ts";
 import type { Loop } from "../loop.ts";
 import { backendTasks } from "../lost-tasks.ts";
-import { byAge, SlotFinder } from "../slots.ts";
+import { byAge, tasksInSlot } from "../slots.ts";
 
 /**
  * Resumes the surviving tasks of a node that reconnects after being down, unless another node has taken over their slots. The
  * dispatcher withholds the node's assignments until this loop has decided, so its agent never sees the stop.
  */
 export const returns: Loop = (view, changed, { now }) => {
-  const finder = new SlotFinder(view);
   const actions: Action[] = [];
   let isDeferred = false;
   for (const node of view.nodes()) {
@@ -34,7 +33,7 @@ export const returns: Loop = (view, changed, { now }) => {
     }
     const resumed = ids.flatMap((id) => {
       const task = view.record(id);
-      const replacements = task && mayResume(view, node, task) && waitingReplacements(view, finder, task);
+      const replacements = task && mayResume(view, node, task) && waitingReplacements(view, task);
       return replacements ? [{ id, replacements }] : [];
     });
     const value = {
@@ -58,16 +57,12 @@ function mayResume(view: StoreView, node: Node, task: TaskRecord): boolean {
 }
 
 /** The replacements to stop if the task resumes; undefined if the task cannot reclaim its slot. */
-function waitingReplacements(
-  view: StoreView,
-  finder: SlotFinder,
-  task: TaskRecord,
-): TaskRecord[] | undefined {
+function waitingReplacements(view: StoreView, task: TaskRecord): TaskRecord[] | undefined {
   const service = view.service(task.serviceId);
   if (!service) return undefined;
-  const competitors = finder
-    .slotOf(service, task)
-    .filter((other) => other !== task && (isWanted(other) || byAge(other, task) > 0));
+  const competitors = tasksInSlot(view, service, task).filter(
+    (other) => other !== task && (isWanted(other) || byAge(other, task) > 0),
+  );
   const assigned = competitors.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);
   if (assigned.some(({ nodeId }) => nodeId === task.nodeId)) return undefined;
   // stopping a task that gets the traffic would leave a gap until its replacement is ready
