@@ -109,17 +109,13 @@ export class Control {
   #withCurrentVersion(request: ControlRequest): ControlRequest {
     const view = this.#options.replica.view();
     const { kind } = request;
-    if (kind?.$case === "updateNode") {
-      const { id, version } = kind.value;
-      const current = this.#nodeVersions.toCurrent(id, version, view.node(id));
-      return { kind: { ...kind, value: { ...kind.value, version: current } } };
-    }
-    if (kind?.$case === "updateService") {
-      const { id, version } = kind.value;
-      const current = this.#serviceVersions.toCurrent(id, version, view.service(id));
-      return { kind: { ...kind, value: { ...kind.value, version: current } } };
-    }
-    return request;
+    if (kind?.$case !== "updateNode" && kind?.$case !== "updateService") return request;
+    const { id, version } = kind.value;
+    const current =
+      kind.$case === "updateNode"
+        ? this.#nodeVersions.toCurrent(id, version, view.node(id))
+        : this.#serviceVersions.toCurrent(id, version, view.service(id));
+    return { kind: { ...kind, value: { ...kind.value, version: current } } } as ControlRequest;
   }
 
   async #propose(request: ControlRequest): Promise<ControlReply> {

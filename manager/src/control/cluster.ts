@@ -6,6 +6,7 @@ import { MIN_CERT_LIFE_MS, type RootKeys } from "../cluster/ca/certificates.ts";
 import { newRotation } from "../cluster/ca/root-rotation.ts";
 import { newToken } from "../cluster/ca/tokens.ts";
 import { newUnlockKey } from "../cluster/ca/unlock-key.ts";
+import { putCluster } from "../orchestration/loops/actions.ts";
 import { parseCidr } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
@@ -35,11 +36,7 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
     networkKeys: existing.networkKeys.map((key) => (rotatesRoot ? { ...key, rotateAt: 0 } : key)),
     unlockKey: updatedUnlockKey(request, existing, spec, context),
   };
-  return {
-    actions: [{ kind: { $case: "putCluster", value: { cluster, ifVersion: request.version } } }],
-    id: existing.id,
-    warnings: [],
-  };
+  return { actions: [putCluster(cluster)], id: existing.id, warnings: [] };
 }
 
 function updatedPool({ addressPool }: UpdateCluster, existing: Cluster): Partial<Cluster> {
@@ -59,7 +56,8 @@ async function updatedRoot(
 ): Promise<RootCa> {
   const updated = { ...root };
   const requested = requestedRoot(request);
-  if (requested ? !isTarget(root, requested) : spec.forceRotate !== existing.spec?.forceRotate) {
+  const rotates = requested ? !isTarget(root, requested) : spec.forceRotate !== existing.spec?.forceRotate;
+  if (rotates) {
     updated.rotation = await newRotation(root, requested, existing.id, clock.now(), random);
   }
   const expires = expiry(request, clock.now());

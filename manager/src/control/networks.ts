@@ -7,6 +7,7 @@ import {
   findAttachment,
   formatCidr,
   freeSubnet,
+  isIngress,
   overlaps,
   parseCidr,
   parseIp,
@@ -38,11 +39,7 @@ export function createNetwork(spec: NetworkSpec, { view, random }: RequestContex
   const network = newNetwork(id, { ...spec, driver, subnet6: ipv6Subnet(id, spec, view) });
   network.encrypted = isEncryptionRequested(network);
   if (network.encrypted) checkEncryption(view);
-  return {
-    actions: [{ kind: { $case: "putNetwork", value: { network } } }],
-    id: network.id,
-    warnings: [],
-  };
+  return { actions: [{ kind: { $case: "putNetwork", value: { network } } }], id, warnings: [] };
 }
 
 /** Removes an unused network. */
@@ -51,8 +48,7 @@ export function removeNetwork(id: string, { view }: RequestContext): Proposal {
   if (!network) throw new CreelError("no_such_network", { id });
   for (const service of view.services()) {
     const isAttached = service.spec?.task?.networks.some((at) => at.target === id);
-    const publishes =
-      network.spec?.ingress && service.spec?.endpoint?.ports.some((p) => p.publishMode !== "host");
+    const publishes = network.spec?.ingress && service.spec?.endpoint?.ports.some(isIngress);
     if (isAttached || publishes)
       throw new CreelError("swarm_network_in_use", { id, user: `service ${service.id}` });
   }

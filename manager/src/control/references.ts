@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { CreelError, invalid } from "@creel/shared";
 import type {
   ConfigReference,
@@ -97,20 +98,17 @@ function checkFile(
   targets: Map<string, string>,
 ): void {
   const invalidTarget = (why: string) => invalid(`${kind} ${name}: target ${file.name} ${why}`);
-  const parts = file.name.split("/");
-  if (parts.includes("..")) throw invalidTarget("may not contain ..: use an absolute path instead");
+  if (file.name.split("/").includes(".."))
+    throw invalidTarget("may not contain ..: use an absolute path instead");
   if (file.name.includes("\0")) throw invalidTarget("may not contain a NUL character");
-  const path = `/${[...(file.name.startsWith("/") ? [] : base.split("/")), ...parts].filter((part) => part !== "" && part !== ".").join("/")}`;
+  const path = posix.resolve(base, file.name);
   if (path === "/" || file.name.endsWith("/")) throw invalidTarget("is not the path of a file");
   const other = targets.get(path);
   if (other !== undefined) {
     throw invalid(`${kind} references '${other}' and '${name}' have a conflicting target: '${file.name}'`);
   }
   targets.set(path, name);
-  for (const [what, id] of [
-    ["uid", file.uid],
-    ["gid", file.gid],
-  ] as const) {
+  for (const [what, id] of Object.entries({ uid: file.uid, gid: file.gid })) {
     if (id !== "" && !/^\d{1,10}$/.test(id))
       throw invalidTarget(`has an invalid ${what}: ${id} is not a number`);
   }

@@ -1,6 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import { UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { putService } from "../orchestration/loops/actions.ts";
 import { isJob, isUpdating, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
@@ -31,11 +32,5 @@ export function restartService(id: string, { view, clock }: RequestContext): Pro
     restart: true,
   });
   const service = { ...existing, spec: { ...spec, task } };
-  return {
-    actions: [
-      { kind: { $case: "putService", value: { service, ifVersion: existing.meta.version, updateStatus } } },
-    ],
-    id,
-    warnings: [],
-  };
+  return { actions: [putService(service, updateStatus)], id, warnings: [] };
 }

@@ -8,10 +8,15 @@ import type {
   SecretSpec,
   Service,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../state/secrets-and-configs.ts";
+import {
+  keepCompletedTasks,
+  type SecretOrConfigKind,
+  servicesUsing,
+  setRevision,
+} from "../state/secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { checkTemplate } from "./templates.ts";
+import { checkTemplate } from "./validation.ts";
 
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 64;
@@ -113,16 +118,8 @@ export function rotateSecretOrConfig(
 ): Proposal {
   const existing = findSecretOrConfig(kind, id, context.view);
   const { add, rotation } = nextRevision(kind, existing, data, context);
-  const value = {
-    id,
-    revision: add.number,
-    add,
-    forget: [],
-    rotation,
-    ifVersion: existing.meta?.version ?? 0,
-  };
-  const actions: Action[] = [
-    { kind: { $case: "setRevision", value } },
+  const actions = [
+    setRevision(existing, add.number, rotation, add),
     ...keepCompletedTasks(context.view, kind, id),
   ];
   return { actions, id, warnings: [] };
@@ -141,11 +138,8 @@ export function nextRevision(
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec.name });
   }
   // Revision numbers are never reused, as nodes identify values by them.
-  const number =
-    maxOf(
-      existing.revisions.map((r) => r.number),
-      existing.rotation?.to ?? 0,
-    ) + 1;
+  const numbers = existing.revisions.map(({ number }) => number);
+  const number = maxOf(numbers, existing.rotation?.to ?? 0) + 1;
   const now = clock.now();
   const used = servicesUsing(view, kind, existing.id).length > 0;
   const rotation: Rotation = {

@@ -13,11 +13,10 @@ import type {
 import type { Healthcheck, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { parseReference } from "@creel/shared/image-reference";
 import { parseConstraint } from "../orchestration/scheduler/mod.ts";
-import { parseIp } from "../state/store/mod.ts";
+import { isJob, parseIp } from "../state/store/mod.ts";
 import { checkReferences } from "./references.ts";
 import { checkSpecLimits } from "./spec-limits.ts";
-import { checkTemplate } from "./templates.ts";
-import { checkName } from "./validation.ts";
+import { checkName, checkTemplate } from "./validation.ts";
 
 const MIN_MEMORY = 4 << 20;
 const MIN_NANO_CPUS = 1_000_000;
@@ -33,7 +32,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkMode(spec);
   if (!spec.task) throw invalid("TaskSpec: missing");
   checkTask(spec.task);
-  if (isJobMode(spec)) {
+  if (isJob({ spec })) {
     if (spec.update) throw invalid("Jobs may not have an update config");
     if (spec.rollback) throw invalid("Jobs may not have a rollback config");
   }
@@ -42,24 +41,12 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   if (spec.endpoint) checkEndpoint(spec.endpoint);
 }
 
-function isJobMode({ mode }: ServiceSpec): boolean {
-  return mode?.$case === "replicatedJob" || mode?.$case === "globalJob";
-}
-
 function checkMode({ mode }: ServiceSpec): void {
-  switch (mode?.$case) {
-    case undefined:
-      throw invalid("a service needs a mode: replicated, global, replicated-job or global-job");
-    case "replicated":
-      checkCount("replicas", mode.value.replicas);
-      return;
-    case "replicatedJob":
-      checkCount("total completions", mode.value.totalCompletions);
-      checkCount("max concurrent tasks", mode.value.maxConcurrent);
-      return;
-    case "global":
-    case "globalJob":
-      return;
+  if (!mode) throw invalid("a service needs a mode: replicated, global, replicated-job or global-job");
+  if (mode.$case === "replicated") checkCount("replicas", mode.value.replicas);
+  if (mode.$case === "replicatedJob") {
+    checkCount("total completions", mode.value.totalCompletions);
+    checkCount("max concurrent tasks", mode.value.maxConcurrent);
   }
 }
 

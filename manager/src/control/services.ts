@@ -3,12 +3,12 @@ import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type NetworkAttachmentConfig,
   type PortConfig,
-  type Service,
+  Service,
   type ServiceSpec,
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
-import { restoredSpec } from "../orchestration/loops/actions.ts";
+import { putService, restoredSpec } from "../orchestration/loops/actions.ts";
 import { withPortTrial } from "../orchestration/loops/updater/port-trial.ts";
 import { unfitOf } from "../orchestration/scheduler/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
@@ -41,19 +41,9 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
     throw invalid(
       "ports cannot be published in host mode, because all networks of the service are internal: use mode=ingress, or a network that is not internal",
     );
-  const service: Service = {
-    id: newId(random),
-    meta: undefined,
-    spec: resolved,
-    specVersion: 0,
-    previousSpec: undefined,
-    updateStatus: undefined,
-    virtualIps: [],
-    ports: [],
-    jobStatus: undefined,
-  };
+  const service: Service = { ...Service.fromPartial({ id: newId(random) }), spec: resolved };
   return {
-    actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
+    actions: [putService(service)],
     id: service.id,
     warnings: [...adjusted.warnings, ...warnings, ...featureWarnings, ...unfitWarnings(view, service)],
   };
@@ -98,9 +88,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
     : undefined;
   const updateStatus = withPortTrial(view, existing, resolved, clock.now(), rollbackStatus);
   return {
-    actions: [
-      { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
-    ],
+    actions: [putService(service, updateStatus)],
     id: existing.id,
     warnings: [
       ...adjusted.warnings,

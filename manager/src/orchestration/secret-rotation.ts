@@ -10,6 +10,7 @@ import {
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
   servicesUsing,
+  setRevision,
 } from "../state/secrets-and-configs.ts";
 import { isFinished, isJob, type StoreView, stackOf } from "../state/store/mod.ts";
 import { rollBack } from "./loops/actions.ts";
@@ -41,7 +42,7 @@ export const secretRotation: Loop = (view, _changed, { now }) => {
         append(actions, removeUnused(view, kind, object));
     }
   }
-  return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  return { actions, wakeAt };
 };
 
 /** The deadline for the stack's services to pick up a staged value with their own updates. */
@@ -164,17 +165,7 @@ function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret)
       for (const ref of kind.refs(task.spec)) if (ref.id === object.id) used.add(ref.revision);
     }
   }
-  const unused = object.revisions.map(({ number }) => number).filter((number) => !used.has(number));
-  return unused.length === 0 ? [] : [deleteRevisions(kind, object, unused)];
-}
-
-/** Deletes revisions; the services keep those that they are pinned to. */
-function deleteRevisions(kind: SecretOrConfigKind, object: Secret, numbers: number[]): Action {
-  const revisions = object.revisions.filter(({ number }) => !numbers.includes(number));
-  return kind.put({ ...object, revisions }, object.meta?.version ?? 0);
-}
-
-function setRevision({ id, meta }: Secret, revision: number, rotation: Rotation): Action {
-  const value = { id, revision, add: undefined, forget: [], rotation, ifVersion: meta?.version ?? 0 };
-  return { kind: { $case: "setRevision", value } };
+  const revisions = object.revisions.filter(({ number }) => used.has(number));
+  if (revisions.length === object.revisions.length) return [];
+  return [kind.put({ ...object, revisions }, object.meta?.version ?? 0)];
 }

@@ -1,14 +1,16 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type {
-  Config,
-  Secret,
-  SecretReference,
-  Service,
-  ServiceSpec,
-  TaskSpec,
+import {
+  type Config,
+  type Revision,
+  type Rotation,
+  type Secret,
+  type SecretReference,
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+  TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
@@ -101,4 +103,15 @@ export function keepCompletedTasks(view: StoreView, kind: SecretOrConfigKind, id
       (taskIds): Action => ({ kind: { $case: "adoptTasks", value: { serviceId: service.id, taskIds } } }),
     );
   });
+}
+
+/** Makes `revision` the current one. `add` is its value, if that is new. */
+export function setRevision(
+  { id, meta }: Secret,
+  revision: number,
+  rotation: Rotation,
+  add?: Revision,
+): Action {
+  const value = { id, revision, add, forget: [], rotation, ifVersion: meta?.version ?? 0 };
+  return { kind: { $case: "setRevision", value } };
 }

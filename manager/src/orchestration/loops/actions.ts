@@ -1,14 +1,15 @@
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   Cause,
   type CauseKind,
+  type Cluster,
   type Service,
-  type TaskState,
+  type ServiceSpec,
+  TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withKeptReplicas } from "../../state/feature-state/scaling-rule.ts";
-import { inBatches } from "../../state/store/mod.ts";
+import { inBatches, type TaskRecord } from "../../state/store/mod.ts";
 
 /** The reason why tasks are created or stopped, shown by `creel why`. */
 export function newCause(kind: CauseKind, more: Partial<Omit<Cause, "kind" | "at">> = {}): Cause {
@@ -34,15 +35,25 @@ export function setDesiredState(taskIds: string[], state: TaskState, cause?: Cau
   }));
 }
 
+export function stopTasks(tasks: TaskRecord[], cause: Cause): Action[] {
+  const ids = tasks.map(({ id }) => id);
+  return setDesiredState(ids, TaskState.TASK_STATE_SHUTDOWN, cause);
+}
+
+/** Stores a changed copy of the cluster object, unless the original has changed in the meantime. */
+export function putCluster(cluster: Cluster): Action {
+  return { kind: { $case: "putCluster", value: { cluster, ifVersion: cluster.meta?.version ?? 0 } } };
+}
+
+/** Stores a new service, or a changed copy unless the original has changed in the meantime. */
+export function putService(service: Service, updateStatus?: UpdateStatus): Action {
+  const ifVersion = service.meta?.version ?? 0;
+  return { kind: { $case: "putService", value: { service, ifVersion, updateStatus } } };
+}
+
 /** Restores the service's previous spec. */
 export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
-  const restored = { ...service, spec: restoredSpec(service)!, previousSpec: undefined };
-  return {
-    kind: {
-      $case: "putService",
-      value: { service: restored, ifVersion: service.meta?.version ?? 0, updateStatus },
-    },
-  };
+  return putService({ ...service, spec: restoredSpec(service)!, previousSpec: undefined }, updateStatus);
 }
 
 /** The spec that a rollback restores: the previous one, with `rolledBackFrom` set and the autoscaled replica count preserved. */

@@ -18,6 +18,12 @@ export function servicesToReconcile(view: StoreView, changed: ChangeSet): Set<st
   return serviceIds(view, changed, (change) => !isProgress(change));
 }
 
+/** The new and changed tasks. */
+export function* changedTasks(view: StoreView, changed: ChangeSet): Generator<TaskRecord> {
+  if (changed.full) yield* view.records();
+  else for (const { after } of changed.tasks.values()) if (after) yield after;
+}
+
 function serviceIds(
   view: StoreView,
   changed: ChangeSet,

@@ -58,9 +58,7 @@ export function fillSlots(
   for (const slot of slots) {
     const cause = previous(slot)?.at(-1)?.stoppedBy ?? scaledUp;
     const task = { id: newId(), slot, nodeId: "", desiredState: TaskState.TASK_STATE_RUNNING };
-    const sameCause = tasks.get(cause);
-    if (sameCause) sameCause.push(task);
-    else tasks.set(cause, [task]);
+    tasks.getOrInsert(cause, []).push(task);
   }
   return [...tasks].flatMap(([cause, newTasks]) => createTasks(service.id, newTasks, cause));
 }

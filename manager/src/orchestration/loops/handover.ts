@@ -1,5 +1,6 @@
 import { isNonEmpty, type Millis } from "@creel/shared";
-import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import {
   isFinished,
@@ -9,6 +10,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { createTasks } from "./actions.ts";
 import { byAge, tasksInSlot } from "./slots.ts";
 
 /** A task keeps running for at most this long while its replacement starts on another node. */
@@ -56,6 +58,11 @@ export function handoverOf(
     return { replacements, state: "ready", until };
   const failed = now >= until || replacements.some(isFinished) || replacements.some(isUnschedulable);
   return { replacements, state: failed ? "failed" : "starting", until };
+}
+
+/** Starts a handover by creating the replacement, which gets the task id `id`. */
+export function startHandover(service: Service, { slot }: TaskRecord, id: string, cause: Cause): Action[] {
+  return createTasks(service.id, [{ id, slot, nodeId: "", desiredState: replacementState(service) }], cause);
 }
 
 function wasCancelled({ madeBy, stoppedBy }: TaskRecord): boolean {

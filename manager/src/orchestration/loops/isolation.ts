@@ -4,6 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoopFailure } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { featuresOfActions } from "../../state/replica/features.ts";
 import { fullChange, type StoreView } from "../../state/store/mod.ts";
+import { putCluster } from "./actions.ts";
 import type { Loop, NamedLoop } from "./loop.ts";
 
 const MIN_RETRY_MS = 200;
@@ -76,6 +77,5 @@ function recordFailures(view: StoreView, failingLoops: LoopFailure[]): Action[] 
   const cluster = view.cluster();
   const names = (failures: LoopFailure[]) => failures.map(({ loop }) => loop).join();
   if (cluster.id === "" || names(cluster.failingLoops) === names(failingLoops)) return [];
-  const value = { cluster: { ...cluster, failingLoops }, ifVersion: cluster.meta?.version ?? 0 };
-  return [{ kind: { $case: "putCluster", value } }];
+  return [putCluster({ ...cluster, failingLoops })];
 }

@@ -1,4 +1,4 @@
-import { CreelError, type Millis, messageOf, newId, type Random } from "@creel/shared";
+import { CreelError, type Millis, messageOf, minOf, newId, type Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
 
@@ -19,6 +19,7 @@ export function loopContext(now: Millis, random: Random): LoopContext {
 /** Actions to propose, and when to run the loop again although nothing has changed. */
 export interface LoopResult {
   actions: Action[];
+  /** Absent or infinite: not until something changes. */
   wakeAt?: Millis;
 }
 
@@ -45,29 +46,23 @@ export function runLoops(
   changed: ChangeSet,
   context: LoopContext,
 ): LoopResult {
-  const actions: Action[] = [];
-  let wakeAt = Number.POSITIVE_INFINITY;
-  for (const loop of loops) {
-    const result = runLoop(loop, view, changed, context);
-    for (const action of result.actions) actions.push(action);
-    if (result.wakeAt !== undefined) wakeAt = Math.min(wakeAt, result.wakeAt);
-  }
-  return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
+  const results = loops.map(({ name, run }) => {
+    try {
+      return run(view, changed, context);
+    } catch (cause) {
+      throw new CreelError(
+        "internal",
+        { message: `the ${name} loop failed: ${messageOf(cause)}` },
+        { cause },
+      );
+    }
+  });
+  return mergeResults(results);
 }
 
-function runLoop(
-  { name, run }: NamedLoop,
-  view: StoreView,
-  changed: ChangeSet,
-  context: LoopContext,
-): LoopResult {
-  try {
-    return run(view, changed, context);
-  } catch (error) {
-    throw new CreelError(
-      "internal",
-      { message: `the ${name} loop failed: ${messageOf(error)}` },
-      { cause: error },
-    );
-  }
+/** All actions in order, with the earliest finite `wakeAt`. */
+export function mergeResults(results: Partial<LoopResult>[]): LoopResult {
+  const actions = results.flatMap((result) => result.actions ?? []);
+  const times = results.flatMap((result) => result.wakeAt ?? []).filter(Number.isFinite);
+  return times.length > 0 ? { actions, wakeAt: minOf(times) } : { actions };
 }

@@ -71,15 +71,12 @@ function readRoster(view: StoreView, service: Service): Roster {
     const reason = reasonToStop(view, service, task);
     return reason ? [{ task, reason }] : [];
   });
+  const startTimes = healthy.map(({ runningSince }) => runningSince);
   return {
     healthy,
     missing: [...slots].sort((a, b) => a - b),
     turns: turns.sort(order),
-    settledAt:
-      maxOf(
-        healthy.map(({ runningSince }) => runningSince),
-        0,
-      ) + SETTLE_MS,
+    settledAt: maxOf(startTimes, 0) + SETTLE_MS,
   };
 }
 

@@ -53,6 +53,14 @@ export function mayRestart(
   return Math.max(exits.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
 }
 
+/** Whether the slot stays empty: its last task has the current spec and has exited, and may not be replaced. */
+export function hasExitedForGood(service: Service, slot: TaskRecord[], now: Millis): boolean {
+  const last = slot.at(-1);
+  if (last?.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
+  const isCurrent = last.specVersion === service.specVersion;
+  return isCurrent && exitedOnItsOwn(last) && !mayRestart(service, slot, last, now);
+}
+
 /**
  * Whether a reused container that once ran well exited right after a restart. A fresh container must be tried before giving up.
  */

@@ -11,6 +11,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { changedTasks } from "../loops/changed-services.ts";
 
 /** The status reports of agents that reach each desired state at once and without failures; nodes that are down send none. */
 export function simulatedReports(view: StoreView, changed: ChangeSet, now: Millis): Action[] {
@@ -20,18 +21,11 @@ export function simulatedReports(view: StoreView, changed: ChangeSet, now: Milli
     if (state === undefined) continue;
     const status = { ...task.toTask().status, state, timestamp: now, message: "", err: "" };
     if (hasMemberCheck(task)) status.checkExit = 0;
-    const updates = byNode.get(task.nodeId);
-    if (updates) updates.push({ taskId: task.id, status });
-    else byNode.set(task.nodeId, [{ taskId: task.id, status }]);
+    byNode.getOrInsert(task.nodeId, []).push({ taskId: task.id, status });
   }
   return [...byNode].map(([nodeId, updates]) => ({
     kind: { $case: "statusBatch", value: { nodeId, updates } },
   }));
-}
-
-function* changedTasks(view: StoreView, changed: ChangeSet): Generator<TaskRecord> {
-  if (changed.full) yield* view.records();
-  else for (const { after } of changed.tasks.values()) if (after) yield after;
 }
 
 function nextState(view: StoreView, task: TaskRecord): TaskState | undefined {

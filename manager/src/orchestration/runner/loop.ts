@@ -1,7 +1,6 @@
-import { append, CreelError } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CreelError } from "@creel/shared";
 import type { RequestChecks } from "../../control/proposal.ts";
-import type { Loop } from "../loops/loop.ts";
+import { type Loop, mergeResults } from "../loops/loop.ts";
 import { isDone, type StepProgress, type Workflow } from "./workflow.ts";
 
 /** A loop that advances each operation of a workflow as far as possible without I/O. */
@@ -25,16 +24,10 @@ export function workflowLoop<Turn, Progress extends StepProgress>(
   }
 
   return (view, _changed, context) => {
-    const actions: Action[] = [];
-    let wakeAt = Infinity;
-    for (const turn of workflow.turns(view, context)) {
+    const results = workflow.turns(view, context).flatMap((turn) => {
       const progress = workflow.cancel?.(turn) ?? advance(turn);
-      if (!progress) continue;
-      const recorded = workflow.record(turn, progress);
-      append(actions, recorded.actions);
-      append(actions, progress.actions ?? []);
-      wakeAt = Math.min(wakeAt, recorded.wakeAt ?? Infinity, progress.wakeAt ?? Infinity);
-    }
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+      return progress ? [workflow.record(turn, progress), progress] : [];
+    });
+    return mergeResults(results);
   };
 }

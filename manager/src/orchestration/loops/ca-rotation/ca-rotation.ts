@@ -1,4 +1,5 @@
 import type { Node, RootCa, RootRotation } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { putCluster } from "../actions.ts";
 import type { Loop } from "../loop.ts";
 
 /**
@@ -9,11 +10,7 @@ export const caRotation: Loop = (view, changed) => {
   const cluster = view.cluster();
   const rotation = cluster.rootCa?.rotation;
   if (!rotation || !view.nodes().every((node) => hasNewCertificate(node, rotation))) return { actions: [] };
-  const value = {
-    cluster: { ...cluster, rootCa: newRoot(cluster.rootCa, rotation) },
-    ifVersion: cluster.meta?.version ?? 0,
-  };
-  return { actions: [{ kind: { $case: "putCluster", value } }] };
+  return { actions: [putCluster({ ...cluster, rootCa: newRoot(cluster.rootCa, rotation) })] };
 };
 
 function hasNewCertificate({ description }: Node, { issuerKey }: RootRotation): boolean {

@@ -11,13 +11,8 @@ const deployedStacks = new WeakMap<StoreView, Set<string>>();
  */
 export function isComposeService(view: StoreView, service: Service | undefined): boolean {
   const stack = stackOf(service);
-  const list = (): Set<string> =>
-    new Set(
-      view
-        .of(DEPLOYMENTS)
-        .list()
-        .map((each) => each.stack),
-    );
+  const deployments = view.of(DEPLOYMENTS);
+  const list = (): Set<string> => new Set(deployments.list().map((each) => each.stack));
   return !!stack && deployedStacks.getOrInsertComputed(view, list).has(stack);
 }
 

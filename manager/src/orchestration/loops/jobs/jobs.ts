@@ -11,9 +11,8 @@ import {
   isPerNode,
   isWanted,
   type StoreView,
-  type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { createTasks, newCause, setDesiredState } from "../actions.ts";
+import { createTasks, newCause, stopTasks } from "../actions.ts";
 import { changedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
@@ -38,12 +37,12 @@ export const jobs: Loop = (view, changed, context) => {
 function reconcile(view: StoreView, job: Service, context: LoopContext): Action[] {
   const all = view.recordsOfService(job.id);
   const earlier = all.filter((task) => !isOfCurrentRun(job, task));
-  const actions = stop(earlier.filter(isWanted), CauseKind.CAUSE_UPDATE);
+  const actions = stopTasks(earlier.filter(isWanted), newCause(CauseKind.CAUSE_UPDATE));
   if (isDormantJob(job)) return actions;
   if (hasSchedule(job.spec)) {
     const { iteration, schedule } = job.jobStatus!;
     const run = schedule?.runs.find((each) => each.iteration === iteration);
-    if (run?.endedAt) return [...actions, ...stop(all.filter(isLive), CauseKind.CAUSE_MODE)];
+    if (run?.endedAt) return [...actions, ...stopTasks(all.filter(isLive), newCause(CauseKind.CAUSE_MODE))];
     if (!run || earlier.some((task) => mayStillBeRunning(view, task))) return actions;
   }
   if (lacksFirstTask(view, job) && awaitedByJob(view, job).length > 0) return actions;
@@ -62,15 +61,7 @@ function fill(view: StoreView, job: Service, context: LoopContext): Action[] {
   const total = mode?.$case === "replicatedJob" ? mode.value.totalCompletions : 0;
   const surplus = [...slots.values()].flat().filter((task) => task.slot >= total && isActive(task));
   return [
-    ...stop(surplus, CauseKind.CAUSE_MODE),
+    ...stopTasks(surplus, newCause(CauseKind.CAUSE_MODE)),
     ...fillSlots(job, empty.map(Number), (slot) => slots.get(slot), context),
   ];
-}
-
-function stop(tasks: TaskRecord[], cause: CauseKind): Action[] {
-  return setDesiredState(
-    tasks.map(({ id }) => id),
-    TaskState.TASK_STATE_SHUTDOWN,
-    newCause(cause),
-  );
 }

@@ -64,13 +64,8 @@ export function emptySlots(
     ([slot, tasks]) => Number(slot) < totalCompletions && tasks.some(isActive),
   );
   const empty: number[] = [];
-  const limit = Math.min(
-    maxConcurrent - active.length,
-    remainingTaskQuota(
-      job,
-      active.flatMap(([, tasks]) => tasks),
-    ),
-  );
+  const activeTasks = active.flatMap(([, tasks]) => tasks);
+  const limit = Math.min(maxConcurrent - active.length, remainingTaskQuota(job, activeTasks));
   for (let slot = 0; slot < totalCompletions && empty.length < limit; slot++)
     if (isEmpty(slot)) empty.push(slot);
   return empty;

@@ -1,6 +1,7 @@
 import type { NetworkKey } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
+import { putCluster } from "../actions.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 
 const ROTATION_INTERVAL_MS = 12 * 60 * 60 * 1000;
@@ -17,9 +18,8 @@ export const networkKeys: Loop = (view, changed, context) => {
   const keys = isDue ? rotated(cluster.networkKeys, view, context) : cluster.networkKeys;
   const kept = isDue || hasChanged ? stillUsed(keys, view) : keys;
   if (!isDue && laggingNodes(kept).length === laggingNodes(keys).length)
-    return current ? { actions: [], wakeAt: current.rotateAt } : { actions: [] };
-  const value = { cluster: { ...cluster, networkKeys: kept }, ifVersion: cluster.meta?.version ?? 0 };
-  return { actions: [{ kind: { $case: "putCluster", value } }] };
+    return { actions: [], wakeAt: current?.rotateAt };
+  return { actions: [putCluster({ ...cluster, networkKeys: kept })] };
 };
 
 /** True only once a network can be encrypted: managers of a release without encryption would not store the key. */

@@ -1,22 +1,21 @@
-import { append, type Millis } from "@creel/shared";
-import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { append, type Millis, minOf } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
-  type ChangeSet,
   hasFailedDisk,
   inBatches,
   isDown,
   isDrained,
-  isFinished,
   isLive,
   isShuttingDown,
-  isWanted,
+  occupiesNode,
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { createTasks, newCause, setDesiredState } from "../actions.ts";
-import { handoverOf, replacementState } from "../handover.ts";
-import type { Loop, LoopContext, LoopResult } from "../loop.ts";
+import { newCause, stopTasks } from "../actions.ts";
+import { changedTasks } from "../changed-services.ts";
+import { handoverOf, startHandover } from "../handover.ts";
+import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
 import { memberWait } from "../member-turns.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
@@ -31,134 +30,74 @@ const ORPHAN_AFTER = 24 * 3_600_000;
  */
 export function nodes(): Loop {
   const misplaced = new MisplacedTasks();
-  return (view, changed, context) => stopTasks(view, changed, context, misplaced.update(view, changed));
-}
-
-function stopTasks(
-  view: StoreView,
-  changed: ChangeSet,
-  context: LoopContext,
-  misplaced: TaskRecord[],
-): LoopResult {
-  const actions: Action[] = [];
-  let wakeAt: Millis | undefined;
-  const wake = (at: Millis) => {
-    wakeAt = Math.min(wakeAt ?? at, at);
-  };
-  const changedNodes = findChangedNodes(view, changed);
-  for (const node of view.nodes()) {
-    if (isDown(node)) {
-      const lost = view.recordsOnNode(node.id).filter((task) => {
-        const until = isLive(task) ? awaitedUntil(view, node, task) : 0;
-        if (until > context.now) wake(until);
-        return until <= context.now;
-      });
-      append(actions, stopAll(lost, downCause(node)));
-      const since = node.status?.since || (node.meta?.updatedAt ?? 0);
-      if (context.now >= since + ORPHAN_AFTER) append(actions, orphan(view, node, context.now));
-      else wake(since + ORPHAN_AFTER);
-    } else if (isDrained(node)) {
-      const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
-      append(actions, moveTasks(view, view.recordsOnNode(node.id), cause, context, wake));
-    } else if (isShuttingDown(node) || hasFailedDisk(node)) {
-      const cause = isShuttingDown(node)
-        ? downCause(node)
-        : newCause(CauseKind.CAUSE_NODE_UNFIT, {
-            subject: node.id,
-            detail: "its node cannot write to its disk",
-          });
-      const stateless = tasksToHandOver(view, node.id, context.now);
-      append(actions, moveTasks(view, stateless, cause, context, wake));
+  return (view, changed, context) => {
+    const results = view.nodes().map((node) => reconcileNode(view, node, context));
+    for (const task of misplaced.update(view, changed)) {
+      const cause = newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: task.nodeId });
+      results.push(moveTasks(view, [task], cause, context));
     }
-  }
-  for (const task of misplaced) {
-    const cause = newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: task.nodeId });
-    append(actions, moveTasks(view, [task], cause, context, wake));
-  }
-  for (const id of changedNodes) {
-    if (!view.node(id))
-      append(
-        actions,
-        stopAll(view.recordsOnNode(id), newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id })),
-      );
-  }
-  return wakeAt === undefined ? { actions } : { actions, wakeAt };
+    const nodeIds = new Set(changed.nodes.keys());
+    for (const { nodeId } of changedTasks(view, changed)) nodeIds.add(nodeId);
+    for (const id of nodeIds) {
+      if (id === "" || view.node(id)) continue;
+      const cause = newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id });
+      results.push({ actions: stopTasks(view.recordsOnNode(id).filter(isLive), cause) });
+    }
+    return mergeResults(results);
+  };
 }
 
-function findChangedNodes(view: StoreView, changed: ChangeSet): Set<string> {
-  if (changed.full) {
-    const ids = new Set(view.nodes().map((n) => n.id));
-    for (const task of view.records()) if (task.nodeId !== "") ids.add(task.nodeId);
-    return ids;
+function reconcileNode(view: StoreView, node: Node, context: LoopContext): LoopResult {
+  if (isDown(node)) return stopLostTasks(view, node, context.now);
+  if (isDrained(node)) {
+    const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
+    return moveTasks(view, view.recordsOnNode(node.id), cause, context);
   }
-  const ids = new Set(changed.nodes.keys());
-  for (const { after } of changed.tasks.values()) if (after && after.nodeId !== "") ids.add(after.nodeId);
-  return ids;
+  if (!isShuttingDown(node) && !hasFailedDisk(node)) return { actions: [] };
+  const cause = isShuttingDown(node)
+    ? downCause(node)
+    : newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: node.id, detail: "its node cannot write to its disk" });
+  return moveTasks(view, tasksToHandOver(view, node.id, context.now), cause, context);
+}
+
+function stopLostTasks(view: StoreView, node: Node, now: Millis): LoopResult {
+  const live = view.recordsOnNode(node.id).filter(isLive);
+  const lost = live.filter((task) => awaitedUntil(view, node, task) <= now);
+  const actions = stopTasks(lost, downCause(node));
+  const orphanAt = (node.status?.since || (node.meta?.updatedAt ?? 0)) + ORPHAN_AFTER;
+  if (orphanAt <= now) append(actions, orphan(view, node, now));
+  const deadlines = [orphanAt, ...live.map((task) => awaitedUntil(view, node, task))];
+  return { actions, wakeAt: minOf(deadlines.filter((at) => at > now)) };
 }
 
 function downCause(node: Node): Cause {
   return newCause(CauseKind.CAUSE_NODE_DOWN, { subject: node.id, detail: node.status?.message ?? "" });
 }
 
-function stopAll(tasks: TaskRecord[], cause: Cause): Action[] {
-  return setDesiredState(
-    tasks.filter(isLive).map((t) => t.id),
-    TaskState.TASK_STATE_SHUTDOWN,
-    cause,
-  );
-}
-
 function orphan(view: StoreView, node: Node, now: Millis): Action[] {
-  const lost = view
+  const orphaned = { state: TaskState.TASK_STATE_ORPHANED, message: "node has been down for 24 hours" };
+  const all = view
     .recordsOnNode(node.id)
-    .filter((t) => !isFinished(t) && t.state >= TaskState.TASK_STATE_ASSIGNED);
-  return inBatches(lost).map((batch) => ({
-    kind: {
-      $case: "statusBatch",
-      value: {
-        nodeId: node.id,
-        updates: batch.map((t) => ({
-          taskId: t.id,
-          status: {
-            ...t.toTask().status,
-            state: TaskState.TASK_STATE_ORPHANED,
-            timestamp: now,
-            message: "node has been down for 24 hours",
-          },
-        })),
-      },
-    },
+    .filter(occupiesNode)
+    .map((task) => ({ taskId: task.id, status: { ...task.toTask().status, ...orphaned, timestamp: now } }));
+  return inBatches(all).map((updates) => ({
+    kind: { $case: "statusBatch", value: { nodeId: node.id, updates } },
   }));
 }
 
 /** Evicts tasks from a node. A running replica stops only once its replacement on another node is ready or has failed. */
-function moveTasks(
-  view: StoreView,
-  tasks: TaskRecord[],
-  cause: Cause,
-  context: LoopContext,
-  wake: (at: Millis) => void,
-): Action[] {
-  const stop: string[] = [];
-  const actions: Action[] = [];
+function moveTasks(view: StoreView, tasks: TaskRecord[], cause: Cause, context: LoopContext): LoopResult {
+  const stop: TaskRecord[] = [];
+  const created: Action[] = [];
+  const deadlines: Millis[] = [];
   for (const task of tasks) {
-    if (!isWanted(task) || isFinished(task) || memberWait(view, task, context.now)) continue;
-    const handover = handoverOf(view, task, context.now);
-    if (!handover || task.state < TaskState.TASK_STATE_RUNNING) {
-      stop.push(task.id);
-    } else if (handover.state === "none") {
-      const replacement: NewTask = {
-        id: context.newId(),
-        slot: task.slot,
-        nodeId: "",
-        desiredState: replacementState(view.service(task.serviceId)!),
-      };
-      append(actions, createTasks(task.serviceId, [replacement], cause));
-    } else if (handover.state === "starting") {
-      wake(handover.until);
-    } else {
-      stop.push(task.id);
-    }
+    if (!isLive(task) || memberWait(view, task, context.now)) continue;
+    const isRunning = task.state === TaskState.TASK_STATE_RUNNING;
+    const handover = isRunning ? handoverOf(view, task, context.now) : undefined;
+    if (handover?.state === "none")
+      append(created, startHandover(view.service(task.serviceId)!, task, context.newId(), cause));
+    else if (handover?.state === "starting") deadlines.push(handover.until);
+    else stop.push(task);
   }
-  return [...actions, ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause)];
+  return { actions: [...created, ...stopTasks(stop, cause)], wakeAt: minOf(deadlines) };
 }

@@ -1,10 +1,10 @@
 // Handling of the tasks on a node that has announced its shutdown.
 
 import type { Millis } from "@creel/shared";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
-import { dataMounts as writtenData } from "@creel/shared/volume-mounts";
+import { dataMounts } from "@creel/shared/volume-mounts";
 import {
   acceptsTraffic,
   isJob,
@@ -21,16 +21,8 @@ export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): T
   return view.recordsOnNode(nodeId).filter((task) => {
     const service = view.service(task.serviceId);
     if (!service || !isReplicated(service) || !acceptsTraffic(task)) return false;
-    if (
-      isUpdating(service) ||
-      task.specVersion !== service.specVersion ||
-      restartConditionOf(service.spec) === "none"
-    )
-      return false;
-    if (
-      replacementState(service) !== TaskState.TASK_STATE_RUNNING ||
-      writtenData(task.spec.container.mounts).length > 0
-    )
+    const isCurrent = !isUpdating(service) && task.specVersion === service.specVersion;
+    if (!isCurrent || restartConditionOf(service.spec) === "none" || !mayRunTwice(service, task))
       return false;
     return handoverOf(view, task, now)?.state !== "failed";
   });
@@ -41,10 +33,11 @@ export function hasExclusiveTask(view: StoreView, nodeId: string): boolean {
   return view.recordsOnNode(nodeId).some((task) => {
     const service = view.service(task.serviceId);
     if (!service || !isLive(task) || policyOf(service.spec).data.volumes.length > 0) return false;
-    return (
-      isJob(service) ||
-      replacementState(service) === TaskState.TASK_STATE_READY ||
-      writtenData(task.spec.container.mounts).length > 0
-    );
+    return isJob(service) || !mayRunTwice(service, task);
   });
+}
+
+function mayRunTwice(service: Service, { spec }: TaskRecord): boolean {
+  const startsFirst = replacementState(service) === TaskState.TASK_STATE_RUNNING;
+  return startsFirst && dataMounts(spec.container.mounts).length === 0;
 }

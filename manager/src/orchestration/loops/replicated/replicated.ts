@@ -1,4 +1,4 @@
-import { append, type Millis } from "@creel/shared";
+import { append } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
@@ -11,11 +11,11 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { newCause, setDesiredState } from "../actions.ts";
+import { newCause, setDesiredState, stopTasks } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
 import { fillSlots, maxWaitingTasks, remainingTaskQuota } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { exitedOnItsOwn, mayRestart } from "../restart-policy.ts";
+import { hasExitedForGood } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
 /** Keeps as many slots filled as the service has replicas. */
@@ -46,62 +46,39 @@ function reconcile(
   context: LoopContext,
   throttled: Set<string>,
 ): Action[] {
-  if (isAsleep(view, service)) return stopForSleep(view, service);
+  if (isAsleep(view, service)) {
+    // also removes the tasks that have ended, which would count against the next wake
+    return markForRemoval(view.recordsOfService(service.id), "the service sleeps");
+  }
   const replicas = wantedReplicas(view, service);
   const filled = new Map<number, TaskRecord[]>();
   const empty = new Map<number, TaskRecord[]>();
   for (const [slot, tasks] of slotsOf(view, service)) {
-    if (isFilled(service, tasks, context.now)) filled.set(slot as number, tasks);
+    if (tasks.some(isWanted) || hasExitedForGood(service, tasks, context.now))
+      filled.set(slot as number, tasks);
     else empty.set(slot as number, tasks);
   }
 
   if (filled.size < replicas) {
-    const slots = freeSlots(
-      filled,
-      empty,
-      Math.min(replicas - filled.size, remainingTaskQuota(service, view.recordsOfService(service.id))),
-    );
+    const quota = remainingTaskQuota(service, view.recordsOfService(service.id));
+    const slots = freeSlots(filled, empty, Math.min(replicas - filled.size, quota));
     if (filled.size + slots.length < replicas) throttled.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
   // members address each other by slot number, so remove the highest slots
   const pick = hasMembers(service) ? lastSlots : pickSurplus;
   const surplus = filled.size > replicas ? pick(filled, filled.size - replicas, service) : [];
-  const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
-    .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
-    .map((t) => t.id);
+  const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])];
   for (const slot of surplus) filled.delete(slot);
   return [
-    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE)),
-    ...setDesiredState(
-      duplicates(view, filled),
-      TaskState.TASK_STATE_SHUTDOWN,
-      newCause(CauseKind.CAUSE_SURPLUS),
-    ),
+    ...markForRemoval(remove),
+    ...stopTasks(duplicates(view, filled), newCause(CauseKind.CAUSE_SURPLUS)),
   ];
 }
 
-/** Also removes the tasks that have ended, which would count against the next wake. */
-function stopForSleep(view: StoreView, { id }: Service): Action[] {
-  const tasks = view.recordsOfService(id).filter((task) => task.desiredState < TaskState.TASK_STATE_REMOVE);
-  const cause = newCause(CauseKind.CAUSE_MODE, { detail: "the service sleeps" });
-  return setDesiredState(
-    tasks.map((task) => task.id),
-    TaskState.TASK_STATE_REMOVE,
-    cause,
-  );
-}
-
-/** Whether the slot has a wanted task, or a finished one that the restart policy does not allow replacing. */
-function isFilled(service: Service, slot: TaskRecord[], now: Millis): boolean {
-  if (slot.some(isWanted)) return true;
-  const last = slot.at(-1)!;
-  return (
-    last.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
-    last.specVersion === service.specVersion &&
-    exitedOnItsOwn(last) &&
-    !mayRestart(service, slot, last, now)
-  );
+function markForRemoval(tasks: TaskRecord[], detail = ""): Action[] {
+  const ids = tasks.filter((task) => task.desiredState < TaskState.TASK_STATE_REMOVE).map(({ id }) => id);
+  return setDesiredState(ids, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE, { detail }));
 }
 
 /** Picks the slots to fill: first those whose tasks were lost with a node that may return, then the lowest free numbers. */
@@ -128,15 +105,13 @@ function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: 
   );
   const perNode = new Map<string, number>();
   const ranked = [...filled]
-    .map(([slot, tasks]) => ({
-      slot,
-      running: tasks.find((task) => isRunning(task) && !notServing.has(task)),
-    }))
-    .sort((a, b) => a.slot - b.slot)
-    .map(({ slot, running }) => {
-      const rank = running ? (perNode.get(running.nodeId) ?? 0) + 1 : 0;
-      if (running) perNode.set(running.nodeId, rank);
-      return { slot, rank: running ? rank : Number.MAX_SAFE_INTEGER };
+    .sort(([a], [b]) => a - b)
+    .map(([slot, tasks]) => {
+      const serving = tasks.find((task) => isRunning(task) && !notServing.has(task));
+      if (!serving) return { slot, rank: Number.MAX_SAFE_INTEGER };
+      const rank = (perNode.get(serving.nodeId) ?? 0) + 1;
+      perNode.set(serving.nodeId, rank);
+      return { slot, rank };
     });
   ranked.sort((a, b) => b.rank - a.rank || b.slot - a.slot);
   return ranked.slice(0, count).map(({ slot }) => slot);
@@ -146,15 +121,15 @@ function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: 
  * Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. The updater handles
  * tasks that differ in version.
  */
-function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): string[] {
-  const ids: string[] = [];
+function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): TaskRecord[] {
+  const surplus: TaskRecord[] = [];
   for (const tasks of filled.values()) {
     if (tasks.length < 2) continue;
     const running = tasks.filter((t) => isRunning(t) && !isUnavailable(view.node(t.nodeId)));
     for (const same of Map.groupBy(running, ({ specVersion }) => specVersion).values())
-      for (const task of same.slice(0, -1)) ids.push(task.id);
+      append(surplus, same.slice(0, -1));
   }
-  return ids;
+  return surplus;
 }
 
 function isRunning(task: TaskRecord): boolean {

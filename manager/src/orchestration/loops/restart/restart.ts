@@ -17,6 +17,7 @@ import {
 } from "../../../state/store/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
+import { changedTasks } from "../changed-services.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
 import { byAge, tasksInSlot } from "../slots.ts";
@@ -42,7 +43,7 @@ export const restart: Loop = (view, changed, context) => {
     ...setDesiredState(starting, TaskState.TASK_STATE_RUNNING),
     ...setDesiredState(waiting.surplus, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_SURPLUS)),
   );
-  return waiting.next === undefined ? { actions } : { actions, wakeAt: waiting.next };
+  return { actions, wakeAt: waiting.next };
 };
 
 function endedTasks(view: StoreView, changed: ChangeSet): TaskRecord[] {
@@ -50,10 +51,7 @@ function endedTasks(view: StoreView, changed: ChangeSet): TaskRecord[] {
   // policy allows.
   const ended = (task: TaskRecord) =>
     isFinished(task) && isWanted(task) && task.desiredState !== TaskState.TASK_STATE_READY;
-  if (changed.full) return [...view.records()].filter(ended);
-  const found: TaskRecord[] = [];
-  for (const { after } of changed.tasks.values()) if (after && ended(after)) found.push(after);
-  return found;
+  return changedTasks(view, changed).filter(ended).toArray();
 }
 
 function replace(view: StoreView, task: TaskRecord, { now, newId }: LoopContext): Action[] {
@@ -91,12 +89,12 @@ function restartCause(service: Service, ended: TaskRecord): Cause {
 function waitingTasks(view: StoreView, now: Millis) {
   const ready: TaskRecord[] = [];
   const surplus: string[] = [];
-  let next: Millis | undefined;
+  let next = Number.POSITIVE_INFINITY;
   for (const task of view.recordsWaiting()) {
     const at = startTimeOf(view, task);
     if (at <= now) ready.push(task);
     else if (isSurplus(view, task)) surplus.push(task.id);
-    else if (at !== Number.POSITIVE_INFINITY) next = Math.min(next ?? at, at);
+    else next = Math.min(next, at);
   }
   return { ready, surplus, next };
 }

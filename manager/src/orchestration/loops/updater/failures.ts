@@ -1,8 +1,8 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { readyTasks } from "../../../state/feature-state/mod.ts";
 import { hasMembers, isLive, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
-import { newCause, setDesiredState } from "../actions.ts";
+import { newCause, stopTasks } from "../actions.ts";
 import { updateSettings } from "./settings.ts";
 
 /** The task failure that fails an update. */
@@ -38,9 +38,5 @@ export function stopNewTasks(view: StoreView, service: Service, which: "all" | "
   if (old.length === 0) return [];
   const isNew = (task: TaskRecord): boolean => task.specVersion === service.specVersion && isLive(task);
   const tasks = which === "all" ? view.recordsOfService(service.id).filter(isNew) : withheld;
-  return setDesiredState(
-    tasks.map(({ id }) => id),
-    TaskState.TASK_STATE_SHUTDOWN,
-    newCause(CauseKind.CAUSE_ROLLBACK),
-  );
+  return stopTasks(tasks, newCause(CauseKind.CAUSE_ROLLBACK));
 }

@@ -34,9 +34,8 @@ export function withPortTrial(
   const known = routePorts(service.spec);
   const ports = routePorts(next).filter((port) => pending.includes(port) || !known.includes(port));
   // unlike a route, a published port may be unused, so it only has to work if it did
-  for (const { from, to } of next.update?.failureAction === "continue"
-    ? []
-    : targetChanges(service.spec, next)) {
+  const changes = next.update?.failureAction === "continue" ? [] : targetChanges(service.spec, next);
+  for (const { from, to } of changes) {
     if (from === undefined) continue;
     const hasMoved = from !== to && tasks.some((task) => portCondition(task, from) === "serving");
     if (hasMoved || pending.includes(from)) ports.push(to);

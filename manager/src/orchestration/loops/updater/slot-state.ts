@@ -83,12 +83,8 @@ function unplacedUntil(
   const mustStop = (t: TaskRecord) =>
     occupiesNode(t) && !isDown(view.node(t.nodeId)) && !(startFirst && isWanted(t));
   if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
-  return (
-    maxOf(
-      tasks.map((t) => t.updatedAt),
-      replacement.statusAt,
-    ) + UNPLACED_TIMEOUT
-  );
+  const changeTimes = tasks.map((t) => t.updatedAt);
+  return maxOf(changeTimes, replacement.statusAt) + UNPLACED_TIMEOUT;
 }
 
 /** Whether the slot still has to be updated. If the new task has failed once, the slot keeps its old task. */

@@ -1,4 +1,4 @@
-import { append, type Millis, maxOf, minOf } from "@creel/shared";
+import { type Millis, maxOf, minOf } from "@creel/shared";
 import { GUARDED_UPDATES, nodesWithout } from "@creel/shared/features";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
@@ -19,9 +19,9 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
+import { adoptTasks, createTasks, newCause, rollBack, stopTasks } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
-import type { Loop, LoopContext, LoopResult } from "../loop.ts";
+import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-turns.ts";
 import { slotsOf } from "../slots.ts";
 import { exceedsFailureRatio, portFailure, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
@@ -47,19 +47,14 @@ export const updater: Loop = (view, changed, context) => {
   const isResumed = changed.nodes.values().some(({ before, after }) => isPaused(before) && !isPaused(after));
   for (const service of view.services())
     if (isUpdating(service) || (isResumed && isGlobal(service))) serviceIds.add(service.id);
-  const actions: Action[] = [];
-  let wakeAt = Number.POSITIVE_INFINITY;
+  const results: LoopResult[] = [];
   for (const id of serviceIds) {
     const service = view.service(id);
     if (!service || !(isReplicated(service) || isGlobal(service))) continue;
-    const result = advance(view, service, context);
-    append(
-      actions,
-      result.actions.map((action) => withVersionGuard(view, service, action)),
-    );
-    wakeAt = Math.min(wakeAt, result.wakeAt ?? wakeAt);
+    const { actions, wakeAt } = advance(view, service, context);
+    results.push({ actions: actions.map((action) => withVersionGuard(view, service, action)), wakeAt });
   }
-  return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
+  return mergeResults(results);
 };
 
 /**
@@ -89,17 +84,11 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   // A paused node keeps its task of a global service, since it could not get a replacement.
   const mustWait = (slot: SlotState) =>
     typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
-  const slots = [...slotsOf(view, service)]
-    .flatMap(
-      ([key, tasks]) =>
-        readSlot(
-          view,
-          update,
-          key,
-          tasks.filter(({ id }) => id !== plan.keptTask),
-        ) ?? [],
-    )
-    .filter((slot) => !mustWait(slot));
+  const slots = [...slotsOf(view, service)].flatMap(([key, all]) => {
+    const tasks = all.filter(({ id }) => id !== plan.keptTask);
+    const slot = readSlot(view, update, key, tasks);
+    return slot && !mustWait(slot) ? [slot] : [];
+  });
   if (!updating) {
     // The status is set first: tasks created later are recognized as part of the update by their time.
     return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
@@ -118,15 +107,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     failureOfTrial(view, service) ??
     (isMonitored ? failureOfSlots(view, service, settings, slots, context.now) : undefined);
   if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
-  if (slots.some(({ old }) => old.length > 0))
-    return updateSlots(
-      view,
-      service,
-      settings,
-      slots,
-      notServingFirst(service, slots.filter(needsUpdate)),
-      context,
-    );
+  if (slots.some(({ old }) => old.length > 0)) return updateSlots(view, service, settings, slots, context);
   return plan.staysOpen
     ? { actions: [] }
     : finish(view, service, isMonitored ? settings.monitor : 0, slots, context.now);
@@ -134,12 +115,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
 
 /** The slots whose tasks still serve are replaced last. */
 function notServingFirst(service: Service, slots: SlotState[]): SlotState[] {
-  const notServing = new Set(
-    findPortFailures(
-      service,
-      slots.flatMap(({ old }) => old),
-    ).map(({ task }) => task),
-  );
+  const oldTasks = slots.flatMap(({ old }) => old);
+  const notServing = new Set(findPortFailures(service, oldTasks).map(({ task }) => task));
   const rank = ({ old }: SlotState): number => (old.some((task) => notServing.has(task)) ? 0 : 1);
   return slots.toSorted((a, b) => rank(a) - rank(b));
 }
@@ -176,9 +153,9 @@ function updateSlots(
   service: Service,
   settings: UpdateSettings,
   slots: SlotState[],
-  outdated: SlotState[],
   { now, newId }: LoopContext,
 ): LoopResult {
+  const outdated = notServingFirst(service, slots.filter(needsUpdate));
   const busy = slots
     .map((s) => busyUntil(s, settings.delay, settings.keepsOld))
     .filter((until) => until > now);
@@ -200,17 +177,12 @@ function updateSlots(
       nodeId: typeof key === "string" ? key : "",
       desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
     }));
-  const stop = slots
-    .filter((s) => mayStopOld(s, settings) && hasTurn(s))
-    .flatMap((s) => s.old.map((t) => t.id));
+  const stop = slots.filter((s) => mayStopOld(s, settings) && hasTurn(s)).flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
-  const actions = [
-    ...createTasks(service.id, replacement, cause),
-    ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause),
-  ];
+  const actions = [...createTasks(service.id, replacement, cause), ...stopTasks(stop, cause)];
   const timeouts = slots.map((s) => s.unreachableUntil).filter((until) => until > now);
   const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
-  return Number.isFinite(next) ? { actions, wakeAt: next } : { actions };
+  return { actions, wakeAt: next };
 }
 
 /** All slots are updated: completes the update after the monitoring period of the last new task. */
@@ -227,18 +199,15 @@ function finish(
     failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + minRollbackDuration(service) : 0,
   );
   const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
-  if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
+  if (until > now) return { actions: [], wakeAt };
   const rollback = isRollback(service);
-  return {
-    actions: [
-      setStatus(service, {
-        ...withoutPendingPorts(service.updateStatus!),
-        state: rollback ? "rollback_completed" : "completed",
-        completedAt: now,
-        message: rollback ? "rollback completed" : "update completed",
-      }),
-    ],
+  const status: UpdateStatus = {
+    ...withoutPendingPorts(service.updateStatus!),
+    state: rollback ? "rollback_completed" : "completed",
+    completedAt: now,
+    message: rollback ? "rollback completed" : "update completed",
   };
+  return { actions: [setStatus(service, status)] };
 }
 
 /**
@@ -262,14 +231,9 @@ function pauseOrRollBack(
   if (obstacle) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle };
   const rollsBack = failureAction === "rollback" || (failureAction === "pause" && mustRestore);
   if (!rollsBack || !service.previousSpec || status.restart) {
-    const rollback = isRollback(service);
-    return [
-      setStatus(service, {
-        ...status,
-        state: rollback ? "rollback_paused" : "paused",
-        message: `${rollback ? "rollback" : "update"} paused ${reason}`,
-      }),
-    ];
+    const state = isRollback(service) ? "rollback_paused" : "paused";
+    const message = `${isRollback(service) ? "rollback" : "update"} paused ${reason}`;
+    return [setStatus(service, { ...status, state, message })];
   }
   const started: UpdateStatus = {
     ...withoutPendingPorts(status),
