@@ -14,7 +14,7 @@ export class ControllerRunner {
   readonly #context: ControllerContext;
   readonly #failures: FailureTracker;
   #timer: Timer | undefined;
-  #state: "idle" | "running" | "asked again" | "backing off" = "idle";
+  #state: "idle" | "running" | "rerun requested" | "backing off" = "idle";
   readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
 
   constructor(named: NamedController, context: Omit<ControllerContext, "wake">, failures: FailureTracker) {
@@ -35,7 +35,7 @@ export class ControllerRunner {
   }
 
   #wake(): void {
-    if (this.#state === "running") this.#state = "asked again";
+    if (this.#state === "running") this.#state = "rerun requested";
     else if (this.#state === "idle") this.#runAfter(0);
   }
 
@@ -62,7 +62,7 @@ export class ControllerRunner {
   }
 
   #succeeded(wakeAt: Millis | undefined): void {
-    const again = this.#state === "asked again";
+    const again = this.#state === "rerun requested";
     this.#state = "idle";
     this.#backoff.reset();
     this.#failures.remove(this.#named.name);

@@ -10,7 +10,7 @@ export function differences(before: StoreView, after: StoreView): PlannedService
   const found: PlannedService[] = [];
   for (const id of ids) {
     const [previous, next] = [before.service(id), after.service(id)];
-    const change = !previous ? "create" : !next ? "remove" : previous.spec === next.spec ? "none" : "update";
+    const change = changeOf(previous, next);
     const tasks = taskDifferences(before, after, id);
     const stranded = strandedSleepers(after).get(id);
     if (stranded && (change !== "none" || !strandedSleepers(before).has(id))) {
@@ -32,6 +32,12 @@ export function unplaced(view: StoreView): TaskRecord[] {
 
 export function nameOf(service: Service): string {
   return service.spec?.name ?? service.id;
+}
+
+function changeOf(previous: Service | undefined, next: Service | undefined): PlannedService["change"] {
+  if (!previous) return "create";
+  if (!next) return "remove";
+  return previous.spec === next.spec ? "none" : "update";
 }
 
 function taskDifferences(before: StoreView, after: StoreView, serviceId: string): PlannedTask[] {
@@ -74,7 +80,7 @@ function compare(previous: TaskRecord | undefined, next: TaskRecord | undefined)
   const [from, to] = [previous?.nodeId ?? "", next?.nodeId ?? ""];
   const waits = next !== undefined && next.state <= TaskState.TASK_STATE_PENDING && next.err !== "";
   return {
-    action: waits ? "wait" : action(previous, next, from, to),
+    action: waits ? "wait" : action(previous, next),
     slot: (next ?? previous)!.slot,
     taskId: previous?.id ?? "",
     nodeId: waits ? "" : to,
@@ -83,14 +89,9 @@ function compare(previous: TaskRecord | undefined, next: TaskRecord | undefined)
   };
 }
 
-function action(
-  previous: TaskRecord | undefined,
-  next: TaskRecord | undefined,
-  from: string,
-  to: string,
-): PlannedTask["action"] {
+function action(previous: TaskRecord | undefined, next: TaskRecord | undefined): PlannedTask["action"] {
   if (!next) return "stop";
-  if (!previous || from === "") return "create";
+  if (!previous || previous.nodeId === "") return "create";
   if (previous.id === next.id) return "keep";
-  return from === to ? "replace" : "move";
+  return previous.nodeId === next.nodeId ? "replace" : "move";
 }

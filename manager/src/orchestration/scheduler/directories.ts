@@ -77,9 +77,7 @@ export class DirectoryPlacement {
   }
 
   #usersOf(service: Service, path: StackPath): Record<string, string> {
-    const users = this.#users.get(path) ?? usersOfPath(this.#view, stackOf(service) ?? "", path);
-    this.#users.set(path, users);
-    return users;
+    return this.#users.getOrInsertComputed(path, () => usersOfPath(this.#view, stackOf(service) ?? "", path));
   }
 
   #nodesOf(path: StackPath, service: Service, task: TaskRecord | undefined): string[] {

@@ -75,7 +75,7 @@ function rejections(requirements: Requirements, infos: readonly NodeInfo[]): [Fi
   const found = new Map<Filter, NodeInfo[]>();
   for (const info of infos) {
     const filter = findRejectingFilter(requirements, info);
-    if (filter && !found.get(filter)?.push(info)) found.set(filter, [info]);
+    if (filter) found.getOrInsert(filter, []).push(info);
   }
   return [...found].sort(([f, a], [g, b]) => b.length - a.length || filters.indexOf(f) - filters.indexOf(g));
 }

@@ -25,136 +25,110 @@ export interface Filter {
 
 const onNodes = (what: string) => (n: number) => `${what} on ${n} ${n === 1 ? "node" : "nodes"}`;
 
-const ready: Filter = {
-  name: "ready",
-  stable: true,
-  passes: (_, { node }) => acceptsTasks(node),
-  short: (n) => `${n} ${n === 1 ? "node" : "nodes"} not available for new tasks`,
-  detail: () => "down, paused or drained",
-};
-
-/** A node that is too old could ignore parts of a new spec, but it must still restart the tasks that it has. */
-const release: Filter = {
-  name: "release",
-  stable: false,
-  passes: ({ features, hasRunOn }, { node }) =>
-    isTooOld(node) ? hasRunOn(node.id) : features.every(({ level }) => level <= levelOf(node)),
-  short: onNodes("older release of Creel"),
-  detail: ({ features }) =>
-    features.length > 0
-      ? `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`
-      : `needs Creel ${OLDEST_PEER} or newer`,
-};
-
-const plugin: Filter = {
-  name: "plugin",
-  stable: true,
-  passes: ({ plugins }, { node }) =>
-    plugins.every((name) => hasPlugin(node.description?.plugins ?? [], name)),
-  short: onNodes("missing plugin"),
-  detail: ({ plugins }) => `needs the plugin ${plugins.join(", ")}`,
-};
-
-const encryption: Filter = {
-  name: "encryption",
-  stable: true,
-  passes: ({ encrypted }, { node }) => !encrypted || canEncrypt(node),
-  short: onNodes("no encrypted networks"),
-  detail: () => "is on an encrypted network, which needs a kernel with WireGuard or /dev/net/tun",
-};
-
-const ipv6: Filter = {
-  name: "ipv6",
-  stable: true,
-  passes: (requirements, { node }) => !requirements.ipv6 || node.description?.ipv6 === true,
-  short: onNodes("no IPv6"),
-  detail: () => "is on a network with IPv6, which the node's kernel must have",
-};
-
-const constraint: Filter = {
-  name: "constraint",
-  stable: true,
-  passes: (requirements, { node }) => requirements.constraints?.every((c) => meets(node, c)) ?? false,
-  short: onNodes("scheduling constraints not satisfied"),
-  detail: ({ spec }) => `needs ${(spec.placement?.constraints ?? []).join(", ")}`,
-};
-
-const platform: Filter = {
-  name: "platform",
-  stable: true,
-  passes: ({ spec }, { node }) => fitsPlatform(platformsOf(spec), node.description?.platform),
-  short: onNodes("unsupported platform"),
-  detail: ({ spec }) => `needs ${platformsText(platformsOf(spec))}`,
-};
-
-const volume: Filter = {
-  name: "volume",
-  stable: false,
-  passes: ({ data }, { node }) => data === undefined || data.ids.has(node.id),
-  short: onNodes("volume is on another node"),
-  detail: ({ data }) => data?.text ?? "",
-};
-
-const disk: Filter = {
-  name: "disk",
-  stable: false,
-  passes: ({ spec, isCache }, { node }) => isCache || blockingPlaces(node, spec).length === 0,
-  short: onNodes("disk is missing or has failed"),
-  detail: () => "the disk of one of its mounts is missing or has failed: see creel status",
-};
-
-const resources: Filter = {
-  name: "resources",
-  stable: false,
-  passes: (requirements, info) => info.hasResources(requirements),
-  short: onNodes("insufficient resources"),
-  detail: () => "not enough resources are free",
-};
-
-const devices: Filter = {
-  name: "devices",
-  stable: false,
-  passes: (requirements, info) => info.hasDevices(requirements),
-  short: onNodes("no free device"),
-  detail: (requirements) =>
-    `needs ${requirements.devices.map(devicesText).join(" and ")}, which the node lacks or other tasks have`,
-};
-
-const hostPort: Filter = {
-  name: "host-port",
-  stable: false,
-  passes: (requirements, info) => info.hasFreePorts(requirements),
-  short: onNodes("host-mode port already in use"),
-  detail: ({ hostPorts }) => `needs the host's port ${hostPorts.join(", ")}`,
-};
-
-const maxReplicas: Filter = {
-  name: "max-replicas",
-  stable: false,
-  passes: (requirements, info) =>
-    requirements.maxReplicas === 0 || info.tasksOf(requirements.serviceId) < requirements.maxReplicas,
-  short: () => "max replicas per node limit exceed",
-  detail: ({ maxReplicas }) => `at most ${maxReplicas} of the service on a node`,
-};
-
 /**
  * All filters in the order in which they are applied. Filters for properties of the node come first, so that
  * insufficient resources are reported only for nodes that are suitable otherwise.
  */
 export const filters: readonly Filter[] = [
-  ready,
-  release,
-  plugin,
-  encryption,
-  ipv6,
-  constraint,
-  platform,
-  volume,
-  disk,
-  devices,
-  resources,
-  hostPort,
-  maxReplicas,
+  {
+    name: "ready",
+    stable: true,
+    passes: (_, { node }) => acceptsTasks(node),
+    short: (n) => `${n} ${n === 1 ? "node" : "nodes"} not available for new tasks`,
+    detail: () => "down, paused or drained",
+  },
+  // A node that is too old could ignore parts of a new spec, but it must still restart the tasks that it has.
+  {
+    name: "release",
+    stable: false,
+    passes: ({ features, hasRunOn }, { node }) =>
+      isTooOld(node) ? hasRunOn(node.id) : features.every(({ level }) => level <= levelOf(node)),
+    short: onNodes("older release of Creel"),
+    detail: ({ features }) =>
+      features.length > 0
+        ? `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`
+        : `needs Creel ${OLDEST_PEER} or newer`,
+  },
+  {
+    name: "plugin",
+    stable: true,
+    passes: ({ plugins }, { node }) =>
+      plugins.every((name) => hasPlugin(node.description?.plugins ?? [], name)),
+    short: onNodes("missing plugin"),
+    detail: ({ plugins }) => `needs the plugin ${plugins.join(", ")}`,
+  },
+  {
+    name: "encryption",
+    stable: true,
+    passes: ({ encrypted }, { node }) => !encrypted || canEncrypt(node),
+    short: onNodes("no encrypted networks"),
+    detail: () => "is on an encrypted network, which needs a kernel with WireGuard or /dev/net/tun",
+  },
+  {
+    name: "ipv6",
+    stable: true,
+    passes: (requirements, { node }) => !requirements.ipv6 || node.description?.ipv6 === true,
+    short: onNodes("no IPv6"),
+    detail: () => "is on a network with IPv6, which the node's kernel must have",
+  },
+  {
+    name: "constraint",
+    stable: true,
+    passes: (requirements, { node }) => requirements.constraints?.every((c) => meets(node, c)) ?? false,
+    short: onNodes("scheduling constraints not satisfied"),
+    detail: ({ spec }) => `needs ${(spec.placement?.constraints ?? []).join(", ")}`,
+  },
+  {
+    name: "platform",
+    stable: true,
+    passes: ({ spec }, { node }) => fitsPlatform(platformsOf(spec), node.description?.platform),
+    short: onNodes("unsupported platform"),
+    detail: ({ spec }) => `needs ${platformsText(platformsOf(spec))}`,
+  },
+  {
+    name: "volume",
+    stable: false,
+    passes: ({ data }, { node }) => data === undefined || data.ids.has(node.id),
+    short: onNodes("volume is on another node"),
+    detail: ({ data }) => data?.text ?? "",
+  },
+  {
+    name: "disk",
+    stable: false,
+    passes: ({ spec, isCache }, { node }) => isCache || blockingPlaces(node, spec).length === 0,
+    short: onNodes("disk is missing or has failed"),
+    detail: () => "the disk of one of its mounts is missing or has failed: see creel status",
+  },
+  {
+    name: "devices",
+    stable: false,
+    passes: (requirements, info) => info.hasDevices(requirements),
+    short: onNodes("no free device"),
+    detail: (requirements) =>
+      `needs ${requirements.devices.map(devicesText).join(" and ")}, which the node lacks or other tasks have`,
+  },
+  {
+    name: "resources",
+    stable: false,
+    passes: (requirements, info) => info.hasResources(requirements),
+    short: onNodes("insufficient resources"),
+    detail: () => "not enough resources are free",
+  },
+  {
+    name: "host-port",
+    stable: false,
+    passes: (requirements, info) => info.hasFreePorts(requirements),
+    short: onNodes("host-mode port already in use"),
+    detail: ({ hostPorts }) => `needs the host's port ${hostPorts.join(", ")}`,
+  },
+  {
+    name: "max-replicas",
+    stable: false,
+    passes: (requirements, info) =>
+      requirements.maxReplicas === 0 || info.tasksOf(requirements.serviceId) < requirements.maxReplicas,
+    short: () => "max replicas per node limit exceed",
+    detail: ({ maxReplicas }) => `at most ${maxReplicas} of the service on a node`,
+  },
 ];
 
 /** The first filter that rejects the node. */

@@ -89,15 +89,9 @@ class MovePlanner {
     const requirements = requirementsOf(this.view, task.group);
     usage.count(task, -1);
     const pool = usage.pool(requirements);
-    const to = spreadOver(
-      pool,
-      requirements,
-      usage.nodesWithService(requirements.serviceId),
-      this.now,
-      (info) => {
-        usage.reserve(info, requirements, task.id);
-      },
-    ).next();
+    const serviceNodes = usage.nodesWithService(requirements.serviceId);
+    const take = (info: NodeInfo) => usage.reserve(info, requirements, task.id);
+    const to = spreadOver(pool, requirements, serviceNodes, this.now, take).next();
     if (to && to !== from && isImprovement(pool, usage, requirements.serviceId, from, to)) {
       this.moved.add(task.id);
       return to;

@@ -62,9 +62,7 @@ export class Pending {
   }
 
   private add(task: TaskRecord) {
-    const tasks = this.groups.get(task.group);
-    if (tasks) tasks.set(task.id, task);
-    else this.groups.set(task.group, new Map([[task.id, task]]));
+    this.groups.getOrInsertComputed(task.group, () => new Map()).set(task.id, task);
     if (task.err === "") this.due.add(task.group);
   }
 

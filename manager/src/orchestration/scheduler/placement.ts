@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
-import type { GenericResource, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { dataVolumes } from "../../state/locations/mod.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
 import { type Explanation, explain, noSuitableNode } from "./explanation.ts";
@@ -11,8 +12,8 @@ import { VolumePlacement } from "./volumes.ts";
 
 /** The nodes selected for tasks with the same requirements. */
 export interface Placement {
-  /** The node and generic resources of each task for which a node was found. */
-  placements: { nodeId: string; genericResources: GenericResource[] }[];
+  /** One for each task for which a node was found. */
+  assignments: TaskAssignment[];
   /** Why no node was found for the other tasks; empty if all have one. */
   err: string;
 }
@@ -24,30 +25,22 @@ export function placeTasks(
   taskIds: string[],
   now: Millis,
 ): Placement {
-  const placements: Placement["placements"] = [];
-  const take = (info: NodeInfo) => {
-    const genericResources = usage.reserve(info, requirements, taskIds[placements.length]!);
-    placements.push({ nodeId: info.node.id, genericResources });
-  };
-  const source = spreadOver(
-    usage.pool(requirements),
-    requirements,
-    usage.nodesWithService(requirements.serviceId),
-    now,
-    take,
-  );
-  while (placements.length < taskIds.length) {
-    if (!source.next()) return { placements, err: noSuitableNode(requirements, usage.nodes()) };
+  const assignments: TaskAssignment[] = [];
+  const take = (info: NodeInfo) =>
+    assignments.push(usage.reserve(info, requirements, taskIds[assignments.length]!));
+  const serviceNodes = usage.nodesWithService(requirements.serviceId);
+  const source = spreadOver(usage.pool(requirements), requirements, serviceNodes, now, take);
+  while (assignments.length < taskIds.length) {
+    if (!source.next()) return { assignments, err: noSuitableNode(requirements, usage.nodes()) };
   }
-  return { placements, err: "" };
+  return { assignments, err: "" };
 }
 
 /** Explains which nodes are suitable for a pending task, and why the others are not. */
 export function explainTask(view: StoreView, task: Task, now: Millis): Explanation {
   const usage = new Usage();
   usage.rebuild(view);
-  const assigned = task.nodeId === "" ? undefined : usage.node(task.nodeId);
-  const infos = task.nodeId === "" ? usage.nodes() : assigned ? [assigned] : [];
+  const infos = usage.nodes().filter(({ node }) => task.nodeId === "" || node.id === task.nodeId);
   const requirements = requirementsOf(view, { ...task, spec: task.spec });
   const record = view.record(task.id);
   return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);

@@ -39,11 +39,8 @@ export class Leaf {
 
   add(candidate: Candidate): void {
     candidate.tasks = candidate.info.tasks;
-    let level = this.levels[candidate.tasks];
-    if (!level) {
-      level = [];
-      this.levels[candidate.tasks] = level;
-    }
+    const level = this.levels[candidate.tasks] ?? [];
+    this.levels[candidate.tasks] = level;
     level.splice(positionIn(level, candidate), 0, candidate);
     this.lowest = Math.min(this.lowest, candidate.tasks);
     this.addToTotals(1, candidate.tasks);

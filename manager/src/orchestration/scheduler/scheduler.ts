@@ -86,14 +86,11 @@ function mayFreeResources(changed: ChangeSet): boolean {
   const holds = (operation: Operation | undefined) => operation !== undefined && locksVolumes(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // volumes may have been relabelled as caches, which lifts their placement restriction
-  for (const { before, after } of changed.services.values())
-    if (
-      before &&
-      after &&
-      (policyOf(after.spec).data.isCache ||
-        policyOf(after.spec).data.volumes.length < policyOf(before.spec).data.volumes.length)
-    )
-      return true;
+  for (const { before, after } of changed.services.values()) {
+    if (!before || !after) continue;
+    const { isCache, volumes } = policyOf(after.spec).data;
+    if (isCache || volumes.length < policyOf(before.spec).data.volumes.length) return true;
+  }
   for (const { before, after } of changed.tasks.values()) {
     if (!before || !occupiesNode(before)) continue;
     if (!after || !occupiesNode(after) || (isWanted(before) && !isWanted(after))) return true;
@@ -116,31 +113,19 @@ interface RoundContext {
 }
 
 function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
-  const requirements = requirementsOf(round.view, group);
+  const { view, usage, volumes } = round;
+  const requirements = requirementsOf(view, group);
   // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
   const first = oldest(tasks);
   if (first.nodeId !== "")
-    return assignEach(tasks, limit, (task) =>
-      assignToPresetNode(
-        round.usage,
-        { ...requirements, data: restrictToNamespaceOwners(round.view, task, round.volumes.nodesFor(task)) },
-        task,
-      ),
-    );
-  return dataVolumes(round.view, first).length > 0 ||
-    round.volumes.isJoined(first) ||
-    round.volumes.hasNodePaths(first)
-    ? assignToVolumes(round, requirements, tasks, limit)
-    : assignFreely(round, requirements, tasks, limit);
-}
-
-function assignFreely(
-  round: RoundContext,
-  requirements: Requirements,
-  tasks: PendingTasks,
-  limit: number,
-): AssignmentBatch {
-  const woken = assignWoken(round, requirements, oldest(tasks));
+    return assignEach(tasks, limit, (task) => {
+      const data = restrictToNamespaceOwners(view, task, volumes.nodesFor(task));
+      return assignToPresetNode(usage, { ...requirements, data }, task);
+    });
+  const isTiedToNodes =
+    dataVolumes(view, first).length > 0 || volumes.isJoined(first) || volumes.hasNodePaths(first);
+  if (isTiedToNodes) return assignToVolumes(round, requirements, tasks, limit);
+  const woken = assignWoken(round, requirements, first);
   if (woken) return { assignments: [woken], complete: tasks.size === 1 };
   const restarts = tasks
     .values()
@@ -198,23 +183,14 @@ function assignToBestNodes(
   tasks: PendingTasks,
   limit: number,
 ): AssignmentBatch {
-  const batch: TaskRecord[] = [];
-  for (const task of tasks.values()) {
-    if (batch.length >= limit) break;
-    batch.push(task);
-  }
+  const batch = tasks.values().take(limit).toArray();
   const complete = batch.length === tasks.size;
   const restoreCounts = excludeReplacedTasks(view, usage, batch);
   const ids = batch.map((task) => task.id);
-  const { placements, err } = placeTasks(usage, requirements, ids, now);
+  const { assignments, err } = placeTasks(usage, requirements, ids, now);
   restoreCounts();
-  const assignments: TaskAssignment[] = placements.map((placement, i) => ({
-    taskId: ids[i]!,
-    err: "",
-    ...placement,
-  }));
   if (err === "") return { assignments, complete };
-  for (const task of [...tasks.values()].slice(placements.length)) {
+  for (const task of [...tasks.values()].slice(assignments.length)) {
     if (task.err === err) continue;
     if (assignments.length >= limit) return { assignments, complete: false };
     assignments.push(failedAssignment(task, err));
@@ -235,17 +211,17 @@ function assignToVolumes(
   const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
   const batch = assignEach(tasks, limit, (task) => {
     const needs = { ...requirements, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
-    const migrated = assignToPresetNode(usage, needs, {
+    let result = assignToPresetNode(usage, needs, {
       id: task.id,
       nodeId: originalDockerNode(view, task) ?? "",
     });
-    const { placements, err } =
-      typeof migrated === "string"
-        ? placeTasks(usage, needs, [task.id], now)
-        : { placements: [migrated], err: "" };
-    if (!placements[0]) return err;
-    if (task.spec.members || volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
-    return { taskId: task.id, err: "", ...placements[0] };
+    if (typeof result === "string") {
+      const { assignments, err } = placeTasks(usage, needs, [task.id], now);
+      if (!assignments[0]) return err;
+      result = assignments[0];
+    }
+    if (task.spec.members || volumes.isShared(task)) volumes.claim(task, result.nodeId);
+    return result;
   });
   restoreCounts();
   for (const { taskId, nodeId } of batch.assignments)
@@ -266,8 +242,7 @@ function assignToPresetNode(
   const info = usage.node(task.nodeId);
   if (!info) return "no suitable node";
   if (findRejectingFilter(requirements, info)) return noSuitableNode(requirements, [info]);
-  const genericResources = usage.reserve(info, requirements, task.id);
-  return { taskId: task.id, nodeId: task.nodeId, err: "", genericResources };
+  return usage.reserve(info, requirements, task.id);
 }
 
 /**

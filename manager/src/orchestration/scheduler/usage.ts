@@ -1,3 +1,4 @@
+import type { TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { GenericResource } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Change,
@@ -92,12 +93,12 @@ export class Usage {
     return pool;
   }
 
-  /** Reserves resources for a task on the node; returns the generic resources assigned to it. */
-  reserve(info: NodeInfo, requirements: Requirements, taskId: string): GenericResource[] {
+  /** Reserves resources for a task on the node; returns its assignment. */
+  reserve(info: NodeInfo, requirements: Requirements, taskId: string): TaskAssignment {
     const assigned = info.reserve(requirements);
     this.pending.set(taskId, { info, requirements, assigned });
     this.update(info, requirements.serviceId);
-    return assigned;
+    return { taskId, nodeId: info.node.id, err: "", genericResources: assigned };
   }
 
   /** Releases the reservation of a task. */

@@ -84,10 +84,10 @@ export class VolumePlacement {
     const service = this.#view.service(task.serviceId);
     const names = dataVolumes(this.#view, task);
     if (!service) return undefined;
-    if (names.length === 0)
-      return this.isJoined(task) && !isPerNode(service) && joinedServices(task.spec.container).length === 0
-        ? this.#nodesForNew(service)
-        : undefined;
+    if (names.length === 0) {
+      const ownsNamespaces = this.isJoined(task) && joinedServices(task.spec.container).length === 0;
+      return ownsNamespaces && !isPerNode(service) ? this.#nodesForNew(service) : undefined;
+    }
     const blocker = names.flatMap((name) => this.#blockingOperation(name, service, task) ?? [])[0];
     if (blocker) return { ids: new Set(), text: replacementText(this.#view, blocker) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
@@ -105,8 +105,7 @@ export class VolumePlacement {
     const copies = this.#copiesOf(name);
     const isOwn = (copy: VolumeCopy) => ownerOf(copy, service) === task.slot;
     const replaced = replacedCopies(operation, copies);
-    const isOthers =
-      operation.kind === "move" ? !replaced.some(isOwn) : copies.some(isOwn) && !replaced.some(isOwn);
+    const isOthers = !replaced.some(isOwn) && (operation.kind === "move" || copies.some(isOwn));
     return isOthers ? undefined : operation;
   }
 
@@ -223,9 +222,8 @@ export class VolumePlacement {
           : createdOn(node, source) !== undefined,
       );
     }
-    for (const other of colocated.filter(
-      (each) => each !== service && this.#namespacePeers(each).length > 0,
-    )) {
+    for (const other of colocated) {
+      if (other === service || this.#namespacePeers(other).length === 0) continue;
       const tasks = this.#view
         .recordsOfService(other.id)
         .filter((task) => isLive(task) && occupiesNode(task));

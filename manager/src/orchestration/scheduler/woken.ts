@@ -23,11 +23,5 @@ export function assignWoken(
   const isBusy = usage
     .nodes()
     .some((other) => other.tasks + MAX_SURPLUS < info.tasks && !findRejectingFilter(requirements, other));
-  if (isBusy) return undefined;
-  return {
-    taskId: id,
-    nodeId: info.node.id,
-    err: "",
-    genericResources: usage.reserve(info, requirements, id),
-  };
+  return isBusy ? undefined : usage.reserve(info, requirements, id);
 }

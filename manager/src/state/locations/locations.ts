@@ -172,5 +172,6 @@ function lastOfEachSlot(tasks: TaskRecord[]): Iterable<TaskRecord> {
 }
 
 function add<T>(lists: Map<string, T[]>, key: string, item: T): void {
-  if (lists.get(key)?.at(-1) !== item && !lists.get(key)?.push(item)) lists.set(key, [item]);
+  const list = lists.getOrInsert(key, []);
+  if (list.at(-1) !== item) list.push(item);
 }

@@ -12,8 +12,7 @@ export function dataVolumes(view: StoreView, task: TaskRecord): string[] {
     return [];
   const names = localVolumes(task.spec.container.mounts).map(({ source }) => source);
   if (!names.some(isTemplate)) return names;
-  const bySlot = expanded.get(task.group) ?? new Map<number | string, string[]>();
-  expanded.set(task.group, bySlot);
+  const bySlot = expanded.getOrInsertComputed(task.group, () => new Map());
   const slot = task.slot || task.nodeId;
   return bySlot.getOrInsertComputed(slot, () => expand(names, task));
 }

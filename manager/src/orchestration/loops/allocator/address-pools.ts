@@ -1,4 +1,4 @@
-import type { Network, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Network, Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ChangeSet,
   type Cidr,
@@ -48,16 +48,15 @@ export class AddressPools {
     }
     for (const { pool, address } of this.tentative) pool.used.delete(address);
     this.tentative = [];
-    for (const { before } of changed.tasks.values()) if (before) this.ofTask(before, false);
-    for (const { before } of changed.services.values())
-      for (const vip of before?.virtualIps ?? []) this.mark(vip.networkId, vip.address, false);
-    for (const { before } of changed.nodes.values()) this.ofNode(before, false);
-    for (const { after } of changed.tasks.values()) if (after) this.ofTask(after, true);
-    for (const { after } of changed.services.values())
-      for (const vip of after?.virtualIps ?? []) this.mark(vip.networkId, vip.address, true);
-    for (const { after } of changed.nodes.values()) this.ofNode(after, true);
+    // release all addresses first, since one may have moved to another object
+    for (const side of ["before", "after"] as const) {
+      const taken = side === "after";
+      for (const change of changed.tasks.values()) this.markTask(change[side], taken);
+      for (const change of changed.services.values()) this.markService(change[side], taken);
+      for (const change of changed.nodes.values()) this.markNode(change[side], taken);
+    }
     for (const [id, { after }] of changed.networks) {
-      if (after) this.ofNetwork(after);
+      if (after) this.markNetwork(after);
       else this.pools.delete(id);
     }
   }
@@ -110,14 +109,12 @@ export class AddressPools {
   rebuild(view: StoreView): void {
     this.pools = new Map();
     this.tentative = [];
-    for (const network of view.networks()) this.ofNetwork(network);
-    for (const node of view.nodes()) this.ofNode(node, true);
-    for (const { virtualIps } of view.services()) {
-      for (const vip of virtualIps) this.mark(vip.networkId, vip.address, true);
-    }
+    for (const network of view.networks()) this.markNetwork(network);
+    for (const node of view.nodes()) this.markNode(node, true);
+    for (const service of view.services()) this.markService(service, true);
     let newestCreatedAt = 0;
     for (const task of view.records()) {
-      this.ofTask(task, true);
+      this.markTask(task, true);
       if (task.createdAt < newestCreatedAt) continue;
       newestCreatedAt = task.createdAt;
       task.taskNetworks.forEach(({ networkId }, n) => {
@@ -126,18 +123,22 @@ export class AddressPools {
     }
   }
 
-  private ofNetwork({ id, gateway, spec }: Network) {
+  private markNetwork({ id, gateway, spec }: Network) {
     for (const address of [gateway, ...Object.values(spec?.auxAddresses ?? {})]) this.mark(id, address, true);
   }
 
-  private ofTask(task: TaskRecord, taken: boolean) {
-    if (isFinished(task)) return;
+  private markService(service: Service | undefined, taken: boolean) {
+    for (const { networkId, address } of service?.virtualIps ?? []) this.mark(networkId, address, taken);
+  }
+
+  private markTask(task: TaskRecord | undefined, taken: boolean) {
+    if (!task || isFinished(task)) return;
     task.taskNetworks.forEach(({ networkId }, n) => {
       this.set(networkId, task.addressAt(n), taken);
     });
   }
 
-  private ofNode(node: Node | undefined, taken: boolean) {
+  private markNode(node: Node | undefined, taken: boolean) {
     for (const [networkId, address] of Object.entries(node?.addresses ?? {}))
       this.mark(networkId, address, taken);
     for (const { networkId, address } of node?.attachments ?? []) this.mark(networkId, address, taken);
@@ -155,12 +156,7 @@ export class AddressPools {
   }
 
   private poolOf(networkId: string): AddressPool {
-    let pool = this.pools.get(networkId);
-    if (!pool) {
-      pool = { used: new Set(), last: 0 };
-      this.pools.set(networkId, pool);
-    }
-    return pool;
+    return this.pools.getOrInsertComputed(networkId, () => ({ used: new Set(), last: 0 }));
   }
 }
 
