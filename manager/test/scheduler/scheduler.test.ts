@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { Availability, NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { explainTask } from "../../src/orchestration/scheduler/mod.ts";
+import { NodeInfo } from "../../src/orchestration/scheduler/node-info.ts";
+import { nextTask } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aPort, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 
@@ -215,6 +217,20 @@ describe("scheduler", () => {
     sim.run(10_000);
     assert.deepEqual(sim.perNode("s"), { n2: 1 });
     assert.deepEqual(sim.perNode("other"), { n1: 1 });
+  });
+
+  it("keeps avoiding a node when an earlier failure there is reported again with another time", () => {
+    const sim = nodes("n1");
+    sim.service("s", aServiceSpec("s", 1));
+    const task = (id: string, state: TaskState, statusAt: number) =>
+      Object.assign(nextTask(sim.view.service("s")!), { id, state, statusAt });
+    const info = new NodeInfo(sim.view.node("n1")!);
+    info.count(task("crashed", TaskState.TASK_STATE_FAILED, 1), 1);
+    info.count(task("rejected", TaskState.TASK_STATE_REJECTED, 2), 1);
+    const reportedAgain = task("crashed", TaskState.TASK_STATE_FAILED, 3);
+    info.count(reportedAgain, -1);
+    info.count(reportedAgain, 1);
+    assert.equal(info.manyFailures("s", 4), 6);
   });
 
   it("never reserves more than a node has, with random changes", () => {

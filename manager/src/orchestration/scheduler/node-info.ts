@@ -25,7 +25,8 @@ export class NodeInfo {
   private taken: Map<string, number> | undefined;
   private takenNames: Map<string, Set<string>> | undefined;
   private hostPorts: Map<string, number> | undefined;
-  private failures: Map<string, { at: Millis; weight: number }[]> | undefined;
+  /** By service id and task id. */
+  private failures: Map<string, Map<string, { at: Millis; weight: number }>> | undefined;
 
   constructor(node: Node) {
     this.node = node;
@@ -107,7 +108,7 @@ export class NodeInfo {
   /** The weight of the service's recent failures here if it reaches the limit, otherwise 0. */
   manyFailures(serviceId: string, now: Millis): number {
     let recent = 0;
-    for (const { at, weight } of this.failures?.get(serviceId) ?? [])
+    for (const { at, weight } of this.failures?.get(serviceId)?.values() ?? [])
       if (at > now - FAILURE_WINDOW) recent += weight;
     return recent >= FAILURE_LIMIT ? recent : 0;
   }
@@ -144,24 +145,17 @@ export class NodeInfo {
 
   private takeName(kind: string, name: string, sign: 1 | -1) {
     this.takenNames ??= new Map();
-    const used = this.takenNames.get(kind) ?? new Set();
-    this.takenNames.set(kind, used);
+    const used = this.takenNames.getOrInsertComputed(kind, () => new Set());
     if (sign > 0) used.add(name);
     else used.delete(name);
   }
 
   private countFailure(task: TaskRecord, sign: 1 | -1) {
     this.failures ??= new Map();
-    const known = this.failures.get(task.serviceId) ?? [];
-    const weight = failureWeight(task);
-    if (sign > 0) known.push({ at: task.statusAt, weight });
-    else
-      known.splice(
-        known.findIndex((failure) => failure.at === task.statusAt && failure.weight === weight),
-        1,
-      );
-    if (known.length > 0) this.failures.set(task.serviceId, known);
-    else this.failures.delete(task.serviceId);
+    const known = this.failures.getOrInsertComputed(task.serviceId, () => new Map());
+    if (sign > 0) known.set(task.id, { at: task.statusAt, weight: failureWeight(task) });
+    else known.delete(task.id);
+    if (known.size === 0) this.failures.delete(task.serviceId);
   }
 }
 
