@@ -8,7 +8,15 @@ import type {
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  OpenRepository,
+  type Operation,
+  Phase,
+  type Repository,
+  type Step,
+  type StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { recoveryWindowsOf } from "@creel/shared/log-spans";
@@ -53,16 +61,15 @@ export class VolumeAdmin {
   /** With `sizes`, each node measures its volumes. Sizes stay unknown for nodes that do not respond. */
   async volumes(sizes: boolean): Promise<ClusterVolume[]> {
     const view = await this.#view();
+    const { peers } = this.#parts;
     const volumes = describeVolumes(view);
     const nodesToMeasure = view
       .nodes()
       .filter((node) => sizes && isReady(node) && volumes.some(({ NodeID }) => NodeID === node.id));
-    const step = { kind: { $case: "listVolumes", value: {} } } as const;
+    const step = { $case: "listVolumes", value: {} } as const;
     await Promise.allSettled(
       nodesToMeasure.map(async (node) => {
-        const { numbers } = await runVolumeStep(this.#parts.peers, node, step, {
-          timeoutMs: MEASURE_TIMEOUT_MS,
-        });
+        const { numbers } = await runVolumeStep(peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
         for (const volume of volumes)
           if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
             volume.Size = numbers[volume.Name]!;
@@ -82,7 +89,7 @@ export class VolumeAdmin {
       throw new CreelError("volume_in_use", {
         message: `volume ${name} has the data of service ${user.spec.name}`,
       });
-    await runVolumeStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
+    await runVolumeStep(this.#parts.peers, node, { $case: "removeVolume", value: name });
   }
 
   move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
@@ -117,20 +124,13 @@ export class VolumeAdmin {
     const before = await this.#view();
     requireWritableRepository(before);
     configOf(before);
-    const open = async (id: string, userPassword = "") =>
-      (
-        await this.#runRepositoryStep(before, id, repository, {
-          $case: "openRepository",
-          value: { userPassword, formerPassword: "" },
-        })
-      ).message;
-    repository.keyId = await open(nodeId, request.Password);
+    repository.keyId = await this.#openRepository(repository, { userPassword: request.Password });
     const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId);
     const warnings = await Promise.all(
       others.map(async (node) => {
         const other = (found: string) =>
           isSameKey(found, repository.keyId) ? "" : "it has another repository at this location";
-        const cause = await open(node.id).then(other, messageOf);
+        const cause = await this.#openRepository(repository, {}, node).then(other, messageOf);
         return cause && `volumes on ${hostnameOf(node)} cannot be backed up: ${cause}`;
       }),
     );
@@ -177,23 +177,17 @@ export class VolumeAdmin {
     const old = requireConfig(before);
     const repository = { ...old.repository, password: deriveNodePassword(password), keyId: "" };
     checkRepository(repository);
-    const open = async (as: Repository, userPassword = "", formerPassword = "") =>
-      (
-        await this.#runRepositoryStep(before, this.#parts.identity.current().nodeId, as, {
-          $case: "openRepository",
-          value: { userPassword, formerPassword },
-        })
-      ).message;
-    repository.keyId = await open(repository, password, old.repository.password);
+    const keyIdOf = (text: string) => this.#openRepository({ ...repository, password: text, keyId: "" });
+    const passwords = { userPassword: password, formerPassword: old.repository.password };
+    repository.keyId = await this.#openRepository(repository, passwords);
     const formerIds = password === old.password ? [] : [old.repository.keyId];
     try {
-      if (formerIds.length > 0)
-        formerIds.push(await open({ ...repository, password: old.password, keyId: "" }));
+      if (formerIds.length > 0) formerIds.push(await keyIdOf(old.password));
     } catch (error) {
       // The old password was already replaced directly with restic.
       if (!isCreelError(error, "repository_password_wrong")) throw error;
     }
-    const current = [repository.keyId, await open({ ...repository, password, keyId: "" })];
+    const current = [repository.keyId, await keyIdOf(password)];
     await this.#write((view) => {
       const config = requireConfig(view);
       if (config.repository?.keyId !== old.repository?.keyId)
@@ -296,25 +290,26 @@ export class VolumeAdmin {
     if (instancesNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
   }
 
-  async #snapshots() {
-    const view = await this.#view();
-    const kind = { $case: "listSnapshots", value: {} } as const;
-    return await this.#runRepositoryStep(
-      view,
-      this.#parts.identity.current().nodeId,
-      requireConfig(view).repository,
-      kind,
-    );
+  async #snapshots(): Promise<Listing> {
+    const { repository } = requireConfig(await this.#view());
+    return await this.#runRepositoryStep(repository, { $case: "listSnapshots", value: {} });
   }
 
-  async #runRepositoryStep(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
-    const attempt = () =>
-      runVolumeStep(
-        this.#parts.peers,
-        view.node(nodeId)!,
-        { repository, kind },
-        { timeoutMs: REPOSITORY_TIMEOUT_MS },
-      );
+  /** Returns the id of the key that opens the repository. */
+  async #openRepository(
+    repository: Repository,
+    passwords: Partial<OpenRepository> = {},
+    node?: Node,
+  ): Promise<string> {
+    const value = OpenRepository.fromPartial(passwords);
+    return (await this.#runRepositoryStep(repository, { $case: "openRepository", value }, node)).message;
+  }
+
+  /** Runs on this manager's node by default. */
+  async #runRepositoryStep(repository: Repository, kind: Step["kind"], on?: Node): Promise<StepResult> {
+    const { peers, replica, identity } = this.#parts;
+    const node = on ?? replica.view().node(identity.current().nodeId)!;
+    const attempt = () => runVolumeStep(peers, node, kind, { repository, timeoutMs: REPOSITORY_TIMEOUT_MS });
     // Retry once: a busy machine may miss the connection's keepalive pings.
     return await attempt().catch((error: unknown) =>
       isCreelError(error, "remote_unreachable") ? attempt() : Promise.reject(error),

@@ -39,9 +39,9 @@ export async function runStandbyStep(
     while (!either.aborted && !isDown(view().node(nodeId))) await sleep(clock, WATCH_MS, either);
     throw invalid(`${nodeName(view(), nodeId)} is down`);
   };
-  const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
+  const request = { operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
   return await Promise.race([
-    runVolumeStep(peers, node, request, { signal: either, ...limit }),
+    runVolumeStep(peers, node, kind, { ...request, signal: either, ...limit }),
     rejectWhenDown(),
   ]).finally(() => finished.abort());
 }

@@ -13,7 +13,8 @@ import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 /** Nodes abort a stalled step themselves. This limit catches steps that progress too slowly. */
 const STEP_TIMEOUT_MS = 48 * 3_600_000;
 
-export interface StepOptions {
+/** The options of the call, and the optional fields of the step. */
+export interface StepOptions extends Partial<Omit<Step, "kind">> {
   signal?: AbortSignal;
   timeoutMs?: number;
   onProgress?(text: string): void;
@@ -23,20 +24,17 @@ export interface StepOptions {
 export async function runVolumeStep(
   peers: NodeConnector,
   node: Node,
-  step: Pick<Step, "kind"> & Partial<Step>,
-  { onProgress, ...options }: StepOptions = {},
+  kind: Step["kind"],
+  { onProgress, signal, timeoutMs = STEP_TIMEOUT_MS, ...fields }: StepOptions = {},
 ): Promise<StepResult> {
   requireSupported([node]);
   const addr = nodeAddress(node);
   using peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
-  const request = { operationId: "", version: 0, repository: undefined, ...step };
-  for await (const { progress, result } of peer.calls.do(request, {
-    timeoutMs: STEP_TIMEOUT_MS,
-    ...options,
-  })) {
+  const request = { operationId: "", version: 0, repository: undefined, kind, ...fields };
+  for await (const { progress, result } of peer.calls.do(request, { timeoutMs, signal })) {
     if (result) return result;
     onProgress?.(progress);
   }
-  options.signal?.throwIfAborted();
+  signal?.throwIfAborted();
   throw new CreelError("remote_unreachable", { addr, message: "the step has ended without a result" });
 }

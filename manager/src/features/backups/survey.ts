@@ -13,7 +13,7 @@ export async function surveyNodes(
   view: StoreView,
 ): Promise<{ anonymous: AnonymousVolume[]; silent: string[] }> {
   const silent: string[] = [];
-  const step = { kind: { $case: "listAnonymous", value: {} } } as const;
+  const step = { $case: "listAnonymous", value: {} } as const;
   const responses = await Promise.all(
     view.nodes().map(async (node) => {
       const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);

@@ -30,12 +30,7 @@ export async function callDocker(
   kind: DockerStep["kind"],
   options?: StepOptions,
 ): Promise<DockerResult> {
-  const { docker } = await runVolumeStep(
-    peers,
-    node,
-    { kind: { $case: "docker", value: { kind } } },
-    options,
-  );
+  const { docker } = await runVolumeStep(peers, node, { $case: "docker", value: { kind } }, options);
   return docker ?? DockerResult.fromPartial({});
 }
 

@@ -17,7 +17,7 @@ const COPIES = 2;
 const TICK_MS = 10_000;
 /** Fetch again periodically, since the image may have been pruned. */
 const REFETCH_MS = { fetched: 600_000, failed: 60_000 };
-const FETCH_TIMEOUT_MS = 1_800_000;
+const TIMEOUT_MS = 1_800_000;
 
 /** Keeps all images of a stack with failover on two nodes. */
 export function spareImages(peers: NodeConnector): Controller {
@@ -34,12 +34,7 @@ export function spareImages(peers: NodeConnector): Controller {
         if (elapsed(clock) < (dueAt.get(key) ?? -Infinity) || !isReady(view().node(node.id))) continue;
         const value = StandbyStep.fromPartial({ action: "prefetch", copy: {}, prefetch: [container] });
         try {
-          await runVolumeStep(
-            peers,
-            node,
-            { kind: { $case: "standby", value } },
-            { signal, timeoutMs: FETCH_TIMEOUT_MS },
-          );
+          await runVolumeStep(peers, node, { $case: "standby", value }, { signal, timeoutMs: TIMEOUT_MS });
           dueAt.set(key, elapsed(clock) + REFETCH_MS.fetched);
         } catch (error) {
           signal.throwIfAborted();

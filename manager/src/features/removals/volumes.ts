@@ -84,7 +84,7 @@ export async function removeVolumes(
     const node = view.node(volume.nodeId);
     if (volume.removed || !node || !isReady(node)) return { ...volume, failingSince: 0 };
     try {
-      const step = { kind: { $case: "removeVolume", value: volume.name } } as const;
+      const step = { $case: "removeVolume", value: volume.name } as const;
       await runVolumeStep(peers, node, step, { signal, timeoutMs: REMOVE_TIMEOUT_MS });
       return { ...volume, removed: true, failingSince: 0 };
     } catch (error) {

@@ -18,10 +18,6 @@ export async function adopt(
   const node = view.node(nodeId);
   if (!node || !isReady(node) || nodesWithout(PLACES, [node]).length > 0) return;
   const serviceIds = isFolder(name) ? servicesWriting(view, name).map(({ id }) => id) : [];
-  await runVolumeStep(
-    peers,
-    node,
-    { kind: { $case: "acceptPlace", value: { name, serviceIds } } },
-    { timeoutMs: TIMEOUT_MS },
-  );
+  const step = { $case: "acceptPlace", value: { name, serviceIds } } as const;
+  await runVolumeStep(peers, node, step, { timeoutMs: TIMEOUT_MS });
 }

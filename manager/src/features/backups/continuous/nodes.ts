@@ -12,7 +12,7 @@ import type { NodeConnector } from "@creel/shared/tls";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { writerOf } from "../recovery.ts";
 import { requireConfig } from "../settings.ts";
-import { runVolumeStep } from "../steps.ts";
+import { runVolumeStep, type StepOptions } from "../steps.ts";
 
 const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 30_000, store: 600_000, close: 3_600_000 };
 
@@ -30,25 +30,18 @@ export class WalStreamClient {
   async offer(
     view: StoreView,
     { volume, chain, nodeId, receiverId: toNodeId, stored }: LogStream,
-    options: { synchronous: boolean; end: boolean },
+    settings: { synchronous: boolean; end: boolean },
   ): Promise<LogOffered | undefined> {
-    const value = { of: { volume, chain }, toNodeId, stored, ...options };
-    return (await this.#runStep(view, nodeId, { kind: { $case: "offerLog", value } }, TIMEOUT_MS.offer))
-      .logOffered;
+    const value = { of: { volume, chain }, toNodeId, stored, ...settings };
+    const options = { timeoutMs: TIMEOUT_MS.offer };
+    return (await this.#runStep(view, nodeId, { $case: "offerLog", value }, options)).logOffered;
   }
 
   /** Long poll: resolves when the receiver starts or stops streaming, or after a few seconds. */
   receive(view: StoreView, stream: LogStream, access: DatabaseAccess | undefined): Promise<LogReceived> {
     const { id: series, chain, stored, receiverId } = stream;
     const owner = { series, clusterId: view.cluster().id, writer: writerOf(view) };
-    return this.#callReceiver(view, receiverId, {
-      action: "receive",
-      chain,
-      stored,
-      access,
-      until: 0,
-      ...owner,
-    });
+    return this.#report(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
   }
 
   /** Queries a receiver ("look"), uploads its WAL ("store") or closes it. For `until`, see `ReceiveLog.until`. */
@@ -58,43 +51,29 @@ export class WalStreamClient {
     action: "look" | "store" | "close",
     until = 0,
   ): Promise<LogReceived> {
-    return this.#callReceiver(
-      view,
-      nodeId,
-      ReceiveLog.fromPartial({ action, chain: { id: chainId }, until, discards }),
-    );
+    const value = ReceiveLog.fromPartial({ action, chain: { id: chainId }, until, discards });
+    return this.#report(view, nodeId, value);
   }
 
   /** Authorizes the node `offerTo` to read WAL directly from a receiver. */
   offerTail(view: StoreView, { nodeId, chainId }: Receiver, offerTo: string): Promise<StepResult> {
     const value = ReceiveLog.fromPartial({ action: "look", chain: { id: chainId }, offerTo });
-    const { repository } = requireConfig(view);
-    return this.#runStep(
-      view,
-      nodeId,
-      { repository, kind: { $case: "receiveLog", value } },
-      TIMEOUT_MS.offer,
-    );
+    return this.#callReceiver(view, nodeId, value, TIMEOUT_MS.offer);
   }
 
-  async #callReceiver(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
-    const { repository } = requireConfig(view);
-    const step = { repository, kind: { $case: "receiveLog", value } } as const;
-    const { logReceived } = await this.#runStep(view, nodeId, step, TIMEOUT_MS[value.action]);
+  async #report(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
+    const { logReceived } = await this.#callReceiver(view, nodeId, value, TIMEOUT_MS[value.action]);
     return logReceived ?? LogReceived.fromPartial({});
   }
 
-  async #runStep(
-    view: StoreView,
-    id: string,
-    step: Pick<Step, "kind"> & Partial<Step>,
-    timeoutMs: number,
-  ): Promise<StepResult> {
+  #callReceiver(view: StoreView, nodeId: string, value: ReceiveLog, timeoutMs: number): Promise<StepResult> {
+    const { repository } = requireConfig(view);
+    return this.#runStep(view, nodeId, { $case: "receiveLog", value }, { repository, timeoutMs });
+  }
+
+  async #runStep(view: StoreView, id: string, kind: Step["kind"], options: StepOptions): Promise<StepResult> {
     const node = view.node(id);
     if (!node) throw new CreelError("no_such_node", { id });
-    return await runVolumeStep(this.#peers, node, step, {
-      timeoutMs,
-      ...(this.#signal && { signal: this.#signal }),
-    });
+    return await runVolumeStep(this.#peers, node, kind, { ...options, signal: this.#signal });
   }
 }

@@ -117,7 +117,7 @@ export class OperationContext {
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
     const node = await this.#awaitNode(nodeId);
     const { id, meta, volumes } = this.operation;
-    const step = {
+    return await runVolumeStep(this.peers, node, kind, {
       // Operation ids can repeat after a cluster restore, so add the creation time.
       operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
       version: meta?.version ?? 0,
@@ -125,9 +125,6 @@ export class OperationContext {
         repository ??
         (NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined),
       waitsForLocks: this.view.of(LOG_STREAMS).size > 0,
-      kind,
-    };
-    return await runVolumeStep(this.peers, node, step, {
       signal: this.signal,
       onProgress: (text) => this.#report(text),
     }).catch((error: unknown) =>

@@ -41,7 +41,7 @@ export async function runOnNode(
   const operationId = lane ? `${procedure.id}-${createdAt.toString(36)}-${lane}` : "";
   for (let failingSince: number | undefined; ; await sleep(clock, RETRIES.pauseMs, signal)) {
     try {
-      return await runVolumeStep(peers, node, { kind, operationId, version }, { signal });
+      return await runVolumeStep(peers, node, kind, { operationId, version, signal });
     } catch (error) {
       failingSince ??= elapsed(clock);
       if (
