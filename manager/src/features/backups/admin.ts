@@ -39,9 +39,17 @@ import { instancesNamed, recordedInstances } from "./inventory.ts";
 import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWritableRepository } from "./recovery.ts";
-import { assignOperationIds, backupsOf, draft, moveOf, requireIdle, verificationsOf } from "./requests.ts";
+import {
+  assignOperationIds,
+  backupsOf,
+  conflictError,
+  draft,
+  moveOf,
+  requireIdle,
+  verificationsOf,
+} from "./requests.ts";
 import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
-import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
+import { changeConfig, configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { runVolumeStep } from "./steps.ts";
 import { surveyNodes } from "./survey.ts";
 import { undoOf } from "./undo.ts";
@@ -149,12 +157,8 @@ export class VolumeAdmin {
   }
 
   changeSettings(change: SettingsChange): Promise<void> {
-    return this.#write((view) => {
-      const config = requireConfig(view);
-      return [
-        BACKUP_CONFIGS.put(withSettings(config, change, this.#parts.clock.now()), config.meta?.version),
-      ];
-    });
+    const { clock } = this.#parts;
+    return this.#write((view) => [changeConfig(view, (config) => withSettings(config, change, clock.now()))]);
   }
 
   async snapshots(): Promise<BackupSnapshot[]> {
@@ -191,9 +195,7 @@ export class VolumeAdmin {
     await this.#write((view) => {
       const config = requireConfig(view);
       if (config.repository?.keyId !== old.repository?.keyId)
-        throw new CreelError("conflict", {
-          message: "the repository was changed by another request: try again",
-        });
+        throw conflictError("the repository was changed by another request: try again");
       const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter(
         (id) => !current.some((each) => isSameKey(each, id)),
       );

@@ -3,11 +3,17 @@
 import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { isActive, operationsIn, replacementOf, replacementText } from "../../state/locations/mod.ts";
+import {
+  asFinishedOperation,
+  isActive,
+  operationsIn,
+  replacementOf,
+  replacementText,
+} from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { consistencyGroupsOf } from "./consistency-groups.ts";
 import { backedUpInstances, colocatedVolumes, instancesNamed, isPerNodeInstance } from "./inventory.ts";
@@ -142,4 +148,10 @@ export function requireIdle(view: StoreView, name: string): void {
 /** The error for a request that conflicts with the cluster's state. */
 export function conflictError(message: string): CreelError {
   return new CreelError("conflict", { message });
+}
+
+/** Fails an operation that has not begun to switch over. Returns no write for one that has. */
+export function abortOperation(operation: Operation, reason: string, now: Millis): ObjectWrite[] {
+  if (operation.phase > Phase.PHASE_FINISHING) return [];
+  return [OPERATIONS.put(asFinishedOperation(operation, false, reason, now), operation.meta?.version)];
 }

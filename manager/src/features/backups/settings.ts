@@ -1,6 +1,7 @@
 import { CreelError, type Millis } from "@creel/shared";
 import type { BackupSettings, SettingsChange } from "@creel/shared/api/backups";
 import { checkCronSchedule, nextTime } from "@creel/shared/cron";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -37,6 +38,15 @@ export function requireConfig(view: StoreView): BackupConfig {
   const config = configIn(view);
   if (!config) throw new CreelError("backups_not_set_up");
   return config;
+}
+
+/** A write that changes the stored config, and fails if that has changed meanwhile. */
+export function changeConfig(
+  view: StoreView,
+  change: (config: BackupConfig) => Partial<BackupConfig>,
+): ObjectWrite {
+  const config = requireConfig(view);
+  return BACKUP_CONFIGS.put({ ...config, ...change(config) }, config.meta?.version);
 }
 
 /** The config with a user's changes; throws if one is wrong. */

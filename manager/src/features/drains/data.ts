@@ -7,16 +7,10 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
-import {
-  asFinishedOperation,
-  isActive,
-  operationsIn,
-  replacementText,
-  replacesData,
-} from "../../state/locations/mod.ts";
+import { isActive, operationsIn, replacementText, replacesData } from "../../state/locations/mod.ts";
 import { isAwaited, isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { allRecordedInstances, isPerNodeInstance } from "../backups/inventory.ts";
-import { assignOperationIds, moveOf } from "../backups/requests.ts";
+import { abortOperation, assignOperationIds, moveOf } from "../backups/requests.ts";
 import type { Progress, Turn } from "../procedures/procedure.ts";
 
 /** The volumes with the data of services. Those of global services belong to the node. */
@@ -73,7 +67,5 @@ function followMove(view: StoreView, move: Operation): Progress<NodeDrain> {
 /** Cancels the current move, unless it has begun to switch over. */
 export function cancelMove({ view, data, now }: Turn<NodeDrain>): ObjectWrite[] {
   const move = view.of(OPERATIONS).get(data.moveId);
-  return move && move.phase <= Phase.PHASE_FINISHING
-    ? [OPERATIONS.put(asFinishedOperation(move, false, "it was cancelled", now), move.meta.version)]
-    : [];
+  return move ? abortOperation(move, "it was cancelled", now) : [];
 }

@@ -10,15 +10,13 @@ import {
 } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
-import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { asFinishedOperation, isActive } from "../../state/locations/mod.ts";
+import { isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -28,7 +26,7 @@ import {
   type StoreView,
 } from "../../state/store/mod.ts";
 import { VolumeAdmin } from "../backups/admin.ts";
-import { assignOperationIds } from "../backups/requests.ts";
+import { abortOperation, assignOperationIds } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
 import { LeaseGranter } from "./grants.ts";
@@ -92,12 +90,8 @@ export class FailoverController implements Controller {
     await commit(recordWrites(view(), leased, () => newId(random)));
     for (const byLease of [this.#attempts, this.#uselessSince])
       for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
-    await commit(
-      view()
-        .of(LEASES)
-        .list()
-        .flatMap((lease) => this.#reconcileLease(context, lease, grants.hasExpired(lease)) ?? []),
-    );
+    const leases = view().of(LEASES).list();
+    await commit(leases.flatMap((lease) => this.#reconcileLease(context, lease, grants.hasExpired(lease))));
     const isInUse =
       view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
       view()
@@ -120,31 +114,23 @@ export class FailoverController implements Controller {
     return grants.lastAt(lease) <= since + (blocker ? 0 : STALE_COPY_MS);
   }
 
-  #reconcileLease(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
+  #reconcileLease(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite[] {
     const [view, now] = [context.view(), context.clock.now()];
     const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
-    if (!node || lease.recorded) return undefined;
+    if (!node || lease.recorded) return [];
     if (restore && isActive(restore)) {
-      if (!isReady(node) || hasSourceFailed(view, lease) || restore.phase > Phase.PHASE_FINISHING)
-        return undefined;
-      return OPERATIONS.put(
-        asFinishedOperation(
-          restore,
-          false,
-          `${hostnameOf(node)} is back with newer data; the data is unchanged`,
-          now,
-        ),
-        restore.meta?.version,
-      );
+      if (!isReady(node) || hasSourceFailed(view, lease)) return [];
+      const reason = `${hostnameOf(node)} is back with newer data; the data is unchanged`;
+      return abortOperation(restore, reason, now);
     }
-    if (!hasSourceFailed(view, lease)) return undefined;
+    if (!hasSourceFailed(view, lease)) return [];
     if (lease.state === "held") {
       const revocation = revocationOf(view, lease, hasExpired, now);
-      return revocation && updateLease(lease, { ...revocation, problem: "" });
+      return revocation ? [updateLease(lease, { ...revocation, problem: "" })] : [];
     }
     const hasStopped = hasExpired || (isReady(node) && !tasksUnder(view, lease).some(occupiesNode));
     if (lease.state === "revoked" && hasStopped && !restore?.cancelled) this.#attemptIfDue(context, lease);
-    return undefined;
+    return [];
   }
 
   #attemptIfDue(context: ControllerContext, lease: Lease): void {

@@ -1,18 +1,11 @@
 // The steps that remove a stack's volumes.
 import { messageOf } from "@creel/shared";
 import type { DoomedVolume, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
-import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
 import { nodeName } from "../../diagnostics/task-texts.ts";
-import {
-  asFinishedOperation,
-  createdOn,
-  isActive,
-  operationsIn,
-  replacesData,
-} from "../../state/locations/mod.ts";
+import { createdOn, isActive, operationsIn, replacesData } from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
+import { abortOperation } from "../backups/requests.ts";
 import { runVolumeStep } from "../backups/steps.ts";
 import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
 
@@ -41,10 +34,8 @@ export function endOperations(
   return {
     waiting: `waiting for operation ${operations[0].id}`,
     writes: operations
-      .filter((each) => (replacesData(each) || !selection) && each.phase <= Phase.PHASE_FINISHING)
-      .map((each) =>
-        OPERATIONS.put(asFinishedOperation(each, false, "its stack was removed", now), each.meta?.version),
-      ),
+      .filter((each) => replacesData(each) || !selection)
+      .flatMap((each) => abortOperation(each, "its stack was removed", now)),
   };
 }
 

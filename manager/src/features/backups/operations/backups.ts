@@ -6,14 +6,13 @@ import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { allows, placeOn, placeText } from "@creel/shared/places";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { asFinishedOperation } from "../../../state/locations/mod.ts";
 import { chainFor } from "../continuous/streams.ts";
 import { homeOn } from "../folders.ts";
 import { instancesNamed } from "../inventory.ts";
 import { dumpOf, isWholeDump } from "../labels.ts";
 import { requireWritableRepository, writerOf } from "../recovery.ts";
 import { hasSize } from "../results.ts";
-import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
+import { changeConfig, PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
 import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
 import { backUpState, prune } from "./repository.ts";
 import { verify } from "./verify.ts";
@@ -30,7 +29,6 @@ const METHODS: Record<string, string> = {
 /** Runs a backup, verification or prune, then stores the result and finishes the operation in one write. */
 export async function runAndRecord(work: OperationContext): Promise<void> {
   const { kind, volumes, accept } = work.operation;
-  const { clock } = work.context;
   const holdings = instancesOf(work);
   const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
   if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
@@ -58,12 +56,9 @@ export async function runAndRecord(work: OperationContext): Promise<void> {
       const failed = outcome.error ? failureOf(work, outcome.error, before[field]) : undefined;
       return BACKUP_RECORDS.put({ ...before, ...outcome.records?.get(id), [field]: failed });
     }),
-    ...(outcome.writes?.() ?? []),
+    ...(outcome.config ? [changeConfig(work.view, outcome.config)] : []),
   ];
-  await work.update(
-    (operation) => asFinishedOperation(operation, !outcome.error, message, clock.now()),
-    writes,
-  );
+  await work.finish(!outcome.error, message, writes);
 }
 
 function failureOf({ context }: OperationContext, error: unknown, before: Failure | undefined): Failure {
@@ -82,10 +77,7 @@ function instancesOf({ operation, view }: OperationContext): (VolumeInstance | u
 /** Deletes the backup records of lost directories. Their backups stay in the repository. */
 async function acceptLoss(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<void> {
   const message = `the loss of its data on ${holdings[0].hostname} is accepted`;
-  await work.update(
-    (operation) => asFinishedOperation(operation, true, message, work.context.clock.now()),
-    () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)),
-  );
+  await work.finish(true, message, () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)));
 }
 
 async function backUp(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<OperationOutcome> {

@@ -1,10 +1,9 @@
 // Repository operations that run on a manager: backing up the cluster state and pruning old backups.
 
 import { CreelError, isCreelError } from "@creel/shared";
-import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type BackupConfig, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPreview } from "../../../state/feature-state/mod.ts";
@@ -48,10 +47,10 @@ export async function backUpState(work: OperationContext): Promise<OperationOutc
     const note = appendOnly
       ? `the repository does not allow deletes, so the old password works until you remove the keys ${ids.join(" ")}`
       : "the old password no longer opens the repository";
-    const writes = changeConfig(work, ({ formerKeyIds }) => ({
+    const config: OperationOutcome["config"] = ({ formerKeyIds }) => ({
       formerKeyIds: formerKeyIds.filter((id) => !ids.includes(id)),
-    }));
-    return { records, message: `${message}; ${note}`, writes };
+    });
+    return { records, message: `${message}; ${note}`, config };
   } catch (error) {
     return { records, message, error };
   }
@@ -99,8 +98,8 @@ export async function prune(work: OperationContext): Promise<OperationOutcome> {
         ? "all are kept, as the retention is off"
         : "removed the backups outside the retention policy",
     };
-  const writes = changeConfig(work, () => ({ keepAll: true }));
-  return { records, message: "the repository does not allow deletes, so the retention is off", writes };
+  const config = () => ({ keepAll: true });
+  return { records, message: "the repository does not allow deletes, so the retention is off", config };
 }
 
 /** Picks the oldest ready manager. A stable choice reuses restic's cache and the images. */
@@ -119,14 +118,4 @@ function imagesOf(view: StoreView): string[] {
   const specs = [...view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec]), ...deployed];
   const lasting = specs.filter((spec) => !isPreview(view, stackOf({ spec })));
   return [...new Set(lasting.flatMap((spec) => spec?.task?.container?.image ?? []))].sort();
-}
-
-function changeConfig(
-  work: OperationContext,
-  change: (config: BackupConfig) => Partial<BackupConfig>,
-): () => ObjectWrite[] {
-  return () => {
-    const config = requireConfig(work.view);
-    return [BACKUP_CONFIGS.put({ ...config, ...change(config) }, config.meta?.version)];
-  };
 }

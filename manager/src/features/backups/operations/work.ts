@@ -2,6 +2,7 @@ import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
+  BackupConfig,
   BackupRecord,
   Operation,
   Phase,
@@ -15,7 +16,7 @@ import { withoutValues } from "@creel/shared/kinds/stack-env";
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { isActive } from "../../../state/locations/mod.ts";
+import { asFinishedOperation, isActive } from "../../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../../state/store/mod.ts";
 import { giveUpAt } from "../down-nodes.ts";
 import { requireConfig } from "../settings.ts";
@@ -51,8 +52,8 @@ export interface OperationOutcome {
   records?: Map<string, Partial<BackupRecord>>;
   /** Set on failure, including partial failure. */
   error?: unknown;
-  /** Additional writes to commit with the result. */
-  writes?(): ObjectWrite[];
+  /** A change of the backup settings, to commit with the result. */
+  config?(current: BackupConfig): Partial<BackupConfig>;
 }
 
 /** An error that is not retried. */
@@ -111,6 +112,11 @@ export class OperationContext {
         if (!isCreelError(error, "out_of_sequence")) throw error;
       }
     }
+  }
+
+  /** Ends the operation, and stores other writes with it. */
+  finish(succeeded: boolean, message: string, more: () => ObjectWrite[]): Promise<void> {
+    return this.update((old) => asFinishedOperation(old, succeeded, message, this.context.clock.now()), more);
   }
 
   /** Runs a step on a node, without retries. `repository` overrides the cluster's repository. */
