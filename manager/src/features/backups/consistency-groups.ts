@@ -2,7 +2,7 @@ import { Locations } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { backedUpInstances } from "./inventory.ts";
 import { writersOf } from "./labels.ts";
-import type { VolumeInstance } from "./volume-instance.ts";
+import { linkedInstances, type VolumeInstance } from "./volume-instance.ts";
 
 /**
  * Expands the instances into consistency groups, which are captured at one instant. A group contains all backed-up instances on
@@ -14,15 +14,11 @@ export function consistencyGroupsOf(view: StoreView, holdings: VolumeInstance[])
   return holdings.flatMap((first) => {
     if (seen.has(first.series)) return [];
     seen.add(first.series);
-    const group = [first];
-    const others = byNode.get(first.nodeId) ?? [];
-    for (const member of group)
-      for (const other of others) {
-        if (seen.has(other.series) || other.state !== first.state || !shareWriter(view, member, other))
-          continue;
-        seen.add(other.series);
-        group.push(other);
-      }
+    const others = (byNode.get(first.nodeId) ?? []).filter(
+      ({ series, state }) => !seen.has(series) && state === first.state,
+    );
+    const group = linkedInstances(first, others, (a, b) => shareWriter(view, a, b));
+    for (const { series } of group) seen.add(series);
     return [group];
   });
 }

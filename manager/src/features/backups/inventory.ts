@@ -8,7 +8,7 @@ import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/m
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
 import { directoryInstances } from "./folders.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
-import { stateOn, type VolumeInstance } from "./volume-instance.ts";
+import { linkedInstances, stateOn, type VolumeInstance } from "./volume-instance.ts";
 
 /** The copies of a volume that hold the data of services. */
 export function recordedInstances(view: StoreView, name: string): VolumeInstance[] {
@@ -88,20 +88,20 @@ export function isPerNodeInstance({ services }: VolumeInstance): boolean {
 /** The other recorded volumes that must be on the same node, because they (transitively) share tasks or namespaces. */
 export function colocatedVolumes(view: StoreView, holding: VolumeInstance): VolumeInstance[] {
   const all = allRecordedInstances(view).filter(({ name }) => name !== holding.name);
-  const isOnlyOne = (each: VolumeInstance) => each.series === each.name;
+  const isSharedByReplicas = ({ series, name }: VolumeInstance) =>
+    series === name && Locations.of(view).servicesOf(name).length > 0;
+  const shareReplica = (a: VolumeInstance, b: VolumeInstance) =>
+    Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user));
   const shareTasks = (a: VolumeInstance, b: VolumeInstance) =>
     a.services.some((service) => b.services.includes(service)) &&
-    (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
-      [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
+    (shareReplica(a, b) || [a, b].some(isSharedByReplicas));
   const joins = (a: VolumeInstance, b: VolumeInstance) =>
     a.services.some(({ spec }) =>
       joinedServices(spec.task?.container).some((name) => b.services.some((each) => each.spec.name === name)),
     );
   const belongTogether = (a: VolumeInstance, b: VolumeInstance) =>
     shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
-  const found = new Set([holding]);
-  for (const each of found) for (const other of all) if (belongTogether(each, other)) found.add(other);
-  return [...found].slice(1);
+  return linkedInstances(holding, all, belongTogether).slice(1);
 }
 
 function unrecordedInstance(node: Node, name: string): VolumeInstance {

@@ -1,3 +1,4 @@
+import type { NonEmpty } from "@creel/shared";
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { placeNameOf } from "@creel/shared/places";
@@ -42,4 +43,16 @@ export function isLost(view: StoreView, { name, nodeId, state, services }: Volum
     policyOf(spec).data.written.flatMap((mount) => placeNameOf(mount) ?? []),
   );
   return state !== "present" || [name, ...written].some((each) => failedDiskOf(view.node(nodeId), each));
+}
+
+/** The first instance, followed by the candidates that are linked to it directly or through each other. */
+export function linkedInstances(
+  first: VolumeInstance,
+  candidates: Iterable<VolumeInstance>,
+  areLinked: (member: VolumeInstance, other: VolumeInstance) => boolean,
+): NonEmpty<VolumeInstance> {
+  const group = new Set([first]);
+  for (const member of group)
+    for (const other of candidates) if (!group.has(other) && areLinked(member, other)) group.add(other);
+  return [first, ...group.values().drop(1)];
 }

@@ -37,6 +37,7 @@ import {
   isFailoverOn,
   isLeaseOf,
   leaseOf,
+  usesFailover,
 } from "./policy.ts";
 import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
 import { recordWrites, restoreUnder, updateLease } from "./records.ts";
@@ -92,11 +93,7 @@ export class FailoverController implements Controller {
       for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
     const leases = view().of(LEASES).list();
     await commit(leases.flatMap((lease) => this.#reconcileLease(context, lease, grants.hasExpired(lease))));
-    const isInUse =
-      view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
-      view()
-        .services()
-        .some(({ spec }) => policyOf(spec).failover);
+    const isInUse = view().of(LEASES).size + view().of(FAILOVERS).size > 0 || usesFailover(view());
     return isInUse ? clock.now() + TICK_MS : undefined;
   }
 

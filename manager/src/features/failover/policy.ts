@@ -1,6 +1,5 @@
 // The label creel.failover: which data fails over, and how much of it may be lost.
 
-import type { NonEmpty } from "@creel/shared";
 import { FAILOVER, nodesWithout } from "@creel/shared/features";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -8,15 +7,10 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { policyOf } from "@creel/shared/policy";
 import { failedDiskOf } from "../../state/locations/places.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
-import type { VolumeInstance } from "../backups/volume-instance.ts";
-import { colocationGroups } from "../standby/groups.ts";
+import { type ColocationGroup, colocationGroups } from "../standby/groups.ts";
 
 /** Volumes of one node that fail over together. */
-export interface FailoverGroup {
-  holdings: NonEmpty<VolumeInstance>;
-  nodeId: string;
-  /** Sorted. */
-  volumes: string[];
+export interface FailoverGroup extends ColocationGroup {
   /** The service with the strictest data loss limit. */
   service: Service;
   maxLossMs: number;
@@ -32,23 +26,20 @@ export function isFailoverOn(view: StoreView): boolean {
   return hasEnoughManagers(view) && nodesWithout(FAILOVER, view.nodes()).length === 0;
 }
 
+export function usesFailover(view: StoreView): boolean {
+  return view.services().some(({ spec }) => policyOf(spec).failover);
+}
+
 /** All failover groups, including those whose node is down. */
 export function failoverGroups(view: StoreView): FailoverGroup[] {
-  if (!view.services().some(({ spec }) => policyOf(spec).failover)) return [];
-  return colocationGroups(view).flatMap(({ holdings, services }) => {
-    const labelled = services.flatMap((service) => {
+  if (!usesFailover(view)) return [];
+  return colocationGroups(view).flatMap((group) => {
+    const labelled = group.services.flatMap((service) => {
       const maxLossMs = policyOf(service.spec).failover?.maxLossMs;
       return maxLossMs ? { service, maxLossMs } : [];
     });
     const [strictest] = labelled.sort((a, b) => a.maxLossMs - b.maxLossMs);
-    return strictest
-      ? {
-          ...strictest,
-          holdings,
-          nodeId: holdings[0].nodeId,
-          volumes: holdings.map(({ name }) => name).sort(),
-        }
-      : [];
+    return strictest ? { ...group, ...strictest } : [];
   });
 }
 

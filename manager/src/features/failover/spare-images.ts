@@ -11,7 +11,7 @@ import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { runVolumeStep } from "../backups/steps.ts";
-import { failoverGroups } from "./policy.ts";
+import { failoverGroups, usesFailover } from "./policy.ts";
 
 const COPIES = 2;
 const TICK_MS = 10_000;
@@ -45,11 +45,7 @@ export function spareImages(peers: NodeConnector): Controller {
           dueAt.set(key, elapsed(clock) + REFETCH_MS.failed);
         }
       }
-      return view()
-        .services()
-        .some(({ spec }) => policyOf(spec).failover)
-        ? clock.now() + TICK_MS
-        : undefined;
+      return usesFailover(view()) ? clock.now() + TICK_MS : undefined;
     },
   };
 }

@@ -42,7 +42,7 @@ export class StandbyController implements Controller {
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
       // A refresh would interrupt the final copy of a node that is shutting down.
-      if (this.#leavingNodes.has(group.holdings[0].nodeId)) continue;
+      if (this.#leavingNodes.has(group.nodeId)) continue;
       const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
       const everyMs = Math.min(
         group.intervalMs,

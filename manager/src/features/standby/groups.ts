@@ -11,25 +11,27 @@ import { isCopyOf, replacementOf } from "../../state/locations/mod.ts";
 import { isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { allInstances, isPerNodeInstance } from "../backups/inventory.ts";
 import { owningServices } from "../backups/labels.ts";
-import type { VolumeInstance } from "../backups/volume-instance.ts";
+import { linkedInstances, type VolumeInstance } from "../backups/volume-instance.ts";
 
 /** The volumes and directories of one node that share tasks. They are captured at one instant, and restored together. */
-export interface StandbyGroup {
-  holdings: NonEmpty<VolumeInstance>;
+export interface StandbyGroup extends ColocationGroup {
   intervalMs: number;
 }
 
 /** All standby groups, including those whose node is down. Previews get no copies. */
 export function standbyGroups(view: StoreView): StandbyGroup[] {
   if (!view.services().some(({ spec }) => policyOf(spec).standby)) return [];
-  return colocationGroups(view).flatMap(({ holdings, services }) => {
-    const intervals = services.flatMap(({ spec }) => policyOf(spec).standby?.intervalMs ?? []);
-    return intervals.length > 0 ? { holdings, intervalMs: minOf(intervals) } : [];
+  return colocationGroups(view).flatMap((group) => {
+    const intervals = group.services.flatMap(({ spec }) => policyOf(spec).standby?.intervalMs ?? []);
+    return intervals.length > 0 ? { ...group, intervalMs: minOf(intervals) } : [];
   });
 }
 
-interface ColocationGroup {
+export interface ColocationGroup {
   holdings: NonEmpty<VolumeInstance>;
+  nodeId: string;
+  /** The sorted names of the instances. */
+  volumes: string[];
   /** The services that own the data, excluding previews. */
   services: Service[];
 }
@@ -47,18 +49,17 @@ function findColocationGroups(view: StoreView): ColocationGroup[] {
   );
   const groups: ColocationGroup[] = [];
   for (const first of remaining) {
-    const holdings: NonEmpty<VolumeInstance> = [first];
-    remaining.delete(first);
-    for (const member of holdings)
-      for (const other of remaining)
-        if (belongTogether(member, other)) {
-          remaining.delete(other);
-          holdings.push(other);
-        }
+    const holdings = linkedInstances(first, remaining, belongTogether);
+    for (const each of holdings) remaining.delete(each);
     const services = holdings
       .flatMap((each) => owningServices(each.services, each.name))
       .filter((service) => !isPreview(view, stackOf(service)));
-    groups.push({ holdings, services });
+    groups.push({
+      holdings,
+      services,
+      nodeId: first.nodeId,
+      volumes: holdings.map(({ name }) => name).sort(),
+    });
   }
   return groups;
 }

@@ -27,7 +27,6 @@ const REPLACE_AFTER_MS = 5 * 60_000;
  * refresh.
  */
 export async function refresh(context: RefreshContext, group: StandbyGroup, isLast = false): Promise<void> {
-  const [{ nodeId: sourceNodeId }] = group.holdings;
   const blank = blankCopy(context, group.holdings);
   let copy = currentCopy(context.view(), group) ?? blank;
   try {
@@ -48,7 +47,7 @@ export async function refresh(context: RefreshContext, group: StandbyGroup, isLa
     await runStandbyStep(context, copy.nodeId, { action: "prefetch", copy, prefetch });
   } catch (error) {
     // the receiving node knows the source only by its id
-    const text = messageOf(error).replaceAll(sourceNodeId, nodeName(context.view(), sourceNodeId));
+    const text = messageOf(error).replaceAll(group.nodeId, nodeName(context.view(), group.nodeId));
     if (text !== copy.error) await updateStandbyCopy(context, copy, { error: text });
   }
 }
@@ -69,7 +68,7 @@ function chooseNode({ view, clock }: RefreshContext, group: StandbyGroup): strin
 }
 
 function isPinned(view: StoreView, group: StandbyGroup): boolean {
-  return !view.nodes().some((node) => node.id !== group.holdings[0].nodeId && fits(group, node));
+  return !view.nodes().some((node) => node.id !== group.nodeId && fits(group, node));
 }
 
 function fits({ holdings }: StandbyGroup, node: Node): boolean {

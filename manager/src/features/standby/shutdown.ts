@@ -25,7 +25,7 @@ export function serveLastCopies(
       () => replica.leaderAddr(),
       async (_, call) => {
         const { nodeId } = server.identityOf(call);
-        const groups = standbyGroups(context.view()).filter(({ holdings }) => holdings[0].nodeId === nodeId);
+        const groups = standbyGroups(context.view()).filter((group) => group.nodeId === nodeId);
         waiting.add(nodeId);
         await Promise.all(groups.map((group) => stopAndCopy(context, group))).finally(() =>
           waiting.delete(nodeId),
@@ -45,8 +45,7 @@ export function serveLastCopies(
 /** Has no timeout: the node enforces its own, and then shuts down without the copy. */
 async function stopAndCopy(context: RefreshContext, group: StandbyGroup): Promise<void> {
   const { view, clock, signal, propose } = context;
-  const [{ nodeId }] = group.holdings;
-  const volumes = group.holdings.map(({ name }) => name);
+  const { nodeId, volumes } = group;
   if (!isCopyable(view(), group) || !isReady(view().node(currentCopy(view(), group)?.nodeId ?? ""))) return;
   while (!signal.aborted && isReady(view().node(nodeId)) && isShuttingDown(view().node(nodeId))) {
     const writers = view()
