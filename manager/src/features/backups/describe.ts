@@ -25,7 +25,7 @@ import { stepsLeft } from "./operations/phases.ts";
 import { placesOf } from "./places.ts";
 import { isAfterState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
-import { isOwnSnapshot, isRehearsal, recoveryIn, snapshotText } from "./recovery.ts";
+import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 import type { VolumeInstance } from "./volume-instance.ts";
@@ -99,7 +99,7 @@ function sentVolumes(view: StoreView): Set<string> {
 export function backupStatus(view: StoreView, now: Millis, anonymous?: AnonymousVolume[]): BackupStatus {
   const config = configIn(view);
   const due = config && !isRehearsal(view) ? dueTimes(config) : undefined;
-  const recoveredAt = recoveryIn(view)?.ancestors.at(-1)?.until;
+  const recovered = recoveredAt(view);
   const Places = placesOf(view, anonymous);
   return {
     Repository: shownRepository(config?.repository?.location ?? ""),
@@ -107,7 +107,7 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
     ...(due?.backup !== undefined && { NextRun: timeText(due.backup) }),
     ...(due?.verify !== undefined && { NextVerify: timeText(due.verify) }),
     Rehearsal: isRehearsal(view),
-    ...(recoveredAt !== undefined && { RecoveredAt: timeText(recoveredAt) }),
+    ...(recovered !== undefined && { RecoveredAt: timeText(recovered) }),
     State: resultOf(view, STATE_SERIES),
     Places,
     Problems: [

@@ -79,9 +79,7 @@ const instanceCache = new WeakMap<StoreView, VolumeInstance[]>();
 
 /** One instance per data directory and node that has held it. Directories inside another backed-up directory are omitted. */
 export function directoryInstances(view: StoreView): VolumeInstance[] {
-  const found = instanceCache.get(view) ?? findInstances(view);
-  instanceCache.set(view, found);
-  return found;
+  return instanceCache.getOrInsertComputed(view, findInstances);
 }
 
 function findInstances(view: StoreView): VolumeInstance[] {

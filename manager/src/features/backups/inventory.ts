@@ -1,6 +1,6 @@
 // Lists the cluster's volume instances: named volumes and bind-mounted directories, per node.
 
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
@@ -46,9 +46,9 @@ const instanceCache = new WeakMap<StoreView, VolumeInstance[]>();
 
 /** The recorded volumes, and the services' own folders. */
 export function allInstances(view: StoreView): VolumeInstance[] {
-  const all = instanceCache.get(view) ?? [...allRecordedInstances(view), ...directoryInstances(view)];
-  instanceCache.set(view, all);
-  return all;
+  return instanceCache.getOrInsertComputed(view, () =>
+    allRecordedInstances(view).concat(directoryInstances(view)),
+  );
 }
 
 /** The instances that scheduled backups include. */
@@ -78,6 +78,12 @@ export function instancesNamed(view: StoreView, name: string): VolumeInstance[] 
     ...unrecordedInstance(node, name),
     ...(nodes.length === 1 && { series: name }),
   }));
+}
+
+/** The services that use the volume or directory, or will once it exists. */
+export function servicesMounting(view: StoreView, name: string): Service[] {
+  const users = instancesNamed(view, name).flatMap(({ services }) => services);
+  return [...new Set([...users, ...Locations.of(view).servicesOf(name)])];
 }
 
 /** Whether the volume belongs to its node, as those of global services do. */

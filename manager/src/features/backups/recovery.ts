@@ -15,6 +15,11 @@ export function recoveryIn(view: StoreView): Recovery | undefined {
   return view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
 }
 
+/** When the cluster was last restored, if ever. */
+export function recoveredAt(view: StoreView): Millis | undefined {
+  return recoveryIn(view)?.ancestors.at(-1)?.until;
+}
+
 /** Whether the cluster was restored as a recovery drill. */
 export function isRehearsal(view: StoreView): boolean {
   return recoveryIn(view)?.rehearsal === true;
@@ -66,7 +71,7 @@ export function detectDuplicateCluster(
   snapshots: RepositorySnapshot[],
   now: Millis,
 ): Failure | undefined {
-  const since = Math.max(now - DUPLICATE_ALIVE_MS, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
+  const since = Math.max(now - DUPLICATE_ALIVE_MS, recoveredAt(view) ?? 0);
   const last = snapshots.findLast(
     (each) => each.clusterId === view.cluster().id && each.time > since && !isOwnSnapshot(view, each),
   );

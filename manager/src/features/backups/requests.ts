@@ -1,6 +1,6 @@
 // Checks requests for backups, restores and moves, and makes their operations.
 
-import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
+import { CreelError, isNonEmpty, type Millis, type NonEmpty } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -55,7 +55,7 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
     group.filter(({ series }) => hasBackup(series)),
   );
   return [
-    ...groups.filter((group) => group.length > 0).map((group) => operationOn("verify", group)),
+    ...groups.filter(isNonEmpty).map((group) => operationOn("verify", group)),
     ...(names.length === 0 && hasBackup(STATE_SERIES) ? [draft("verify")] : []),
   ];
 }

@@ -21,7 +21,7 @@ import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
 import { consistencyGroupsOf } from "./consistency-groups.ts";
 import { isSystemPath } from "./folders.ts";
-import { allInstances, colocatedVolumes, instancesNamed } from "./inventory.ts";
+import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
@@ -179,10 +179,7 @@ export function checkRestore(
   const { volumes, fromNodeId, toNodeId } = operation;
   const [name, original] = [volumes[0]?.name ?? "", snapshot.volume];
   checkRestoredName(name);
-  const services = [
-    ...instancesNamed(view, original).flatMap((each) => each.services),
-    ...Locations.of(view).servicesOf(original),
-  ];
+  const services = servicesMounting(view, original);
   // Only dumps from release 0.3.0 lack their restore command.
   if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
     throw conflictError(

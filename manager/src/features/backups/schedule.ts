@@ -1,7 +1,7 @@
 // When backups are due: by the cluster's schedule, by a label, after a deployment, or because the last attempt has failed.
 
 import { createHash } from "node:crypto";
-import { backoff, type Millis, minOf } from "@creel/shared";
+import { backoff, type Millis, maxOf, minOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
@@ -11,7 +11,7 @@ import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { backedUpInstances } from "./inventory.ts";
 import { ownScheduleOf } from "./labels.ts";
-import { recoveryIn } from "./recovery.ts";
+import { recoveredAt } from "./recovery.ts";
 import { OFF, STATE_SERIES } from "./settings.ts";
 import type { VolumeInstance } from "./volume-instance.ts";
 
@@ -75,7 +75,7 @@ export function overdueAt(
 ): Millis | undefined {
   const pattern = (holding && ownScheduleOf(holding.services, holding.name)) ?? config.schedule;
   if (pattern === OFF) return undefined;
-  const after = Math.max(coveredUntil(view, config, holding), recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
+  const after = Math.max(coveredUntil(view, config, holding), recoveredAt(view) ?? 0);
   const due = nextTime({ pattern, timeZone: config.timeZone }, after);
   return due && due + OVERDUE_MS;
 }
@@ -86,5 +86,5 @@ function coveredUntil(view: StoreView, config: BackupConfig, holding: VolumeInst
   const changes = [config, ...(holding?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
   // A directory has no creation time, so use its service's last update.
   const created = holding && (holding.copy ? holding.createdAt * 1000 : holding.services[0]?.meta?.updatedAt);
-  return last?.time ?? changes.reduce((a, b) => Math.max(a, b), created ?? 0);
+  return last?.time ?? maxOf(changes, created ?? 0);
 }

@@ -1,6 +1,7 @@
 import { type Millis, minOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ProblemKind, Risk } from "@creel/shared/api/status";
+import { shortList } from "../../diagnostics/causes/placement.ts";
 import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHold } from "../../diagnostics/status/services.ts";
 import {
@@ -18,7 +19,6 @@ import { type BackupProblem, backupFailures, backupGaps, duplicateClusterProblem
 import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
-const NAMED_VOLUMES = 3;
 /** Groups backups that fail in succession for the same reason into one alert. */
 const ALERT_DELAY_MS = 10_000;
 
@@ -27,27 +27,15 @@ export function detectBackupProblems(view: StoreView, now: Millis): DetectedProb
   if (!configIn(view)) return [];
   const [failed, missing] = [backupFailures(view), backupGaps(view, placesOf(view), now)];
   const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
+  const gaps = `the backups have ${plural(missing.length, "gap")}`;
+  const lag = "a continuous backup lags or has a gap";
+  const duplicate = "another cluster with this one's id makes backups";
   return [
     ...blockedCommitProblems(view),
     ...groupProblems(failed, "backups", "backup-failed", `${count} failed`),
-    ...groupProblems(
-      missing,
-      "backups/missing",
-      "backup-missing",
-      `the backups have ${plural(missing.length, "gap")}`,
-    ),
-    ...groupProblems(
-      streamProblems(view),
-      "backups/stream",
-      "backup-stream",
-      "a continuous backup lags or has a gap",
-    ),
-    ...groupProblems(
-      duplicateClusterProblems(view),
-      "backups/twin",
-      "cluster-twin",
-      "another cluster with this one's id makes backups",
-    ),
+    ...groupProblems(missing, "backups/missing", "backup-missing", gaps),
+    ...groupProblems(streamProblems(view), "backups/stream", "backup-stream", lag),
+    ...groupProblems(duplicateClusterProblems(view), "backups/twin", "cluster-twin", duplicate),
   ];
 }
 
@@ -86,12 +74,11 @@ export function dataWithoutBackups(view: StoreView): Risk[] {
   const holdings = allRecordedInstances(view).filter(({ included }) => included);
   const names = [...new Set(holdings.map(({ name }) => name))];
   if (names.length === 0) return [];
-  const more = names.length > NAMED_VOLUMES ? ` and ${names.length - NAMED_VOLUMES} more` : "";
   return [
     {
       Kind: "no-backups",
       Subject: { Kind: "backups", ID: "", Name: "backups" },
-      Summary: `there are no backups of ${plural(names.length, "volume")}: ${names.slice(0, NAMED_VOLUMES).join(", ")}${more}`,
+      Summary: `there are no backups of ${plural(names.length, "volume")}: ${shortList(names)}`,
       Advice: "set up backups: creel backup init REPOSITORY",
     },
   ];

@@ -1,6 +1,6 @@
 // A procedure is a stored list of steps that the leader runs. It survives its client and a change of leader.
 
-import { CreelError, type Millis } from "@creel/shared";
+import { CreelError, type Millis, maxOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
@@ -77,10 +77,7 @@ export function newProcedure<Field extends DataField>(
   fields: Pick<Procedure, "kind" | "subject" | "cancellable" | Field>,
 ): Procedure {
   if (runningProcedures(view).length >= MAX_RUNNING) throw new CreelError("queue_full");
-  const last = view
-    .of(PROCEDURES)
-    .list()
-    .reduce((highest, each) => Math.max(highest, procedureNumber(each)), 0);
+  const last = maxOf(view.of(PROCEDURES).list().map(procedureNumber), 0);
   const id = `${fields.kind}-${last + 1}`;
   return { ...Procedure.fromPartial({ id, state: "running", step: steps[0]?.name }), ...fields };
 }

@@ -20,11 +20,9 @@ const MAX_CONCURRENT_JOBS = 8;
 export class StandbyController implements Controller {
   readonly #parts: ManagerContext;
   #leavingNodes: ReadonlySet<string> | undefined;
-  /** The "NODE_ID NAME" keys of the volumes with a running job. */
-  readonly #busy = new Set<string>();
+  readonly #running = new Set<Job>();
   /** The last start time, by job key. */
   #startedAt = new Map<string, number>();
-  #running = 0;
 
   constructor(parts: ManagerContext) {
     this.#parts = parts;
@@ -44,10 +42,8 @@ export class StandbyController implements Controller {
       // A refresh would interrupt the final copy of a node that is shutting down.
       if (this.#leavingNodes.has(group.nodeId)) continue;
       const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
-      const everyMs = Math.min(
-        group.intervalMs,
-        currentCopy(view, group)?.error === "" ? Infinity : RETRY_MS,
-      );
+      const isHealthy = currentCopy(view, group)?.error === "";
+      const everyMs = isHealthy ? group.intervalMs : Math.min(group.intervalMs, RETRY_MS);
       jobs.push({ key: volumes.join(), volumes, everyMs, run: () => refresh(context, group) });
     }
     for (const copy of copies) {
@@ -58,37 +54,33 @@ export class StandbyController implements Controller {
         jobs.push({ key: copy.id, volumes, everyMs: RETRY_MS, run: () => dispose(context, copy, disposal) });
     }
     this.#startedAt = new Map([...this.#startedAt].filter(([key]) => jobs.some((job) => job.key === key)));
-    for (const job of jobs.sort(
-      (a, b) => (this.#startedAt.get(a.key) ?? 0) - (this.#startedAt.get(b.key) ?? 0),
-    ))
-      this.#startIfDue(context, job);
+    const startedAt = ({ key }: Job): number => this.#startedAt.get(key) ?? 0;
+    for (const job of jobs.sort((a, b) => startedAt(a) - startedAt(b))) this.#startIfDue(context, job);
     return copies.length > 0 || view.services().some(({ spec }) => policyOf(spec).standby)
       ? context.clock.now() + TICK_MS
       : undefined;
   }
 
-  #startIfDue({ clock, logger, signal }: RefreshContext, { key, volumes, everyMs, run }: Job): void {
+  #startIfDue({ clock, logger, signal }: RefreshContext, job: Job): void {
+    const { key, volumes, everyMs, run } = job;
     const isDue = elapsed(clock) >= (this.#startedAt.get(key) ?? -Infinity) + everyMs;
-    if (!isDue || this.#running >= MAX_CONCURRENT_JOBS || volumes.some((each) => this.#busy.has(each)))
-      return;
+    const isBusy = this.#running.values().some((other) => other.volumes.some((id) => volumes.includes(id)));
+    if (!isDue || isBusy || this.#running.size >= MAX_CONCURRENT_JOBS) return;
     this.#startedAt.set(key, elapsed(clock));
-    this.#running++;
-    for (const each of volumes) this.#busy.add(each);
+    this.#running.add(job);
     void run()
       .catch(
         (error: unknown) =>
           signal.aborted ||
           logger.warn({ volumes, error: messageOf(error) }, "work on a standby copy has failed"),
       )
-      .finally(() => {
-        this.#running--;
-        for (const each of volumes) this.#busy.delete(each);
-      });
+      .finally(() => this.#running.delete(job));
   }
 }
 
 interface Job {
   key: string;
+  /** As "NODE_ID NAME". Jobs that share a volume never overlap. */
   volumes: string[];
   everyMs: number;
   run(): Promise<void>;

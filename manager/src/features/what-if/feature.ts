@@ -23,18 +23,11 @@ export const whatIf = {
           if (nodeId && isDown(view.node(nodeId)))
             throw invalid(`${nodeName(view, nodeId)} is down already: see creel status`);
           const failures: NodeFailure[] = [];
-          for (const node of view.nodes().filter((each) => (nodeId ? each.id === nodeId : !isDown(each))))
-            failures.push(
-              impactOf(
-                view,
-                node,
-                {
-                  ...(await simulateNodeFailure(view, rehearse(store.fork()), node, now)),
-                  lostImages: await imagesOnlyOn(peers, view, node),
-                },
-                now,
-              ),
-            );
+          for (const node of view.nodes().filter((each) => (nodeId ? each.id === nodeId : !isDown(each)))) {
+            const after = await simulateNodeFailure(view, rehearse(store.fork()), node, now);
+            after.lostImages = await imagesOnlyOn(peers, view, node);
+            failures.push(impactOf(view, node, after, now));
+          }
           return failures.sort((a, b) => a.Node.localeCompare(b.Node, "en", { numeric: true }));
         }),
     };

@@ -5,7 +5,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/images.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { nodeAddress } from "../../cluster/grpc/addresses.ts";
+import { openNode } from "../../cluster/grpc/addresses.ts";
 import { acceptsTraffic, isReady, type StoreView } from "../../state/store/mod.ts";
 
 const CALL_TIMEOUT_MS = 5_000;
@@ -13,12 +13,7 @@ const CALL_TIMEOUT_MS = 5_000;
 /** The images of the node's tasks that were built or loaded there, and that no other node has. */
 export async function imagesOnlyOn(peers: NodeConnector, view: StoreView, node: Node): Promise<Set<string>> {
   const find = async (on: Node, ref: string): Promise<FoundImage | undefined> => {
-    using peer = peers.open<NodeImagesServer>(
-      NodeImagesService,
-      nodeAddress(on),
-      { nodeId: on.id },
-      CALL_TIMEOUT_MS,
-    );
+    using peer = openNode<NodeImagesServer>(peers, NodeImagesService, on, CALL_TIMEOUT_MS);
     // An unresponsive node could not supply the image either.
     return await peer.calls.find({ ref }).then(
       ({ images }) => images[0],

@@ -41,13 +41,8 @@ export class StreamController implements Controller {
     const wanted =
       this.#labelled.size > 0 ? backedUpInstances(view).filter((each) => desiredStreamFor(view, each)) : [];
     for (const keeper of this.#keepers.values()) keeper.nudge();
-    for (const series of [
-      ...wanted.map((each) => each.series),
-      ...view
-        .of(LOG_STREAMS)
-        .list()
-        .map(({ id }) => id),
-    ]) {
+    const recorded = view.of(LOG_STREAMS).list();
+    for (const series of [...wanted.map((each) => each.series), ...recorded.map(({ id }) => id)]) {
       if (this.#keepers.has(series)) continue;
       const keeper = new StreamKeeper(context, new WalStreamClient(this.#peers, context.signal), series);
       this.#keepers.set(series, keeper);

@@ -27,6 +27,7 @@ import type { VolumeInstance } from "../volume-instance.ts";
 import type { WalStreamClient } from "./nodes.ts";
 import { describeLateBaseBackup, describeUploadProblem, detectChainBreak } from "./stream-problems.ts";
 import {
+  activeBackupOf,
   desiredStreamFor,
   hasBaseBackup,
   isChainCurrent,
@@ -239,7 +240,7 @@ export class StreamKeeper {
     const received = await this.#receive(stream, undefined);
     await this.#record(
       { ...this.#progress(stream, received), streaming: false },
-      this.#describeUploadProblem(received),
+      describeUploadProblem(this.#view, received, this.#context.clock.now()),
     );
     return false;
   }
@@ -278,10 +279,6 @@ export class StreamKeeper {
     };
   }
 
-  #describeUploadProblem(received: LogReceived): string {
-    return describeUploadProblem(this.#view, received, this.#context.clock.now());
-  }
-
   #describeProblem(stream: LogStream, received: LogReceived): string {
     const view = this.#view;
     const receiver = nodeName(view, stream.receiverId);
@@ -290,7 +287,7 @@ export class StreamKeeper {
     if (!received.streaming)
       return `${receiver} is not receiving its WAL: ${received.error || "it is connecting"}`;
     if (received.lag > LAG_MS) return `${receiver} is ${Math.round(received.lag / 1000)} s behind`;
-    const unstored = this.#describeUploadProblem(received);
+    const unstored = describeUploadProblem(this.#view, received, this.#context.clock.now());
     if (unstored) return unstored;
     if (stream.receiverId === stream.nodeId && view.nodes().length > 1)
       return "no other node can receive it, so only the repository has a copy";
@@ -361,10 +358,7 @@ export class StreamKeeper {
     }
     const { tried, at } = this.#baseBackupAttempts;
     const isEarly = tried > 0 && now < at + backoff(BASE_RETRY_MS.first, BASE_RETRY_MS.longest, tried);
-    const isUnderWay = operationsIn(view).some(
-      (each) => each.kind === "backup" && isActive(each) && involvesVolume(each, holding.name),
-    );
-    if (isEarly || isUnderWay) return;
+    if (isEarly || activeBackupOf(view, holding.name)) return;
     await propose([write(assignOperationIds(view, operationsOn(view, "backup", [holding]), now).writes)]);
     this.#baseBackupAttempts = { tried: tried + 1, at: now };
   }

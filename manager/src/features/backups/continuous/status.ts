@@ -22,16 +22,9 @@ export function streamProblems(view: StoreView): BackupProblem[] {
       const holding = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
       if (!holding) return [];
       const subject = `the continuous backup of ${formatVolumeName(volume)}`;
+      const gapText = `${subject} has a gap, and continues from a new base backup`;
       return [
-        ...(gap
-          ? [
-              {
-                holding,
-                at: gap.since,
-                text: `${subject} has a gap, and continues from a new base backup: ${gap.message}`,
-              },
-            ]
-          : []),
+        ...(gap ? [{ holding, at: gap.since, text: `${gapText}: ${gap.message}` }] : []),
         ...(trouble ? [{ holding, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
       ];
     });

@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
 import type { LogOffered, LogReceived, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
+import { operationsIn } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { hasBaseBackup } from "./streams.ts";
+import { activeBackupOf, hasBaseBackup } from "./streams.ts";
 
 const REPOSITORY_LAG_MS = 60_000;
 /** How long the cluster's own prune may block uploads before that is reported. */
@@ -31,9 +31,7 @@ export function describeUploadProblem(
 /** Returns "" unless the base backup is overdue. WAL cannot be restored without it. */
 export function describeLateBaseBackup(view: StoreView, stream: LogStream, now: Millis): string {
   if (hasBaseBackup(view, stream)) return "";
-  const backup = operationsIn(view).find(
-    (each) => each.kind === "backup" && isActive(each) && involvesVolume(each, stream.volume),
-  );
+  const backup = activeBackupOf(view, stream.volume);
   return backup?.meta && now - backup.meta.createdAt > BASE_LATE_MINUTES * 60_000
     ? `new commits have no backup, as its base backup is not done after ${BASE_LATE_MINUTES} minutes (creel operation ls shows it as ${backup.id})`
     : "";

@@ -3,7 +3,7 @@
 import { compareIds } from "@creel/shared";
 import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
 import { acceptsTasks, isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
@@ -80,16 +80,12 @@ export function receiverFor(
 ): string {
   const others = view.nodes().filter(({ id }) => id !== nodeId);
   const isPossible = (node: Node) => isReady(node) || (node.id === receiverId && !isDown(node));
-  const load = ({ id }: Node) =>
-    view
-      .of(LOG_STREAMS)
-      .list()
-      .filter((each) => each.receiverId === id).length;
+  const streams = view.of(LOG_STREAMS).list();
   const rank = (node: Node): number[] => [
     failing.indexOf(node.id),
     Number(isReady(node) && !acceptsTasks(node)),
     Number(node.id !== receiverId),
-    load(node),
+    streams.filter((each) => each.receiverId === node.id).length,
   ];
   const [best] = others
     .filter(isPossible)
@@ -107,4 +103,11 @@ export function withReceiver(stream: LogStream, receiverId: string): LogStream {
     ...(stream.receiverId ? [{ nodeId: stream.receiverId, chainId }] : []),
   ];
   return { ...stream, receiverId, formers, streaming: false };
+}
+
+/** The volume's queued or running backup. */
+export function activeBackupOf(view: StoreView, name: string): Operation | undefined {
+  return operationsIn(view).find(
+    (each) => each.kind === "backup" && isActive(each) && involvesVolume(each, name),
+  );
 }

@@ -7,15 +7,10 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { unmanagedTasks } from "../../../orchestration/loops/lost-tasks.ts";
-import {
-  asFinishedOperation,
-  involvesVolume,
-  Locations,
-  operationsIn,
-} from "../../../state/locations/mod.ts";
+import { asFinishedOperation, involvesVolume, operationsIn } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { consistencyGroupsOf } from "../consistency-groups.ts";
-import { instancesNamed, recordedInstances } from "../inventory.ts";
+import { instancesNamed, recordedInstances, servicesMounting } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
@@ -42,7 +37,7 @@ export async function fillScratchVolumes(work: OperationContext): Promise<Partia
       await work.persist(() => unpackStandby(work, snapshot));
       continue;
     }
-    const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
+    const dump = restorerOf(servicesMounting(work.view, snapshot.volume), snapshot.volume);
     const replay = name === volumes[0]?.name ? work.operation.replay : own;
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
     await work.persist(() => unpack(work, toNodeId, value));
@@ -131,7 +126,8 @@ export async function installScratchVolumes(work: OperationContext): Promise<Par
   const { kind, toNodeId, volumes } = work.operation;
   const names = volumes.map(({ name }) => name);
   const suffix = replacedSuffix(work.view, work.operation);
-  const mountsAs = (name: string) => servicesOf(work.view, name).flatMap((each) => mountsOf(each, name));
+  const mountsAs = (name: string) =>
+    servicesMounting(work.view, name).flatMap((each) => mountsOf(each, name));
   const [first = {}, ...rest] =
     kind === "restore" ? names.map((name) => mountsAs(name)[0]?.volumeLabels ?? {}) : [];
   const labels = Object.fromEntries(
@@ -231,16 +227,7 @@ function isSafeWithout(view: StoreView, name: string, nodeId: string): boolean {
   return holdings.length > 0 && holdings.every((each) => each.nodeId !== nodeId && each.state === "present");
 }
 
-function servicesOf(view: StoreView, name: string) {
-  return [
-    ...new Set([
-      ...instancesNamed(view, name).flatMap(({ services }) => services),
-      ...Locations.of(view).servicesOf(name),
-    ]),
-  ];
-}
-
 function containersOf({ view, operation }: OperationContext) {
-  const services = new Set(operation.volumes.flatMap(({ name }) => servicesOf(view, name)));
+  const services = new Set(operation.volumes.flatMap(({ name }) => servicesMounting(view, name)));
   return [...services].flatMap(({ spec }) => spec?.task?.container ?? []);
 }

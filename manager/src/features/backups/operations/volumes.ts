@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, minOf } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
@@ -48,20 +48,17 @@ export class VolumeController implements Controller {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
     if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
     if (this.#isSetUp && changesOf(DEPLOYMENTS, changes).length > 0) return true;
-    return (
-      changes.objects.size > 0 &&
-      changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0
-    );
+    return changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0;
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     this.#isSetUp = configIn(context.view()) !== undefined;
-    const due = await queueScheduled(context);
+    const dueAt = await queueScheduled(context);
     await admit(context, this.#performer);
     await deleteExpired(context);
     this.#performer.reconcile(context);
     this.#awaitsNodes = operationsIn(context.view()).some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
-    return due.sort((a, b) => a - b)[0];
+    return dueAt;
   }
 }
 
@@ -90,11 +87,11 @@ function jobFor(
   return nodeId === undefined ? undefined : (work) => cleanUpOperation(work, nodeId);
 }
 
-/** Queues the scheduled operations and retries that are due. Returns the next due times. */
-async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
+/** Queues the scheduled operations and retries that are due. Returns the next due time. */
+async function queueScheduled(context: ControllerContext): Promise<Millis | undefined> {
   const view = context.view();
   const config = configIn(view);
-  if (!config || isRehearsal(view)) return [];
+  if (!config || isRehearsal(view)) return undefined;
   const now = context.clock.now();
   const due = dueTimes(config);
   const [backup, verify] = [due.backup, due.verify].map((time) => time !== undefined && time <= now);
@@ -111,8 +108,9 @@ async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
       at: nextExtraBackupTime(view, config, holding) ?? Number.POSITIVE_INFINITY,
     }));
   const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
+  const pollAt = now + POLL_INTERVAL_MS;
   if (!backup && !verify && extra.length === 0)
-    return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + POLL_INTERVAL_MS].flat();
+    return minOf([due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), pollAt].flat());
   const isWanted = (holding: VolumeInstance) =>
     extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
   const drafts = [
@@ -131,7 +129,7 @@ async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
   );
   const handled = { ...config, ...(backup && { backedUpUntil: now }), ...(verify && { verifiedUntil: now }) };
   await context.propose([write([BACKUP_CONFIGS.put(handled, config.meta?.version), ...writes])]);
-  return [now];
+  return now;
 }
 
 /** Starts the queued operations that conflict with no running operation. */

@@ -37,7 +37,7 @@ export interface Catalog extends Listing {
 export interface CatalogSources {
   view(): StoreView;
   clock: Clock;
-  nodes: Pick<WalStreamClient, "ask">;
+  nodes: WalStreamClient;
   list(): Promise<Listing>;
 }
 

@@ -8,7 +8,7 @@ import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { standbyOf } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { instancesNamed } from "../inventory.ts";
-import { isOwnSnapshot, recoveryIn, writerOf } from "../recovery.ts";
+import { isOwnSnapshot, recoveredAt, recoveryIn, writerOf } from "../recovery.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 
@@ -124,7 +124,7 @@ function laterStandby({ view }: Catalog, { snapshot, at }: RestorablePoint): Unr
     ({ series, state }) => series === snapshot.series && state !== "present",
   );
   const copy = lost && standbyOf(view, lost);
-  if (!copy || copy.time <= Math.max(at, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0)) return [];
+  if (!copy || copy.time <= Math.max(at, recoveredAt(view) ?? 0)) return [];
   return [
     {
       at: copy.time,
