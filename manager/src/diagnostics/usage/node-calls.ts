@@ -54,12 +54,13 @@ export class NodeCalls<S> {
   }
 }
 
-function codeOf(error: unknown): unknown {
+/** The gRPC status of a failed call. */
+export function grpcCodeOf(error: unknown): unknown {
   return ((error as Error).cause as { code?: unknown } | undefined)?.code;
 }
 
 function reasonOf(error: unknown): string {
-  const code = codeOf(error);
+  const code = grpcCodeOf(error);
   if (code === status.UNIMPLEMENTED) return "an older release of Creel";
   if (isCreelError(error, "engine_unresponsive") || isCreelError(error, "engine_unavailable"))
     return "creel-engine is not responding";

@@ -48,26 +48,16 @@ export function networkFailures(
   // A blocked tunnel counts only if the peer also knows of a shared encrypted network. Otherwise it drops packets by design.
   const mutualTunnelPeers = (nodeId: string, ids: string[]) =>
     ids.filter((id) => tunnels.get(id)?.includes(nodeId));
+  const starved = isLeaderStarved ? [leaderId] : unresponsive.filter(isOpen);
+  const closed = isLeaderStarved ? [] : unresponsive.filter((id) => !isOpen(id));
   return [
-    ...(isLeaderStarved ? [leaderId] : unresponsive.filter(isOpen)).map((nodeId) => ({
-      kind: SymptomKind.SYMPTOM_STARVED,
-      nodeId,
-    })),
-    ...from(
-      leaderId,
-      SymptomKind.SYMPTOM_CLUSTER_PORT_IN,
-      isLeaderStarved ? [] : unresponsive.filter((id) => !isOpen(id)),
-    ),
-    ...reports.flatMap(({ nodeId, clockOffsetMs = 0 }) =>
-      nodeId !== leaderId && Math.abs(clockOffsetMs) >= MAX_CLOCK_OFFSET_MS
-        ? {
-            kind: SymptomKind.SYMPTOM_CLOCK,
-            nodeId,
-            peerId: leaderId,
-            seconds: Math.round(clockOffsetMs / 10_000) * 10,
-          }
-        : [],
-    ),
+    ...starved.map((nodeId) => ({ kind: SymptomKind.SYMPTOM_STARVED, nodeId })),
+    ...from(leaderId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, closed),
+    ...reports.flatMap(({ nodeId, clockOffsetMs = 0 }) => {
+      if (nodeId === leaderId || Math.abs(clockOffsetMs) < MAX_CLOCK_OFFSET_MS) return [];
+      const seconds = Math.round(clockOffsetMs / 10_000) * 10;
+      return { kind: SymptomKind.SYMPTOM_CLOCK, nodeId, peerId: leaderId, seconds };
+    }),
     ...reports.flatMap(({ nodeId, ...report }) => [
       ...from(nodeId, SymptomKind.SYMPTOM_OVERLAY, report.overlayBlocked),
       ...from(nodeId, SymptomKind.SYMPTOM_LARGE_PACKETS, report.largeLost),

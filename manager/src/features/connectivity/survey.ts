@@ -5,9 +5,11 @@ import {
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
+import { grpcCodeOf } from "../../diagnostics/usage/node-calls.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import { ProbeTargets } from "./targets.ts";
 
@@ -77,9 +79,8 @@ export class ConnectivityProber {
         using peer = openNode<NodePathsServer>(this.#peers, NodePathsService, node, TIMEOUT_MS);
         reply = await peer.calls.try({ addrs: probed.map(nodeAddress) });
       } catch (error) {
-        const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
         // Older releases do not implement the probes.
-        if (code === status.UNIMPLEMENTED) return;
+        if (grpcCodeOf(error) === status.UNIMPLEMENTED) return;
         logger.debug({ node: node.id, error: messageOf(error) }, "a node has not tried its paths");
         survey.silent.push(node.id);
         return;
@@ -108,31 +109,24 @@ export function reportOf(
   );
   const tunnel = new Map(reply.encrypted.map(({ dataPathAddr, passed }) => [dataPathAddr, passed]));
   const idsWhere = (test: (target: Node) => boolean) => targets.filter(test).map((target) => target.id);
+  const idsWithPath = (test: (path: OverlayPath) => boolean | undefined) =>
+    idsWhere(({ dataPathAddr }) => {
+      const path = overlay.get(dataPathAddr);
+      return path !== undefined && test(path) === true;
+    });
   const isUnconnected = (target: Node) => reply.unreachable.includes(nodeAddress(target));
   return {
     nodeId: id,
     connected: idsWhere((target) => probed.includes(target) && !isUnconnected(target)),
     unconnected: idsWhere(isUnconnected),
     proxyBlocked: idsWhere((target) => reply.proxyBlocked.includes(nodeAddress(target))),
-    overlayBlocked: idsWhere(({ dataPathAddr }) => {
-      const path = overlay.get(dataPathAddr);
-      // If only the outbound direction is broken, the peer reports it.
-      return path?.passed === 0 ? !path.isHeard : path?.wasSilent === true;
-    }),
-    overlayReached: idsWhere(({ dataPathAddr }) => {
-      const { passed = 0, isHeard = false } = overlay.get(dataPathAddr) ?? {};
-      return passed > 0 || isHeard;
-    }),
-    pingsLost: idsWhere(({ dataPathAddr }) => {
-      const { passed, isHeard = false, wasSilent = false } = overlay.get(dataPathAddr) ?? {};
-      return passed === 0 && isHeard && wasSilent;
-    }),
+    // If only the outbound direction is broken, the peer reports it.
+    overlayBlocked: idsWithPath(({ passed, isHeard, wasSilent }) => (passed === 0 ? !isHeard : wasSilent)),
+    overlayReached: idsWithPath(({ passed, isHeard }) => passed > 0 || isHeard),
+    pingsLost: idsWithPath(({ passed, isHeard, wasSilent }) => passed === 0 && isHeard && wasSilent),
     encrypted: idsWhere(({ dataPathAddr }) => tunnel.has(dataPathAddr)),
     encryptedBlocked: idsWhere(({ dataPathAddr }) => tunnel.get(dataPathAddr) === 0),
     lacksEngine: reply.engineError !== undefined,
-    largeLost: idsWhere(({ dataPathAddr }) => {
-      const { passed = 0, mtu = 0 } = overlay.get(dataPathAddr) ?? {};
-      return passed > 0 && passed < mtu;
-    }),
+    largeLost: idsWithPath(({ passed, mtu }) => passed > 0 && passed < mtu),
   };
 }

@@ -14,7 +14,7 @@ import {
   NodePathsService,
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
-import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
 import { tunnelPort } from "@creel/shared/kinds/node-troubles";
 import { proxyAddress } from "@creel/shared/kinds/routes";
@@ -22,7 +22,8 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
-import type { StoreView } from "../../state/store/mod.ts";
+import { grpcCodeOf } from "../../diagnostics/usage/node-calls.ts";
+import { isDown, type StoreView } from "../../state/store/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
 const TIMEOUT_MS = 15_000;
@@ -34,10 +35,8 @@ export async function tryPaths(
   identity: IdentitySource,
   clock: Clock,
 ): Promise<NodeCheck[]> {
-  const nodes = [...view.nodes()];
-  const up = nodes.filter(
-    (node) => node.status?.state !== NodeState.NODE_STATE_DOWN && nodeAddress(node) !== "",
-  );
+  const nodes = view.nodes();
+  const up = nodes.filter((node) => !isDown(node) && nodeAddress(node) !== "");
   const port = view.cluster().dataPathPort || 4789;
   const isEncrypted = view.ingressNetwork()?.encrypted;
   const semaphore = new Semaphore(CONCURRENCY);
@@ -63,8 +62,7 @@ export async function tryPaths(
         ClockOffsetMs: Math.round(now - Math.min(Math.max(now, requestedAt), clock.now())),
       };
     } catch (error) {
-      const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
-      return code === status.UNIMPLEMENTED ? { Unsupported: true } : { Error: messageOf(error) };
+      return grpcCodeOf(error) === status.UNIMPLEMENTED ? { Unsupported: true } : { Error: messageOf(error) };
     }
   }
 
