@@ -1,4 +1,4 @@
-import { type Clock, type Millis, withTimeout } from "@creel/shared";
+import { type Clock, type Millis, sleep, withTimeout } from "@creel/shared";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
@@ -22,13 +22,19 @@ import {
   withReports,
   withUnresponsiveManagers,
 } from "./unresponsive-managers.ts";
-import { followVerdicts, type VerdictRequest } from "./verdicts.ts";
-import { type Snapshot, watch } from "./watch.ts";
+import { serviceVerdicts, type VerdictRequest } from "./verdicts.ts";
+import { changeReader, type Snapshot } from "./watch.ts";
 
 /** How long a status waits for a leader: longer than an election takes. */
 const LEADER_WAIT_MS = 5_000;
 /** Watchers share a snapshot for this long, unless the state changes. */
 const SNAPSHOT_MS = 2_000;
+/**
+ * Changes within `batchMs` result in one update. After `idleMs` there is one even without a change: problems and verdicts also
+ * depend on time, and clients need to detect a lost connection.
+ */
+const OVERVIEW_PACE = { batchMs: 200, idleMs: 4_000 };
+const VERDICT_PACE = { batchMs: 50, idleMs: 200 };
 
 /** Results of probing the nodes directly while the store cannot advance. */
 interface ProbeResults {
@@ -133,29 +139,46 @@ export class Monitor {
 
   /** The state and its changes, until `signal` aborts or the manager stops. */
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges> {
-    const onChange = this.#onChange.bind(this);
-    const { clock } = this.#options;
-    const sources = { snapshot: () => this.#currentSnapshot(), onChange, usage: this.#liveUsage, clock };
-    return watch({ ...sources, activity: this.#activity }, AbortSignal.any([signal, this.#stopped.signal]));
+    const changesTo = changeReader(this.#liveUsage, this.#activity, this.#options.clock);
+    return this.#follow(() => changesTo(this.#currentSnapshot()), OVERVIEW_PACE, signal, this.#liveUsage);
   }
 
   /** The verdicts on some services whenever they may have changed, until `signal` aborts or the manager stops. */
   verdicts(request: VerdictRequest, signal: AbortSignal): AsyncIterable<ServiceVerdict[]> {
     const { replica, clock } = this.#options;
-    const sources = { view: () => replica.view(), onChange: this.#onChange.bind(this), clock };
-    return followVerdicts(sources, request, AbortSignal.any([signal, this.#stopped.signal]));
+    return this.#follow(() => serviceVerdicts(replica.view(), request, clock.now()), VERDICT_PACE, signal);
   }
 
   stop(): void {
     this.#stopped.abort();
   }
 
-  #onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => {
-      this.#listeners.delete(listener);
+  /** Yields the result of `read` at once, and after changes of the state or of `usage`. Nothing is queued for a slow reader. */
+  async *#follow<T>(
+    read: () => T,
+    { batchMs, idleMs }: typeof OVERVIEW_PACE,
+    until: AbortSignal,
+    usage?: LiveUsage,
+  ): AsyncGenerator<T> {
+    const signal = AbortSignal.any([until, this.#stopped.signal]);
+    let changed = new AbortController();
+    const wake = () => changed.abort();
+    const unsubscribe = usage?.watch(wake);
+    this.#listeners.add(wake);
+    signal.addEventListener("abort", wake);
+    try {
+      while (!signal.aborted) {
+        changed = new AbortController();
+        yield read();
+        await sleep(this.#options.clock, batchMs, signal);
+        await sleep(this.#options.clock, idleMs, changed.signal);
+      }
+    } finally {
+      unsubscribe?.();
+      signal.removeEventListener("abort", wake);
+      this.#listeners.delete(wake);
       if (this.#listeners.size === 0) this.#snapshot = undefined;
-    };
+    }
   }
 
   get #isStoreStalled(): boolean {

@@ -1,4 +1,4 @@
-import { type Clock, type Millis, sleep } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
@@ -7,44 +7,12 @@ import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../../st
 import { portCauses } from "../causes/ports.ts";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
 
-/** Changes within this time are evaluated together. */
-const BATCH_MS = 50;
-/** Verdicts also depend on time, so they are re-evaluated even without changes. */
-const TICK_MS = 200;
-
 /** Selects the services to evaluate (all, if there are neither ids nor a stack) and the change to wait for. */
 export interface VerdictRequest {
   serviceIds: string[];
   stack: string;
   /** `timeoutMs`: 0 for no limit. */
   change?: { since: Millis; timeoutMs: number; isRollback: boolean } | undefined;
-}
-
-export interface VerdictSources {
-  view(): StoreView;
-  /** Calls `listener` when the view has changed; returns an unsubscribe function. */
-  onChange(listener: () => void): () => void;
-  clock: Clock;
-}
-
-/** Yields the verdicts whenever they may have changed, until `signal` aborts. Nothing is queued for a slow reader. */
-export async function* followVerdicts(
-  { view, onChange, clock }: VerdictSources,
-  request: VerdictRequest,
-  signal: AbortSignal,
-): AsyncGenerator<ServiceVerdict[]> {
-  let changed = new AbortController();
-  const unsubscribe = onChange(() => changed.abort());
-  try {
-    while (!signal.aborted) {
-      changed = new AbortController();
-      yield serviceVerdicts(view(), request, clock.now());
-      await sleep(clock, BATCH_MS, signal);
-      await sleep(clock, TICK_MS, changed.signal);
-    }
-  } finally {
-    unsubscribe();
-  }
 }
 
 /** The verdicts in their API form. */

@@ -1,15 +1,10 @@
 import { isDeepStrictEqual } from "node:util";
-import { type Clock, sleep } from "@creel/shared";
+import type { Clock } from "@creel/shared";
 import type { OverviewChanges, TableChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { LiveUsage, UsageTables } from "../usage/live-usage.ts";
 import type { ActivityLog } from "./activity.ts";
 import type { Summaries } from "./summaries.ts";
-
-/** Changes within this time are sent as one update. */
-const BATCH_MS = 200;
-/** Maximum interval between updates: some problems appear with time alone, and clients need to detect a lost connection. */
-const KEEPALIVE_MS = 4_000;
 
 /** The state that is watched. */
 export interface Snapshot extends Summaries {
@@ -17,54 +12,30 @@ export interface Snapshot extends Summaries {
   status: ClusterStatus;
 }
 
-export interface WatchSources {
-  snapshot(): Snapshot;
-  /** Calls `listener` when the snapshot may have changed; returns an unsubscribe function. */
-  onChange(listener: () => void): () => void;
-  usage: LiveUsage;
-  activity: ActivityLog;
-  clock: Clock;
-}
-
-/** Yields deltas until `signal` aborts. Nothing is queued for a slow reader: it gets fewer, larger deltas. */
-export async function* watch(sources: WatchSources, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
-  const { clock, usage, activity } = sources;
-  let changed = new AbortController();
-  const wake = () => changed.abort();
-  const subscriptions = [sources.onChange(wake), usage.watch(wake)];
-  signal.addEventListener("abort", wake);
-  let before: Snapshot | undefined;
-  let usedBefore: UsageTables | undefined;
-  let sentActivityCount = 0;
-  try {
-    while (!signal.aborted) {
-      changed = new AbortController();
-      const [now, used, newActivity] = [
-        sources.snapshot(),
-        usage.tables(),
-        activity.after(sentActivityCount),
-      ];
-      sentActivityCount = activity.count;
-      yield {
-        Now: new Date(clock.now()).toISOString(),
-        Index: now.index,
-        Status: ifChanged(before?.status, now.status),
-        Nodes: differences(before?.nodes, now.nodes),
-        Services: differences(before?.services, now.services),
-        Tasks: differences(before?.tasks, now.tasks),
-        NodeUsage: differences(usedBefore?.nodes, used.nodes),
-        TaskUsage: differences(usedBefore?.tasks, used.tasks),
-        Missing: ifChanged(usedBefore?.missing, used.missing),
-        Activity: newActivity.length > 0 ? newActivity : undefined,
-      };
-      [before, usedBefore] = [now, used];
-      await sleep(clock, BATCH_MS, signal);
-      await sleep(clock, KEEPALIVE_MS, changed.signal);
-    }
-  } finally {
-    signal.removeEventListener("abort", wake);
-    for (const unsubscribe of subscriptions) unsubscribe();
-  }
+/** Returns a function that gives one watcher the changes since its previous call. */
+export function changeReader(
+  usage: LiveUsage,
+  activity: ActivityLog,
+  clock: Clock,
+): (now: Snapshot) => OverviewChanges {
+  let sent: { before?: Snapshot; usedBefore?: UsageTables; activityCount: number } = { activityCount: 0 };
+  return (now) => {
+    const { before, usedBefore, activityCount } = sent;
+    const [used, newActivity] = [usage.tables(), activity.after(activityCount)];
+    sent = { before: now, usedBefore: used, activityCount: activity.count };
+    return {
+      Now: new Date(clock.now()).toISOString(),
+      Index: now.index,
+      Status: ifChanged(before?.status, now.status),
+      Nodes: differences(before?.nodes, now.nodes),
+      Services: differences(before?.services, now.services),
+      Tasks: differences(before?.tasks, now.tasks),
+      NodeUsage: differences(usedBefore?.nodes, used.nodes),
+      TaskUsage: differences(usedBefore?.tasks, used.tasks),
+      Missing: ifChanged(usedBefore?.missing, used.missing),
+      Activity: newActivity.length > 0 ? newActivity : undefined,
+    };
+  };
 }
 
 function ifChanged<T>(before: T | undefined, now: T): T | undefined {
