@@ -29,12 +29,8 @@ export function creationText(view: StoreView, cause: Cause): string {
     case CauseKind.CAUSE_RESTART:
       return cause.count === 0
         ? `replaced an earlier task${cause.detail && `: ${failureText(cause.detail)}`}`
-        : `restarted ${plural(cause.count, "time")}: ${failureOrCompletion(cause.detail)}`;
+        : `restarted ${plural(cause.count, "time")}: ${cause.detail ? failureText(cause.detail) : "it completed"}`;
     default:
       return changeText(view, cause);
   }
-}
-
-function failureOrCompletion(detail: string): string {
-  return detail === "" ? "it completed" : failureText(detail);
 }

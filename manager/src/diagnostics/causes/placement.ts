@@ -1,8 +1,8 @@
 import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hostnameOf } from "@creel/shared/node-name";
 import { type Explanation, explainTask, type Rejection } from "../../orchestration/scheduler/mod.ts";
 import { hasFailedDisk, isPaused, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import { nodeName } from "../task-texts.ts";
 
 const NAMES_SHOWN = 3;
 
@@ -18,13 +18,12 @@ export function unplacedText(view: StoreView, task: TaskRecord, now: number): st
 function describeRejection(view: StoreView, { nodes }: Explanation, refused: Rejection): string {
   const share = `${refused.nodes.length} of ${plural(nodes, "node")}`;
   if (refused.filter !== "ready") return `${share}: ${heading(refused)}${refused.text}`;
-  const states = new Map<string, string[]>();
-  for (const { id } of refused.nodes) {
-    const node = view.node(id);
-    const state = unavailableText(node);
-    states.set(state, [...(states.get(state) ?? []), node ? hostnameOf(node) : ""]);
-  }
-  return `${share}: ${[...states].map(([state, names]) => `${shortList(names)} ${names.length > 1 ? pluralize(state) : state}`).join(", ")}`;
+  const byState = Map.groupBy(refused.nodes, ({ id }) => unavailableText(view.node(id)));
+  const texts = [...byState].map(([state, same]) => {
+    const names = shortList(same.map(({ id }) => nodeName(view, id)));
+    return `${names} ${same.length > 1 ? pluralize(state) : state}`;
+  });
+  return `${share}: ${texts.join(", ")}`;
 }
 
 function heading({ filter, shortages }: Rejection): string {

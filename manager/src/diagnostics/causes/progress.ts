@@ -22,11 +22,13 @@ import {
 /** A task whose health check has not passed after this time counts as started. Until then it gets no connections. */
 export const STARTED_MS = 5_000;
 
-/** The tasks of a job's current run, or of another service's current spec. */
+/** Whether the task belongs to a job's current run, or to another service's current spec. */
+export function isCurrentTask(service: Service, task: TaskRecord): boolean {
+  return isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion;
+}
+
 export function currentTasks(view: StoreView, service: Service): TaskRecord[] {
-  const isCurrent = (task: TaskRecord) =>
-    isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion;
-  return view.recordsOfService(service.id).filter(isCurrent);
+  return view.recordsOfService(service.id).filter((task) => isCurrentTask(service, task));
 }
 
 /** The progress of a service's slots towards its current spec. */
@@ -73,13 +75,11 @@ export class Progress {
 
   /** The number of slots whose process runs, though it may not be ready, or has completed. */
   get started(): number {
-    return this.#count(
-      (task) =>
-        this.#isReadyFor(task, 0) ||
-        (isLive(task) &&
-          task.state === TaskState.TASK_STATE_STARTING &&
-          this.#now - task.updatedAt >= STARTED_MS),
-    );
+    const awaitsHealthCheck = (task: TaskRecord) =>
+      isLive(task) &&
+      task.state === TaskState.TASK_STATE_STARTING &&
+      this.#now - task.updatedAt >= STARTED_MS;
+    return this.#count((task) => this.#isReadyFor(task, 0) || awaitsHealthCheck(task));
   }
 
   /** The number of slots whose task has completed and will not be restarted. */

@@ -9,8 +9,6 @@ import {
   findPortClash,
   hasFailed,
   isFinished,
-  isJob,
-  isOfCurrentRun,
   isPerNode,
   isWanted,
   type StoreView,
@@ -19,6 +17,7 @@ import {
 } from "../../state/store/mod.ts";
 import { terminationCode, type VerdictCause } from "./cause.ts";
 import { failureText } from "./format.ts";
+import { isCurrentTask } from "./progress.ts";
 
 /** A task that stays unscheduled for this long is unlikely to get a node. */
 const UNPLACED_MS = 5_000;
@@ -43,10 +42,8 @@ export function stuckCause(
   now: Millis,
   only?: { tasks: TaskRecord[]; since: Millis },
 ): VerdictCause | undefined {
-  const port =
-    only || now - (service.meta?.updatedAt ?? 0) < PORT_RELEASE_GRACE_MS
-      ? ""
-      : awaitedPortText(view, service);
+  const mayBeReleased = now - (service.meta?.updatedAt ?? 0) < PORT_RELEASE_GRACE_MS;
+  const port = only || mayBeReleased ? "" : awaitedPortText(view, service);
   let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
@@ -54,9 +51,7 @@ export function stuckCause(
     return Math.max(MAX_REJECTIONS, suitable.length);
   };
   // finished tasks of an earlier spec or run are irrelevant
-  const isRelevant = (task: TaskRecord) =>
-    !isFinished(task) ||
-    (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
+  const isRelevant = (task: TaskRecord) => !isFinished(task) || isCurrentTask(service, task);
   const chosen = new Set(only?.tasks);
   for (const tasks of slotsOf(view, service).values()) {
     // an unscheduled task of an earlier spec is about to be replaced
@@ -67,8 +62,8 @@ export function stuckCause(
       now,
       maxRejections,
     );
-    if (slot === "on-its-way") return undefined;
-    if (slot !== "well") cause ??= slot;
+    if (slot === "pending") return undefined;
+    if (slot !== "done") cause ??= slot;
   }
   return cause;
 }
@@ -82,23 +77,23 @@ export function awaitedPortText(view: StoreView, { id, spec }: Service): string 
     : "";
 }
 
-/** Returns "well" if the slot has reached its desired state, "on-its-way" if it still may, or else why it is stuck. */
+/** Returns "done" if the slot has reached its desired state, "pending" if it still may, or else why it is stuck. */
 function evaluateSlot(
   tasks: TaskRecord[],
   since: Millis,
   now: Millis,
   maxRejections: () => number,
-): "well" | "on-its-way" | VerdictCause {
+): "done" | "pending" | VerdictCause {
   const task = tasks.filter(isWanted).sort(byAge).at(-1);
-  if (!task) return finalFailure(tasks) ?? "well";
-  if (task.state === TaskState.TASK_STATE_COMPLETE) return "well";
-  if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "well";
+  if (!task) return finalFailure(tasks) ?? "done";
+  if (task.state === TaskState.TASK_STATE_COMPLETE) return "done";
+  if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "done";
   const code = errorCodeOf(task);
   if (code === "no-address" || code === "no-place")
-    return now - Math.max(task.statusAt, since) >= UNPLACED_MS ? { code, text: task.err } : "on-its-way";
+    return now - Math.max(task.statusAt, since) >= UNPLACED_MS ? { code, text: task.err } : "pending";
   return (
     repeatedFailure(tasks, task, maxRejections) ??
-    (task.state === TaskState.TASK_STATE_RUNNING && !code ? "well" : "on-its-way")
+    (task.state === TaskState.TASK_STATE_RUNNING && !code ? "done" : "pending")
   );
 }
 

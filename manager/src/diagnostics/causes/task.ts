@@ -58,17 +58,11 @@ export function presentCauses(
   const at = task.statusAt;
   if (!isWanted(task)) return [];
   if (task.state <= TaskState.TASK_STATE_PENDING) {
-    if (task.state === TaskState.TASK_STATE_PENDING && task.err !== "") {
-      const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
-      return [
-        newCause(
-          "no-place",
-          at,
-          cache.unplaced.getOrInsertComputed(key, () => unplacedText(view, task, now)),
-        ),
-      ];
-    }
-    return task.err === "" ? [] : [newCause("no-address", at, task.err)];
+    if (task.err === "") return [];
+    if (task.state < TaskState.TASK_STATE_PENDING) return [newCause("no-address", at, task.err)];
+    const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
+    const text = cache.unplaced.getOrInsertComputed(key, () => unplacedText(view, task, now));
+    return [newCause("no-place", at, text)];
   }
   if (unavailableText(view.node(task.nodeId)) === "is down")
     return [newCause("node-state", at, `${on} is down`)];
@@ -140,7 +134,7 @@ function creationCause(view: StoreView, task: TaskRecord, madeBy: Cause): WhyCau
 }
 
 /** Whether tasks created for this cause run on another node than their predecessors. */
-export function movesTasks(kind: CauseKind): boolean {
+function movesTasks(kind: CauseKind): boolean {
   return (
     kind === CauseKind.CAUSE_NODE_DOWN ||
     kind === CauseKind.CAUSE_NODE_DRAINED ||

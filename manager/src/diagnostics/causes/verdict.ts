@@ -13,6 +13,7 @@ import {
   isReplicated,
   isUpdating,
   type StoreView,
+  type TaskRecord,
 } from "../../state/store/mod.ts";
 import { terminationCause, terminationCode, type VerdictCause } from "./cause.ts";
 import { lastProgress, progressTimeoutOf } from "./deadline.ts";
@@ -80,10 +81,6 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const isReplaced =
     progress.outdated.length === 0 && !isUpdating(service) && !hasUntriedVersion(view, service);
   let replicas: ReplicaStatus | undefined;
-  const lazyReplicas = () => {
-    replicas ??= replicaStatusOf(view, service, now);
-    return replicas;
-  };
   const verdict = (state: VerdictState, cause?: VerdictCause): Verdict => ({
     state,
     cause,
@@ -91,10 +88,11 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
     isReplaced,
     deadline,
     get replicas() {
-      return lazyReplicas();
+      replicas ??= replicaStatusOf(view, service, now);
+      return replicas;
     },
     get shortfall() {
-      return shortfallOf(lazyReplicas(), now);
+      return shortfallOf(this.replicas, now);
     },
   });
   if (expected && (hasSchedule(service.spec) || isDormantJob(service))) return verdict("converged");
@@ -194,15 +192,11 @@ function repeatedExitCause(
   now: Millis,
 ): VerdictCause | undefined {
   const { tasks } = progress;
+  const attemptOf = ({ madeBy }: TaskRecord): number => (madeBy?.count ?? 0) + 1;
   if (!isJob(service)) {
     const task = tasks.findLast(({ state }) => state === TaskState.TASK_STATE_COMPLETE);
-    if (
-      !task ||
-      isRecycled(service, task) ||
-      task.updatedAt < since ||
-      (task.madeBy?.count ?? 0) + 1 < MAX_EXITS
-    )
-      return undefined;
+    if (!task || isRecycled(service, task) || task.updatedAt < since) return undefined;
+    if (attemptOf(task) < MAX_EXITS) return undefined;
     const text = 'keeps exiting with code 0 and restarting: to run it only once, set restart: "no"';
     return { code: "keeps-ending", text, task };
   }
@@ -210,7 +204,7 @@ function repeatedExitCause(
     const task = slot.findLast(hasFailed);
     if (!task || slot.some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)) continue;
     const isFinal = task === slot.at(-1) && !mayRestart(service, slot, task, now);
-    if (isFinal || (task.madeBy?.count ?? 0) + 1 >= MAX_JOB_FAILURES)
+    if (isFinal || attemptOf(task) >= MAX_JOB_FAILURES)
       return { code: terminationCode(task), text: terminationText(view, task), task };
   }
   return undefined;

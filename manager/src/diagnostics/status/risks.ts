@@ -66,7 +66,7 @@ function overlappingNetworks(view: StoreView): Risk[] {
 function sharedHostnames(view: StoreView): Risk[] {
   const nodes = view.nodes().filter((node) => node.description && !hasLeft(node));
   return [...Map.groupBy(nodes, hostnameOf)].flatMap(([name, [first, ...others]]): Risk[] => {
-    if (!first || others.length === 0) return [];
+    if (others.length === 0) return [];
     return [
       {
         Kind: "shared-hostname",

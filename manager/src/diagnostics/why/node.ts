@@ -17,6 +17,11 @@ import { unavailableText } from "../causes/placement.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
 
 const TASKS_NAMED = 3;
+const STATE_TEXTS: Partial<Record<NodeState, string>> = {
+  [NodeState.NODE_STATE_DOWN]: "is down",
+  [NodeState.NODE_STATE_DISCONNECTED]: "is disconnected",
+  [NodeState.NODE_STATE_READY]: "is ready",
+};
 
 /** Explains a node: its state and availability, the tasks that left it or failed on it, its reserved resources. */
 export function whyNode({ view, now, sources }: DiagnosticContext, node: Node): Why {
@@ -41,16 +46,8 @@ export function whyNode({ view, now, sources }: DiagnosticContext, node: Node): 
 function stateCauses({ status, meta }: Node): WhyCause[] {
   const since = status?.since || meta?.createdAt || 0;
   const message = status?.message ? `: ${status.message.replace(/^heartbeat failure: /, "")}` : "";
-  switch (status?.state) {
-    case NodeState.NODE_STATE_DOWN:
-      return [newCause("node-state", since, `is down${message}`)];
-    case NodeState.NODE_STATE_DISCONNECTED:
-      return [newCause("node-state", since, `is disconnected${message}`)];
-    case NodeState.NODE_STATE_READY:
-      return [newCause("node-state", since, `is ready${message}`)];
-    default:
-      return [newCause("node-state", since, `its agent has not connected yet${message}`)];
-  }
+  const state = (status && STATE_TEXTS[status.state]) ?? "its agent has not connected yet";
+  return [newCause("node-state", since, `${state}${message}`)];
 }
 
 function diskCauses(view: StoreView, node: Node): WhyCause[] {
@@ -103,12 +100,8 @@ function movedTasks(view: StoreView, node: Node): WhyCause[] {
 }
 
 function failures(view: StoreView, tasks: TaskRecord[], now: Millis): WhyCause[] {
-  const failed = new Map<string, TaskRecord[]>();
-  for (const task of tasks) {
-    if (!hasFailed(task) || task.statusAt <= now - FAILURE_WINDOW) continue;
-    failed.set(task.serviceId, [...(failed.get(task.serviceId) ?? []), task]);
-  }
-  return [...failed.values()].map((all) => {
+  const failed = tasks.filter((task) => hasFailed(task) && task.statusAt > now - FAILURE_WINDOW);
+  return [...Map.groupBy(failed, ({ serviceId }) => serviceId).values()].map((all) => {
     const last = all.reduce((a, b) => (b.statusAt > a.statusAt ? b : a));
     const avoided = all.reduce((sum, task) => sum + failureWeight(task), 0) >= FAILURE_LIMIT;
     const text = `${last.group.serviceName} failed ${plural(all.length, "time")} in the last 5 minutes: ${failureText(last.err)}`;

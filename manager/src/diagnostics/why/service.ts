@@ -1,6 +1,6 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
-import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -9,7 +9,6 @@ import { isStablyAsleep } from "../../state/feature-state/mod.ts";
 import {
   failedTaskIdOf,
   hasFailed,
-  isFinished,
   isJob,
   isLive,
   isWanted,
@@ -23,7 +22,7 @@ import { findUnavailableImage } from "../causes/lacking-image.ts";
 import { currentPortFailures, portCauses } from "../causes/ports.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
-import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { crashLogOf, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 
 const TASKS_NAMED = 3;
@@ -70,11 +69,7 @@ export function whyService({ view, now, sources }: DiagnosticContext, service: S
 /** Why a task does not run, and whether it was restarted or moved. */
 function taskCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCache): WhyCause[] {
   const present = task.state === RUNNING && task.err === "" ? [] : presentCauses(view, task, now, cache);
-  const made = task.madeBy?.kind ?? CauseKind.CAUSE_UNKNOWN;
-  const past = pastCauses(view, task).filter(
-    ({ code }) =>
-      (code === "restarted" && made === CauseKind.CAUSE_RESTART) || (code === "moved" && movesTasks(made)),
-  );
+  const past = pastCauses(view, task).filter(({ code }) => code === "restarted" || code === "moved");
   return [...present, ...past];
 }
 
@@ -101,21 +96,16 @@ function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): Why
   const filled = new Set(tasks.filter(isWanted).map(slotKey));
   const last = new Map<string, TaskRecord>();
   for (const task of tasks) {
-    if (!isFinished(task) || !hasFailed(task) || filled.has(slotKey(task))) continue;
+    if (!hasFailed(task) || filled.has(slotKey(task))) continue;
     const previous = last.get(slotKey(task));
     if (!previous || previous.createdAt < task.createdAt) last.set(slotKey(task), task);
   }
   const condition = restartConditionOf(service.spec);
   return mergeCauses(
-    [...last.values()].map((task) => ({
-      ...newCause(
-        "failed",
-        task.statusAt,
-        `failed on ${nodeName(view, task.nodeId)}: ${failureText(task.err)}; its restart policy (${condition}) prevents a restart`,
-        crashLogOf(task),
-      ),
-      tasks: [taskName(view, task)],
-    })),
+    [...last.values()].map((task) => {
+      const text = `failed on ${nodeName(view, task.nodeId)}: ${failureText(task.err)}; its restart policy (${condition}) prevents a restart`;
+      return newCause("failed", task.statusAt, text, { ...crashLogOf(task), tasks: [taskName(view, task)] });
+    }),
   );
 }
 

@@ -1,4 +1,5 @@
-import { CreelError, loopFailureText, type Why, type WhyCause } from "@creel/shared";
+import { CreelError, loopFailureText, type Why } from "@creel/shared";
+import { newCause } from "../causes/format.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
 import { whyTask } from "../causes/task.ts";
 import { whyNode } from "./node.ts";
@@ -8,16 +9,8 @@ import { whyService } from "./service.ts";
 export function why(context: DiagnosticContext, kind: Why["kind"], id: string): Why {
   const explained = explain(context, kind, id);
   // any object may be waiting for a loop that fails
-  const failures = context.view.cluster().failingLoops.map(
-    (failure): WhyCause => ({
-      code: "loop-failed",
-      at: failure.since,
-      until: 0,
-      text: loopFailureText(failure),
-      tasks: [],
-      count: 0,
-    }),
-  );
+  const { failingLoops } = context.view.cluster();
+  const failures = failingLoops.map((each) => newCause("loop-failed", each.since, loopFailureText(each)));
   return { ...explained, causes: [...failures, ...explained.causes] };
 }
 
