@@ -92,14 +92,9 @@ function describeWait(view: StoreView, task: TaskRecord): [VerdictCode, string] 
 }
 
 function describeSlotWait(view: StoreView, task: TaskRecord): string {
-  const old = view
-    .recordsOfService(task.group.serviceId)
-    .find(
-      (each) =>
-        each.id !== task.id &&
-        (task.slot ? each.slot === task.slot : each.nodeId === task.nodeId) &&
-        occupiesNode(each),
-    );
+  const sharesSlot = ({ id, slot, nodeId }: TaskRecord) =>
+    id !== task.id && (task.slot ? slot === task.slot : nodeId === task.nodeId);
+  const old = view.recordsOfService(task.serviceId).filter(sharesSlot).find(occupiesNode);
   return old
     ? `is waiting for the old container to stop${gracePeriodText(old)}`
     : `is waiting to start on ${nodeName(view, task.nodeId)}`;

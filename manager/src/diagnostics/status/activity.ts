@@ -84,12 +84,8 @@ export class ActivityLog {
       const { serviceId, state, madeBy } = after;
       if (!before && madeBy?.kind === CauseKind.CAUSE_RESTART)
         this.restarts.set(serviceId, (this.restarts.get(serviceId) ?? 0) + 1);
-      if (
-        state === TaskState.TASK_STATE_RUNNING ||
-        state === TaskState.TASK_STATE_COMPLETE ||
-        hasFailed(after)
-      )
-        notable.push(after);
+      const hasExited = state === TaskState.TASK_STATE_COMPLETE || hasFailed(after);
+      if (hasExited || state === TaskState.TASK_STATE_RUNNING) notable.push(after);
     }
     return [...Map.groupBy(notable, ({ serviceId, state }) => `${serviceId} ${state}`).values()];
   }

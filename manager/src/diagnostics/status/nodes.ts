@@ -59,13 +59,14 @@ export function detectNodeProblems(context: DiagnosticContext): DetectedProblem[
     const Subject = nodeSubject(node);
     const problems: DetectedProblem[] = [];
     if (!isReady(node)) {
+      const state = isDown(node) ? "is down" : "has not connected yet";
       const isExpected = isRebooting(node, now);
       problems.push({
         ID: nodeDownId(node.id),
         Kind: "node-down",
         Severity: isDown(node) && !isExpected ? "critical" : "pending",
         Subject,
-        Summary: `${Subject.Name} ${isExpected ? "has shut down" : isDown(node) ? "is down" : "has not connected yet"}`,
+        Summary: `${Subject.Name} ${isExpected ? "has shut down" : state}`,
         since: node.status?.since || (node.meta?.createdAt ?? now),
         alertDelay: ALERT_DELAY_MS,
         causes() {

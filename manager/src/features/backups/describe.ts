@@ -28,8 +28,7 @@ import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems
 import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
-import type { VolumeInstance } from "./volume-instance.ts";
-import { isLost } from "./volume-instance.ts";
+import { isLost, type VolumeInstance } from "./volume-instance.ts";
 
 const ACTIVITIES: Record<string, string> = {
   backup: "backing up",
@@ -55,6 +54,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         (each) => involvesVolume(each, holding.name) && each.fromNodeId === holding.nodeId,
       );
       const where = operation && operation.kind !== "verify" ? nodeName(view, operation.toNodeId) : "";
+      const inheritsBackups = !holding.copy && hasRecord(holding) && isOnly(holding);
       const standby = standbyOf(view, holding);
       return {
         Name: holding.name,
@@ -68,10 +68,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         Sent: sent.has(holding.name),
         Size: -1,
         Included: holding.included,
-        Backup: resultOf(
-          view,
-          !holding.copy && hasRecord(holding) && isOnly(holding) ? holding.name : holding.series,
-        ),
+        Backup: resultOf(view, inheritsBackups ? holding.name : holding.series),
         ...(standby && { Standby: { Node: nodeName(view, standby.nodeId), At: timeText(standby.time) } }),
         Activity: operation ? `${ACTIVITIES[operation.kind]} ${where}`.trimEnd() : "",
       };
@@ -119,9 +116,13 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
   };
 }
 
+function operationState(operation: Operation): VolumeOperation["State"] {
+  if (isActive(operation)) return operation.phase === Phase.PHASE_WAITING ? "waiting" : "running";
+  return operation.phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
+}
+
 export function describeOperation(view: StoreView, operation: Operation): VolumeOperation {
   const { id, kind, phase, message, meta } = operation;
-  const last = phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
   const Points = operation.volumes.flatMap(({ name, points }) =>
     points
       ? {
@@ -138,7 +139,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     Volumes: operation.volumes.map(({ name }) => name),
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),
-    State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
+    State: operationState(operation),
     Message: message || (stepsLeft(operation)[0]?.text ?? ""),
     ...(kind === "move" && phase === Phase.PHASE_STOPPING && message !== "" && { WaitsForMember: true }),
     CreatedAt: timeText(meta?.createdAt ?? 0),

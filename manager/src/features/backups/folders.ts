@@ -107,11 +107,8 @@ function findInstances(view: StoreView): VolumeInstance[] {
       const series = folderSeries(path, hostnameOf(node));
       const sameHostname = holdings.find((each) => each.series === series);
       // A replacement node with a lost node's hostname does not have the data until it is restored.
-      if (
-        holdings.some(({ nodeId }) => nodeId === node.id) ||
-        (sameHostname && sameHostname.state !== "present")
-      )
-        continue;
+      const awaitsRestore = sameHostname && sameHostname.state !== "present";
+      if (awaitsRestore || holdings.some(({ nodeId }) => nodeId === node.id)) continue;
       holdings.push(
         instanceAt(view, path, services, homeOn(node), sameHostname ? `${series}-${node.id}` : series),
       );

@@ -20,8 +20,7 @@ import { allInstances } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
-import type { VolumeInstance } from "./volume-instance.ts";
-import { isLost } from "./volume-instance.ts";
+import { isLost, type VolumeInstance } from "./volume-instance.ts";
 
 const intentional = (text: string): BackupExclusionReason => ({ text, isChosen: true });
 const gap = (text: string): BackupExclusionReason => ({ text, isChosen: false });

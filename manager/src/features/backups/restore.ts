@@ -53,14 +53,10 @@ export function restoreOf(
   checkRestoredName(name);
   requireIdle(view, name);
   const standby = standbyFor(view, request, time);
-  if (standby)
-    return operationOf(
-      view,
-      request,
-      planWithStandby(catalog, standby),
-      standby.copy.sourceNodeId,
-      standby.copy.nodeId,
-    );
+  if (standby) {
+    const { sourceNodeId, nodeId } = standby.copy;
+    return operationOf(view, request, planWithStandby(catalog, standby), sourceNodeId, nodeId);
+  }
   if (request.promotes)
     throw conflictError(`${formatVolumeName(name)} has no standby copy on a node that is up`);
   if (!request.Snapshot && !time && name === request.Volume) rejectIfExcluded(view, name);
@@ -193,9 +189,9 @@ export function checkRestore(
       `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
     );
   const node = view.node(toNodeId);
-  if (!node || !isReady(node) || placeBlockingRestore(node, name) || toNodeId !== replaced?.nodeId)
-    requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
-  else requireSupported([node]);
+  const isInPlace = toNodeId === replaced?.nodeId && isReady(node) && !placeBlockingRestore(node, name);
+  if (node && isInPlace) requireSupported([node]);
+  else requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
 }
 
 /** Where these volumes are, or are being restored. */

@@ -7,6 +7,7 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { conflictError } from "../backups/requests.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
 import { describePinnedDirectory, movableVolumes } from "./data.ts";
 import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
@@ -24,7 +25,8 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
     ({ drain, cancelled }) => drain && !cancelled && isSame(drain.request),
   );
   if (same) return { actions: [], id: same.id, warnings: [] };
-  if (request.retire) checkRetirement(view, node, request.successorId);
+  const blocker = request.retire && retirementBlocker(view, node, request.successorId);
+  if (blocker) throw conflictError(`${hostnameOf(node)} cannot be retired: ${blocker}`);
   const procedure = newProcedure(view, DRAIN, {
     kind: request.retire ? "retirement" : "drain",
     subject: hostnameOf(node),
@@ -34,20 +36,16 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
   return { actions: [write([PROCEDURES.put(procedure, ABSENT)])], id: procedure.id, warnings: [] };
 }
 
-function checkRetirement(view: StoreView, node: Node, successorId: string): void {
+function retirementBlocker(view: StoreView, node: Node, successorId: string): string | undefined {
   const leaving = runningProcedures(view).flatMap(({ drain }) =>
     drain?.request.retire ? drain.request.nodeId : [],
   );
   const others = view.nodes().filter(({ id }) => id !== node.id && !leaving.includes(id));
   const [volume] = movableVolumes(view, node.id);
-  const problem =
-    (successorId !== "" &&
-      !others.some(({ id }) => id === successorId) &&
-      "its successor does not stay in the cluster") ||
-    (!others.some(({ id, spec }) => id === successorId || spec.role === NodeRole.NODE_ROLE_MANAGER) &&
-      "it is the last manager, and has no successor") ||
-    (volume && !isReady(node) && `it is not ready, and has the data of ${volume}`) ||
-    describePinnedDirectory(view, node.id);
-  if (problem)
-    throw new CreelError("conflict", { message: `${hostnameOf(node)} cannot be retired: ${problem}` });
+  const hasSuccessor = others.some(({ id }) => id === successorId);
+  if (successorId !== "" && !hasSuccessor) return "its successor does not stay in the cluster";
+  if (!hasSuccessor && !others.some(({ spec }) => spec.role === NodeRole.NODE_ROLE_MANAGER))
+    return "it is the last manager, and has no successor";
+  if (volume && !isReady(node)) return `it is not ready, and has the data of ${volume}`;
+  return describePinnedDirectory(view, node.id);
 }

@@ -40,13 +40,8 @@ export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: ()
     if (!isTaken && isReady(view.node(nodeId)))
       writes.push(LEASES.put(Lease.fromPartial({ id: newId(), nodeId, volumes, state: "pending" }), ABSENT));
   }
-  return [
-    ...writes,
-    ...view
-      .of(FAILOVERS)
-      .list()
-      .flatMap((failover) => trackRetainedData(view, failover) ?? []),
-  ];
+  const failovers = view.of(FAILOVERS).list();
+  return [...writes, ...failovers.flatMap((failover) => trackRetainedData(view, failover) ?? [])];
 }
 
 function isStillNeeded(view: StoreView, lease: Lease, groups: FailoverGroup[]): boolean {
@@ -56,21 +51,15 @@ function isStillNeeded(view: StoreView, lease: Lease, groups: FailoverGroup[]): 
   if (restore && isActive(restore)) return true;
   const isOld = (task: TaskRecord): boolean =>
     !isFinished(task) && task.state >= TaskState.TASK_STATE_STARTING && isFenced(view, task);
-  return (
-    node !== undefined &&
-    (!isReady(node) || hasSourceFailed(view, lease) || view.recordsOnNode(node.id).some(isOld))
-  );
+  if (!node) return false;
+  return !isReady(node) || hasSourceFailed(view, lease) || view.recordsOnNode(node.id).some(isOld);
 }
 
 /** The failover record, once the lease's restore has switched over, whether or not the tasks then start. */
 function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   const restore = restoreUnder(view, lease);
-  if (
-    !restore ||
-    restore.phase <= Phase.PHASE_SWITCHING ||
-    restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)
-  )
-    return undefined;
+  if (!restore || restore.phase <= Phase.PHASE_SWITCHING) return undefined;
+  if (restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)) return undefined;
   const holdings = allInstances(view).filter(({ name }) => lease.volumes.includes(name));
   const services = holdings
     .filter(({ nodeId }) => nodeId === restore.toNodeId)

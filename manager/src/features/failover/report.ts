@@ -47,7 +47,8 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   const running = replacementOf(view, group.holdings[0].name);
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
-  if (isRebooting(node, now) || (lease?.state === "held" && (lease.extended || isShuttingDown(node))))
+  const hasLongTerm = lease?.state === "held" && (lease.extended || isShuttingDown(node));
+  if (isRebooting(node, now) || hasLongTerm)
     return [
       "waiting",
       "its node has 10 minutes to come back; creel failover promote --accept-loss ends the wait",
@@ -84,13 +85,8 @@ export function failoverProblems(view: StoreView, now: Millis): DetectedProblem[
       causes: () => [Message, manualAdvice(view, group)],
     };
   });
-  return [
-    ...blocked,
-    ...view
-      .of(FAILOVERS)
-      .list()
-      .map((each) => completedFailoverProblem(view, each)),
-  ];
+  const completed = view.of(FAILOVERS).list();
+  return [...blocked, ...completed.map((each) => completedFailoverProblem(view, each))];
 }
 
 function completedFailoverProblem(

@@ -55,15 +55,13 @@ export function excessLoss(
     const { reached, shortfall } = points;
     if (lostAt - reached > maxLossMs)
       return `the newest copy of ${formatVolumeName(name)} is from ${formatToSecond(reached)}, which would lose more than creel.failover allows`;
-    if (continuousOf(services, name)?.synchronous && !hasUsableWal(view, holding))
+    const isSynchronous = continuousOf(services, name)?.synchronous;
+    if (isSynchronous && !hasUsableWal(view, holding))
       return `${formatVolumeName(name)} has synchronous commits, but its WAL cannot be restored`;
     if (reached - now > maxLossMs)
       return `the age of the copy of ${formatVolumeName(name)} is unknown, because a clock is wrong`;
-    if (
-      shortfall &&
-      ((now < stoppedAt + AWAIT_NEWER_MS && hasUsableWal(view, holding)) ||
-        continuousOf(services, name)?.synchronous)
-    )
+    const awaitsWal = now < stoppedAt + AWAIT_NEWER_MS && hasUsableWal(view, holding);
+    if (shortfall && (awaitsWal || isSynchronous))
       return `${formatVolumeName(name)} has newer data than can be restored: ${shortfall}`;
   }
   return undefined;

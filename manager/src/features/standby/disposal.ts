@@ -28,9 +28,8 @@ function disposalOfSource(
   const original = named.find((each) => isCopyOf(copy, each));
   if (original) {
     const isWanted = groups.some(({ holdings }) => holdings.includes(original));
-    return original.state !== "present" || (isWanted && standbyOf(view, original)?.id === copy.id)
-      ? "keep"
-      : "delete";
+    const isNewest = standbyOf(view, original)?.id === copy.id;
+    return original.state !== "present" || (isWanted && isNewest) ? "keep" : "delete";
   }
   const wasMovedOrRestored = operationsIn(view).some(
     ({ kind, fromNodeId, phaseSince, volumes }) =>
@@ -43,7 +42,6 @@ function disposalOfSource(
           (kind === "move" || (each.points?.reached ?? 0) >= copy.time),
       ),
   );
-  return wasMovedOrRestored || (named.length === 0 && isReady(view.node(copy.sourceNodeId)))
-    ? "delete"
-    : "set-aside";
+  const wasRemoved = named.length === 0 && isReady(view.node(copy.sourceNodeId));
+  return wasMovedOrRestored || wasRemoved ? "delete" : "set-aside";
 }

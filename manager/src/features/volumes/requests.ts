@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, invalid, isNonEmpty } from "@creel/shared";
 import { PLACES, requireFeatures } from "@creel/shared/features";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -37,16 +37,10 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
     throw new CreelError("no_such_volume", { name });
   const unusable = copies.filter((c) => stateOf(view, name, c) !== "present" || isDown(view.node(c.nodeId)));
   const isHere = (copy: VolumeCopy) => copy.nodeId === nodeId;
-  const replaced = unusable.some(isHere) ? unusable.filter(isHere) : unusable.length > 0 ? unusable : copies;
-  const user = locations
-    .tasksOf(name)
-    .find(
-      (t) =>
-        occupiesNode(t) &&
-        t.nodeId !== nodeId &&
-        !isDown(view.node(t.nodeId)) &&
-        replaced.some((c) => c.nodeId === t.nodeId),
-    );
+  const replaced = [unusable.filter(isHere), unusable].find(isNonEmpty) ?? copies;
+  const losesCopy = (id: string) =>
+    id !== nodeId && !isDown(view.node(id)) && replaced.some((copy) => copy.nodeId === id);
+  const user = locations.tasksOf(name).find((task) => occupiesNode(task) && losesCopy(task.nodeId));
   if (user) {
     const where = hostnames([view.node(user.nodeId)!]);
     const message = `volume ${name} is in use by service ${user.group.serviceName} on ${where}: stop it first, with creel service scale ${user.group.serviceName}=0`;
@@ -103,18 +97,18 @@ function sharingWarnings(spec: ServiceSpec): string[] {
   const written = policyOf(spec).data.volumes.filter(({ readOnly }) => !readOnly);
   const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
   const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
-  return written.flatMap(({ source }) => [
-    ...(isStartFirst
-      ? [
-          `service ${spec.name}: with the order start-first, the old and the new task write to volume ${source} at the same time, which corrupts a database: use stop-first for databases`,
-        ]
-      : []),
-    ...(replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode
-      ? [
-          `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and replicas on other nodes see different data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
-        ]
-      : []),
-  ]);
+  const warnings: string[] = [];
+  for (const { source } of written) {
+    if (isStartFirst)
+      warnings.push(
+        `service ${spec.name}: with the order start-first, the old and the new task write to volume ${source} at the same time, which corrupts a database: use stop-first for databases`,
+      );
+    if (replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode)
+      warnings.push(
+        `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and replicas on other nodes see different data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
+      );
+  }
+  return warnings;
 }
 
 /** Warns if an unrecorded volume may resolve to the wrong node's data. */

@@ -180,7 +180,8 @@ export class StreamKeeper {
     const synchronous = wanted.synchronous && stream.receiverId !== stream.nodeId && !this.#isFull;
     const key = `${receiverKey} ${stream.stored} ${synchronous}`;
     let access: DatabaseAccess | undefined;
-    if (!report?.streaming || this.#offered?.key !== key || now - this.#offered.at > REFRESH_MS) {
+    const isOfferCurrent = this.#offered?.key === key && now - this.#offered.at <= REFRESH_MS;
+    if (!report?.streaming || !isOfferCurrent) {
       const offered = await this.#offer(stream, { synchronous, end: false });
       if (!offered) return await this.#drainReceiver();
       const current = this.#instance;

@@ -70,10 +70,8 @@ const PROMOTION: PhaseStep[] = [
 
 /** The operation's current step and those after it; none once it has ended. */
 export function stepsLeft({ kind, phase, lastCopy }: Operation): PhaseStep[] {
-  const restore = lastCopy ? PROMOTION : RESTORE;
-  return (kind === "move" ? MOVE : kind === "restore" ? restore : BACKUP).filter(
-    (step) => step.phase >= phase,
-  );
+  const byKind: Record<string, PhaseStep[]> = { move: MOVE, restore: lastCopy ? PROMOTION : RESTORE };
+  return (byKind[kind] ?? BACKUP).filter((step) => step.phase >= phase);
 }
 
 /** The operation after a step that is done or has failed. */

@@ -29,9 +29,8 @@ export async function fillScratchVolumes(work: OperationContext): Promise<Partia
   if (work.operation.unplanned) await work.persist(() => plan(work));
   const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
-  for (const { name, take, replay: own, snapshot = work.operation.snapshot } of kind === "restore"
-    ? volumes
-    : []) {
+  const restored = kind === "restore" ? volumes : [];
+  for (const { name, take, replay: own, snapshot = work.operation.snapshot } of restored) {
     if (take !== "" || !snapshot) continue;
     if (snapshot.method === "standby") {
       await work.persist(() => unpackStandby(work, snapshot));
@@ -137,17 +136,14 @@ export async function installScratchVolumes(work: OperationContext): Promise<Par
     volumes.filter((each) => each.take !== "").map((each) => [each.name, each.take]),
   );
   const value = { volumes: names, suffix, labels, take };
-  const {
-    numbers,
-    message: kept,
-    kept: keptBy,
-  } = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
+  const installed = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
+  const kept = installed.message;
   return {
     kept,
     volumes: volumes.map((each) => ({
       ...each,
-      toCreatedAt: numbers[each.name] ?? INSTALLED_FOLDER,
-      kept: keptBy[each.name] ?? (volumes.length === 1 ? kept : ""),
+      toCreatedAt: installed.numbers[each.name] ?? INSTALLED_FOLDER,
+      kept: installed.kept[each.name] ?? (volumes.length === 1 ? kept : ""),
     })),
   };
 }
@@ -191,12 +187,9 @@ export async function completeReplacement(work: OperationContext): Promise<void>
         : `${from} keeps its volume, which no service uses any more`,
     );
   }
-  const done =
-    kind === "move"
-      ? `moved from ${from} to ${to}`
-      : snapshot
-        ? `restored on ${to} from ${snapshotText(work.view, snapshot, work.operation.replay)}`
-        : `undid the restore on ${to}`;
+  const source = snapshot && snapshotText(work.view, snapshot, work.operation.replay);
+  const restored = source ? `restored on ${to} from ${source}` : `undid the restore on ${to}`;
+  const done = kind === "move" ? `moved from ${from} to ${to}` : restored;
   await work.update((operation) => ({
     ...asFinishedOperation(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
     cleanupNodeIds: cleanupProblem ? [toNodeId] : [],

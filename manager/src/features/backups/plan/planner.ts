@@ -57,13 +57,10 @@ function chooseSource(
   time: Millis,
 ): Omit<VolumePlan, "points"> & { at: Millis } {
   // For uploaded WAL, the receiver only contributes how long the database was idle afterwards.
-  const received = receivers.flatMap((each) =>
-    each.state === "readable"
-      ? each.piece
-      : each.state === "stored"
-        ? { ...each.piece, from: each.piece.to }
-        : [],
-  );
+  const received = receivers.flatMap((each) => {
+    if (each.state === "stored") return { ...each.piece, from: each.piece.to };
+    return each.state === "readable" ? each.piece : [];
+  });
   const point = findRecoveryPoint(view, request, snapshots, {
     pieces: [...pieces, ...recordedWalSegments(view), ...received],
     time,
@@ -97,7 +94,8 @@ function snapshotFor(
   const last = (own.length > 0 ? own : ofVolume).at(-1);
   if (!last)
     throw missing(`the repository has no backup of ${formatVolumeName(name)}${from ? ` from ${from}` : ""}`);
-  if (!from && (isFolder(name) ? instancesNamed(view, name).length > 1 : last.series !== name))
+  const isAmbiguous = isFolder(name) ? instancesNamed(view, name).length > 1 : last.series !== name;
+  if (!from && isAmbiguous)
     throw conflictError(
       `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
     );

@@ -30,7 +30,9 @@ export function standbyFor(
 ): StandbySource | undefined {
   const { Volume: name, To, Snapshot, From, Node: nodeId } = request;
   const isChosen = Snapshot === "standby";
-  if ((Snapshot && !isChosen) || time || (To && To !== name)) return undefined;
+  const wantsBackup = (Snapshot && !isChosen) || time !== 0;
+  const isRenamed = To && To !== name;
+  if (wantsBackup || isRenamed) return undefined;
   const [lost, other] = instancesNamed(view, name).filter(
     (each) => !From || From === each.hostname || From === each.nodeId,
   );
