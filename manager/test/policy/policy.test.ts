@@ -125,7 +125,7 @@ describe("a service's policy", () => {
       spec({ name: "bi_reader", labels: { [STACK_LABEL]: "bi", "creel.standby": "1m" } }, { mounts }),
     );
     assert.deepEqual(
-      standbyGroups(view).map(({ holdings }) => holdings.map(({ name }) => name)),
+      standbyGroups(view).map(({ instances }) => instances.map(({ name }) => name)),
       [["own"]],
     );
   });

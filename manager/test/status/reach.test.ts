@@ -34,7 +34,7 @@ describe("partially reachable nodes", () => {
     cutOff: ConnectivityFailure[] = [],
   ): void {
     for (let round = 0; round < count; round++) {
-      const troubles = history.judge(cluster.view, faults, cutOff, cluster.now, "m1");
+      const troubles = history.addRound(cluster.view, faults, cutOff, cluster.now, "m1");
       const before = cluster.view.of(NODE_TROUBLES).list();
       cluster.apply(write(before.map(({ id }) => NODE_TROUBLES.remove(id))));
       cluster.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));

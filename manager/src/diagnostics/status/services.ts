@@ -39,7 +39,7 @@ export const ALERT_DELAY_MS = 30_000;
 export interface ServiceHealth {
   service: Service;
   replicas: ReplicaStatus;
-  portFaults: PortFailure[];
+  portFailures: PortFailure[];
   findings: DetectedProblem[];
   state: ServiceState;
   /** Its tasks may be stopped on purpose. */
@@ -76,12 +76,12 @@ export function serviceHealth(context: StatusContext, service: Service, holdReas
   const verdict = verdictOf(context.view, service, context.now);
   const { replicas } = verdict;
   const [assessment] = context.sources.flatMap((source) => source.judge?.(context, service, verdict) ?? []);
-  const portFaults = currentPortFailures(context.view, service);
+  const portFailures = currentPortFailures(context.view, service);
   const mainProblem = assessment
     ? assessment.finding
     : (unschedulableProblem(context, service) ??
       replicaProblem(context, service, verdict) ??
-      portProblem(context, service, portFaults));
+      portProblem(context, service, portFailures));
   if (isOnHold && mainProblem?.Kind === "replicas-missing") {
     mainProblem.Severity = "pending";
     mainProblem.Summary += ` while ${holdReason}`;
@@ -95,7 +95,7 @@ export function serviceHealth(context: StatusContext, service: Service, holdReas
     !assessment && isStablyAsleep(context.view, service)
       ? "asleep"
       : (assessment?.state ?? stateOf)(service, replicas, mainProblem);
-  return { service, replicas, portFaults, findings, state, isOnHold };
+  return { service, replicas, portFailures, findings, state, isOnHold };
 }
 
 function stateOf(service: Service, { running }: ReplicaStatus, mainProblem?: DetectedProblem): ServiceState {

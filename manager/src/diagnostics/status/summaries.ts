@@ -84,8 +84,8 @@ function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSum
   };
 }
 
-function taskSummaries(view: StoreView, { replicas, portFaults, state }: ServiceHealth): TaskSummary[] {
-  const failures = new Map(portFaults.map((failure) => [failure.task, failure]));
+function taskSummaries(view: StoreView, { replicas, portFailures, state }: ServiceHealth): TaskSummary[] {
+  const failures = new Map(portFailures.map((failure) => [failure.task, failure]));
   return replicas.tasks.map((task) => {
     const [summary, failure] = [taskSummary(view, task), failures.get(task)];
     if (!failure) return summary;

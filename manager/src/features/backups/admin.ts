@@ -59,17 +59,17 @@ const REPOSITORY_TIMEOUT_MS = 600_000;
 
 /** Serves the volume and backup API. Runs on any manager. */
 export class VolumeAdmin {
-  readonly #parts: ManagerContext;
-  readonly #view = (): Promise<StoreView> => this.#parts.replica.linearizableView();
+  readonly #manager: ManagerContext;
+  readonly #view = (): Promise<StoreView> => this.#manager.replica.linearizableView();
 
-  constructor(parts: ManagerContext) {
-    this.#parts = parts;
+  constructor(manager: ManagerContext) {
+    this.#manager = manager;
   }
 
   /** With `sizes`, each node measures its volumes. Sizes stay unknown for nodes that do not respond. */
   async volumes(sizes: boolean): Promise<ClusterVolume[]> {
     const view = await this.#view();
-    const { peers } = this.#parts;
+    const { peers } = this.#manager;
     const volumes = describeVolumes(view);
     const nodesToMeasure = view
       .nodes()
@@ -97,16 +97,16 @@ export class VolumeAdmin {
       throw new CreelError("volume_in_use", {
         message: `volume ${name} has the data of service ${user.spec.name}`,
       });
-    await runVolumeStep(this.#parts.peers, node, { $case: "removeVolume", value: name });
+    await runVolumeStep(this.#manager.peers, node, { $case: "removeVolume", value: name });
   }
 
   move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
-    return this.#start((view) => [moveOf(view, name, nodes, this.#parts.clock.now())]);
+    return this.#start((view) => [moveOf(view, name, nodes, this.#manager.clock.now())]);
   }
 
   /** With `survey`, the nodes are asked for the anonymous volumes of their tasks. */
   async status(survey = false): Promise<BackupStatus> {
-    const { peers, clock } = this.#parts;
+    const { peers, clock } = this.#manager;
     const view = await this.#view();
     if (!survey) return backupStatus(view, clock.now());
     const { anonymous, silent } = await surveyNodes(peers, view);
@@ -115,7 +115,7 @@ export class VolumeAdmin {
 
   /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
   async init(request: InitBackupsRequest): Promise<string[]> {
-    const { clock, identity } = this.#parts;
+    const { clock, identity } = this.#manager;
     const { nodeId } = identity.current();
     const repository: Repository = {
       location: request.Repository,
@@ -157,17 +157,17 @@ export class VolumeAdmin {
   }
 
   changeSettings(change: SettingsChange): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#manager;
     return this.#write((view) => [changeConfig(view, (config) => withSettings(config, change, clock.now()))]);
   }
 
   async snapshots(): Promise<BackupSnapshot[]> {
     const view = await this.#view();
     // Query the receivers before listing, so that WAL uploaded in between is not missed.
-    const received = await receivedWalSegments(view, new WalStreamClient(this.#parts.peers));
+    const received = await receivedWalSegments(view, new WalStreamClient(this.#manager.peers));
     const { snapshots, pieces } = await this.#snapshots();
-    const spans = recoveryWindowsOf(snapshots, [...pieces, ...received]);
-    return snapshots.map((snapshot) => describeSnapshot(view, snapshot, spans));
+    const windows = recoveryWindowsOf(snapshots, [...pieces, ...received]);
+    return snapshots.map((snapshot) => describeSnapshot(view, snapshot, windows));
   }
 
   /**
@@ -226,7 +226,7 @@ export class VolumeAdmin {
 
   /** Reads the backup catalog and returns a function that builds the restore operation for a store view. */
   async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
-    const { peers, clock } = this.#parts;
+    const { peers, clock } = this.#manager;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
     await this.#cancelStalled(before, request.To || request.Volume);
@@ -238,7 +238,7 @@ export class VolumeAdmin {
       return standby.contested.length > 0 ? await this.#snapshots().catch(() => nothing) : nothing;
     };
     const sources = {
-      view: () => this.#parts.replica.view(),
+      view: () => this.#manager.replica.view(),
       clock,
       nodes: new WalStreamClient(peers),
       list,
@@ -279,7 +279,7 @@ export class VolumeAdmin {
         operation.phase === Phase.PHASE_STARTING
           ? notStartedText(view, operation, "the wait for its tasks was cancelled")
           : "it was cancelled",
-        this.#parts.clock.now(),
+        this.#manager.clock.now(),
       );
       return [OPERATIONS.put({ ...cancelled, cancelled: true }, operation.meta?.version)];
     });
@@ -309,7 +309,7 @@ export class VolumeAdmin {
 
   /** Runs on this manager's node by default. */
   async #runRepositoryStep(repository: Repository, kind: Step["kind"], on?: Node): Promise<StepResult> {
-    const { peers, replica, identity } = this.#parts;
+    const { peers, replica, identity } = this.#manager;
     const node = on ?? replica.view().node(identity.current().nodeId)!;
     const attempt = () => runVolumeStep(peers, node, kind, { repository, timeoutMs: REPOSITORY_TIMEOUT_MS });
     // Retry once: a busy machine may miss the connection's keepalive pings.
@@ -321,7 +321,7 @@ export class VolumeAdmin {
   async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {
     let ids: string[] = [];
     await this.#write((view) => {
-      const added = assignOperationIds(view, draftsIn(view), this.#parts.clock.now());
+      const added = assignOperationIds(view, draftsIn(view), this.#manager.clock.now());
       ids = added.ids;
       return added.writes;
     });
@@ -331,7 +331,7 @@ export class VolumeAdmin {
 
   /** Proposes the writes, recomputing them from a fresh view after a version conflict. */
   async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
-    await retryOutOfSequence(async () => this.#parts.control(write(writesIn(await this.#view()))));
+    await retryOutOfSequence(async () => this.#manager.control(write(writesIn(await this.#view()))));
   }
 }
 

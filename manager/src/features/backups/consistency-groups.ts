@@ -8,10 +8,10 @@ import { linkedInstances, type VolumeInstance } from "./volume-instance.ts";
  * Expands the instances into consistency groups, which are captured at one instant. A group contains all backed-up instances on
  * a node that (transitively) share a writing task.
  */
-export function consistencyGroupsOf(view: StoreView, holdings: VolumeInstance[]): VolumeInstance[][] {
+export function consistencyGroupsOf(view: StoreView, instances: VolumeInstance[]): VolumeInstance[][] {
   const byNode = Map.groupBy(backedUpInstances(view), ({ nodeId }) => nodeId);
   const seen = new Set<string>();
-  return holdings.flatMap((first) => {
+  return instances.flatMap((first) => {
     if (seen.has(first.series)) return [];
     seen.add(first.series);
     const others = (byNode.get(first.nodeId) ?? []).filter(

@@ -43,32 +43,32 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
   const running = operationsIn(view).filter((each) => isActive(each) && each.phase > Phase.PHASE_WAITING);
   const all = [...recorded, ...unrecordedInstances(view, recorded)];
   const sent = sentVolumes(view);
-  const isOnly = (holding: VolumeInstance) =>
-    !all.some((other) => other !== holding && other.name === holding.name);
+  const isOnly = (instance: VolumeInstance) =>
+    !all.some((other) => other !== instance && other.name === instance.name);
   const hasRecord = ({ name }: VolumeInstance) => view.of(BACKUP_RECORDS).get(name) !== undefined;
   const key = ({ name, hostname }: VolumeInstance) => `${name} ${hostname}`;
   return all
     .toSorted((a, b) => (key(a) < key(b) ? -1 : 1))
-    .map((holding): ClusterVolume => {
+    .map((instance): ClusterVolume => {
       const operation = running.find(
-        (each) => involvesVolume(each, holding.name) && each.fromNodeId === holding.nodeId,
+        (each) => involvesVolume(each, instance.name) && each.fromNodeId === instance.nodeId,
       );
       const where = operation && operation.kind !== "verify" ? nodeName(view, operation.toNodeId) : "";
-      const inheritsBackups = !holding.copy && hasRecord(holding) && isOnly(holding);
-      const standby = standbyOf(view, holding);
+      const inheritsBackups = !instance.copy && hasRecord(instance) && isOnly(instance);
+      const standby = standbyOf(view, instance);
       return {
-        Name: holding.name,
-        NodeID: holding.nodeId,
-        Node: holding.hostname,
-        State: holding.state,
-        ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
-        Recorded: holding.copy !== undefined,
-        Services: holding.services.map(({ spec }) => spec.name).sort(),
-        PerNode: isPerNodeInstance(holding),
-        Sent: sent.has(holding.name),
+        Name: instance.name,
+        NodeID: instance.nodeId,
+        Node: instance.hostname,
+        State: instance.state,
+        ...(instance.state === "present" && isLost(view, instance) && { DiskFailed: true }),
+        Recorded: instance.copy !== undefined,
+        Services: instance.services.map(({ spec }) => spec.name).sort(),
+        PerNode: isPerNodeInstance(instance),
+        Sent: sent.has(instance.name),
         Size: -1,
-        Included: holding.included,
-        Backup: resultOf(view, inheritsBackups ? holding.name : holding.series),
+        Included: instance.included,
+        Backup: resultOf(view, inheritsBackups ? instance.name : instance.series),
         ...(standby && { Standby: { Node: nodeName(view, standby.nodeId), At: timeText(standby.time) } }),
         Activity: operation ? `${ACTIVITIES[operation.kind]} ${where}`.trimEnd() : "",
       };
@@ -154,13 +154,13 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
 export function describeSnapshot(
   view: StoreView,
   snapshot: RepositorySnapshot,
-  spans: RecoveryWindow[],
+  windows: RecoveryWindow[],
 ): BackupSnapshot {
-  const span = spans.find(
+  const window = windows.find(
     ({ from, until, bases }) => from <= until && bases.some(({ id }) => id === snapshot.id),
   );
   return {
-    ...(span && { Span: { From: timeText(span.from), Until: timeText(span.until) } }),
+    ...(window && { Span: { From: timeText(window.from), Until: timeText(window.until) } }),
     ID: snapshot.id,
     Time: timeText(snapshot.time),
     Volume: snapshot.volume,
@@ -168,7 +168,7 @@ export function describeSnapshot(
     Method: snapshot.method as BackupMethod,
     ClusterID: snapshot.clusterId,
     Own: isOwnSnapshot(view, snapshot),
-    ...(isAfterState(view, snapshot, span?.until) && { AfterState: true }),
+    ...(isAfterState(view, snapshot, window?.until) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
 }

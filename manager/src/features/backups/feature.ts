@@ -17,12 +17,12 @@ export const backups = {
     "log streams": new StreamController(peers),
   }),
   serviceCauses: (view, service) =>
-    volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
+    volumeCauses(view, (instance) => instance?.services.includes(service) ?? false),
   // Problems with the cluster state backup are attributed to the managers.
   nodeCauses: (view, node) =>
-    volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
+    volumeCauses(view, (instance) => (instance ? instance.nodeId === node.id : node.manager !== undefined)),
   findings: ({ view, now }) => detectBackupProblems(view, now),
   risks: dataWithoutBackups,
   servicesOnHold,
-  serve: (parts) => new VolumeAdmin(parts),
+  serve: (manager) => new VolumeAdmin(manager),
 } satisfies ManagerFeature;

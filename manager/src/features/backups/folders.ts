@@ -102,40 +102,40 @@ function findInstances(view: StoreView): VolumeInstance[] {
       ownPaths(view, service, written.includes(path)).includes(path),
     );
     const nodes = new Set(users.flatMap((service) => nodesOf(view, service, path)));
-    const holdings = [...recorded];
+    const instances = [...recorded];
     for (const node of nodes) {
       const series = folderSeries(path, hostnameOf(node));
-      const sameHostname = holdings.find((each) => each.series === series);
+      const sameHostname = instances.find((each) => each.series === series);
       // A replacement node with a lost node's hostname does not have the data until it is restored.
       const awaitsRestore = sameHostname && sameHostname.state !== "present";
-      if (awaitsRestore || holdings.some(({ nodeId }) => nodeId === node.id)) continue;
-      holdings.push(
+      if (awaitsRestore || instances.some(({ nodeId }) => nodeId === node.id)) continue;
+      instances.push(
         instanceAt(view, path, services, homeOn(node), sameHostname ? `${series}-${node.id}` : series),
       );
     }
-    return writersOf(services, path).length > 0 ? holdings : withoutSpareCopies(view, holdings);
+    return writersOf(services, path).length > 0 ? instances : withoutSpareCopies(view, instances);
   });
   const isNested = ({ name, nodeId }: VolumeInstance) =>
     all.some(
       (other) =>
         other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
     );
-  return all.filter((holding) => !isNested(holding));
+  return all.filter((instance) => !isNested(instance));
 }
 
 /**
  * Drops lost instances of a read-only directory that another node still has, since a restore would overwrite it with older
  * files. Instances from before a cluster recovery are retained, as each still has to be restored.
  */
-function withoutSpareCopies(view: StoreView, holdings: VolumeInstance[]): VolumeInstance[] {
+function withoutSpareCopies(view: StoreView, instances: VolumeInstance[]): VolumeInstance[] {
   const isPresent = ({ state }: VolumeInstance) => state === "present";
   const isInherited = ({ series }: VolumeInstance) => {
     const last = view.of(BACKUP_RECORDS).get(series)?.last;
     return last !== undefined && last.writer !== writerOf(view);
   };
-  return holdings.some(isPresent)
-    ? holdings.filter((each) => isPresent(each) || isInherited(each))
-    : holdings;
+  return instances.some(isPresent)
+    ? instances.filter((each) => isPresent(each) || isInherited(each))
+    : instances;
 }
 
 /** The name under which the backups of a node's folder are kept. */

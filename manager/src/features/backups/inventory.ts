@@ -92,8 +92,8 @@ export function isPerNodeInstance({ services }: VolumeInstance): boolean {
 }
 
 /** The other recorded volumes that must be on the same node, because they (transitively) share tasks or namespaces. */
-export function colocatedVolumes(view: StoreView, holding: VolumeInstance): VolumeInstance[] {
-  const all = allRecordedInstances(view).filter(({ name }) => name !== holding.name);
+export function colocatedVolumes(view: StoreView, instance: VolumeInstance): VolumeInstance[] {
+  const all = allRecordedInstances(view).filter(({ name }) => name !== instance.name);
   const isSharedByReplicas = ({ series, name }: VolumeInstance) =>
     series === name && Locations.of(view).servicesOf(name).length > 0;
   const shareReplica = (a: VolumeInstance, b: VolumeInstance) =>
@@ -107,7 +107,7 @@ export function colocatedVolumes(view: StoreView, holding: VolumeInstance): Volu
     );
   const belongTogether = (a: VolumeInstance, b: VolumeInstance) =>
     shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
-  return linkedInstances(holding, all, belongTogether).slice(1);
+  return linkedInstances(instance, all, belongTogether).slice(1);
 }
 
 function unrecordedInstance(node: Node, name: string): VolumeInstance {

@@ -30,13 +30,13 @@ export function placesOf(
   view: StoreView,
   anonymous: AnonymousVolume[] = storedAnonymous(view),
 ): BackupPlace[] {
-  const holdings = allInstances(view).filter(({ services }) => services.length > 0);
+  const instances = allInstances(view).filter(({ services }) => services.length > 0);
   const byService = Map.groupBy(anonymous, ({ serviceId }) => serviceId);
   const others = view
     .services()
     .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
-    .flatMap((service) => otherPlaces(view, service, holdings, byService.get(service.id) ?? []));
-  return [...holdings.map((holding) => placeOf(view, holding)), ...others];
+    .flatMap((service) => otherPlaces(view, service, instances, byService.get(service.id) ?? []));
+  return [...instances.map((instance) => placeOf(view, instance)), ...others];
 }
 
 /** The anonymous volumes that the nodes have reported at the last backup of the cluster's state. */
@@ -44,18 +44,18 @@ export function storedAnonymous(view: StoreView): AnonymousVolume[] {
   return view.of(BACKUP_RECORDS).get(STATE_SERIES)?.anonymous ?? [];
 }
 
-function placeOf(view: StoreView, holding: VolumeInstance): BackupPlace {
-  const { name, services, included } = holding;
+function placeOf(view: StoreView, instance: VolumeInstance): BackupPlace {
+  const { name, services, included } = instance;
   const label = exclusionBy(services, name);
   let reason: BackupExclusionReason | undefined;
   if (!included) reason = intentional(label ? `excluded by the label ${label}` : "its node was removed");
   return {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
-    Node: holding.hostname,
-    State: holding.state,
-    ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
+    Node: instance.hostname,
+    State: instance.state,
+    ...(instance.state === "present" && isLost(view, instance) && { DiskFailed: true }),
     PerNode: services.some(isPerNode),
-    Backup: resultOf(view, holding.series),
+    Backup: resultOf(view, instance.series),
   };
 }
 
@@ -63,11 +63,11 @@ function placeOf(view: StoreView, holding: VolumeInstance): BackupPlace {
 function otherPlaces(
   view: StoreView,
   service: Service,
-  holdings: VolumeInstance[],
+  instances: VolumeInstance[],
   anonymous: AnonymousVolume[],
 ): BackupPlace[] {
   const { mounts = [], sent } = service.spec?.task?.container ?? {};
-  const own = holdings.filter(({ services }) => services.includes(service));
+  const own = instances.filter(({ services }) => services.includes(service));
   const isHeld = (mount: Mount) => own.some(({ name }) => mountsOf(service, name).includes(mount));
   const row = (
     name: string,

@@ -14,28 +14,28 @@ import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 
 export interface BackupProblem {
   /** Undefined if it concerns the cluster. */
-  holding: VolumeInstance | undefined;
+  instance: VolumeInstance | undefined;
   at: Millis;
   text: string;
 }
 
 const minuteText = (time: Millis): string => `${timeText(time).slice(0, 16).replace("T", " ")} UTC`;
-const subjectOf = (holding: VolumeInstance | undefined): string =>
-  holding ? formatVolumeName(holding.name) : "the cluster's state";
+const subjectOf = (instance: VolumeInstance | undefined): string =>
+  instance ? formatVolumeName(instance.name) : "the cluster's state";
 
 /** The scheduled backups, verifications and prunes whose last attempt failed. */
 export function backupFailures(view: StoreView): BackupProblem[] {
   const records = view.of(BACKUP_RECORDS);
   if (!records.list().some(({ failure, verifyFailure }) => failure || verifyFailure)) return [];
-  const problem = (holding: VolumeInstance | undefined, failure: Failure | undefined, text: string) =>
-    failure ? [{ holding, at: failure.at, text: `${text}: ${failure.message}` }] : [];
+  const problem = (instance: VolumeInstance | undefined, failure: Failure | undefined, text: string) =>
+    failure ? [{ instance, at: failure.at, text: `${text}: ${failure.message}` }] : [];
   return [
-    ...[...backedUpInstances(view), undefined].flatMap((holding) => {
-      const record = records.get(holding?.series ?? STATE_SERIES);
-      const subject = subjectOf(holding);
+    ...[...backedUpInstances(view), undefined].flatMap((instance) => {
+      const record = records.get(instance?.series ?? STATE_SERIES);
+      const subject = subjectOf(instance);
       return [
-        ...problem(holding, record?.failure, `the last backup of ${subject} failed`),
-        ...problem(holding, record?.verifyFailure, `the backup of ${subject} failed its restore test`),
+        ...problem(instance, record?.failure, `the last backup of ${subject} failed`),
+        ...problem(instance, record?.verifyFailure, `the backup of ${subject} failed its restore test`),
       ];
     }),
     ...problem(undefined, records.get(PRUNE_RECORD)?.failure, "old backups could not be removed"),
@@ -51,22 +51,22 @@ export function backupGaps(view: StoreView, places: BackupPlace[], now: Millis):
   const ofPlaces = places
     .filter(({ Gap }) => Gap)
     .map(({ Name, Services, NotBackedUp }) => ({
-      holding: undefined,
+      instance: undefined,
       at: Math.max(config.meta?.createdAt ?? 0, view.serviceByName(Services[0] ?? "")?.meta?.updatedAt ?? 0),
       text: `${Name} of ${Services.join(", ")} is not backed up: ${NotBackedUp}`,
     }));
-  const ofSeries = [...backedUpInstances(view), undefined].flatMap((holding) => {
-    const { last, failure, shrink } = records.get(holding?.series ?? STATE_SERIES) ?? {};
-    const [subject, late] = [subjectOf(holding), failure ? undefined : overdueAt(view, config, holding)];
+  const ofSeries = [...backedUpInstances(view), undefined].flatMap((instance) => {
+    const { last, failure, shrink } = records.get(instance?.series ?? STATE_SERIES) ?? {};
+    const [subject, late] = [subjectOf(instance), failure ? undefined : overdueAt(view, config, instance)];
     const found: BackupProblem[] = [];
     if (late !== undefined && late <= now) {
       const age = last ? `the last one is from ${minuteText(last.time)}` : "it has none";
-      found.push({ holding, at: late, text: `the backup of ${subject} is overdue: ${age}` });
+      found.push({ instance, at: late, text: `the backup of ${subject} is overdue: ${age}` });
     }
-    if (holding && shrink?.from) {
+    if (instance && shrink?.from) {
       const sizes = `${humanSize(shrink.from.bytes)} on ${minuteText(shrink.from.time)}, and has ${humanSize(last?.bytes ?? 0)}`;
-      const advice = `restore it with creel backup restore ${holding.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${holding.name}`;
-      found.push({ holding, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${advice}` });
+      const advice = `restore it with creel backup restore ${instance.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${instance.name}`;
+      found.push({ instance, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${advice}` });
     }
     return found;
   });
@@ -74,7 +74,7 @@ export function backupGaps(view: StoreView, places: BackupPlace[], now: Millis):
   const ofImages = (state?.lostImages ?? [])
     .filter((image) => used.has(image))
     .map((image) => ({
-      holding: undefined,
+      instance: undefined,
       at: state?.last?.time ?? 0,
       text: `image ${image} is not in the last backup, because no reachable node has it: build or pull it again`,
     }));
@@ -86,5 +86,5 @@ export function duplicateClusterProblems(view: StoreView): BackupProblem[] {
   const twin = view.of(BACKUP_RECORDS).get(PRUNE_RECORD)?.twin;
   if (!twin) return [];
   const text = `the repository has ${twin.message}: one of the two was restored from the other's backup, and should be shut down; for a recovery drill, use creel cluster restore --rehearse`;
-  return [{ holding: undefined, at: twin.at, text }];
+  return [{ instance: undefined, at: twin.at, text }];
 }

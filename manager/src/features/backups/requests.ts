@@ -47,11 +47,11 @@ export function backupsOf(view: StoreView, names: string[], accept = false): Ope
 /** Verify operations for the named volumes. Without names: every volume that has a backup, and the cluster state. */
 export function verificationsOf(view: StoreView, names: string[]): Operation[] {
   const hasBackup = (series: string) => view.of(BACKUP_RECORDS).get(series)?.last !== undefined;
-  const holdings = selected(view, names);
-  const without = names.length > 0 && holdings.find(({ series }) => !hasBackup(series));
+  const instances = selected(view, names);
+  const without = names.length > 0 && instances.find(({ series }) => !hasBackup(series));
   if (without)
     throw new CreelError("no_such_backup", { message: `${formatVolumeName(without.name)} has no backup` });
-  const groups = consistencyGroupsOf(view, holdings).map((group) =>
+  const groups = consistencyGroupsOf(view, instances).map((group) =>
     group.filter(({ series }) => hasBackup(series)),
   );
   return [
@@ -64,9 +64,9 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
 export function operationsOn(
   view: StoreView,
   kind: Operation["kind"],
-  holdings: VolumeInstance[],
+  instances: VolumeInstance[],
 ): Operation[] {
-  return consistencyGroupsOf(view, holdings).map((group) => operationOn(kind, group));
+  return consistencyGroupsOf(view, instances).map((group) => operationOn(kind, group));
 }
 
 /** An operation without volumes. */
@@ -82,11 +82,11 @@ export function moveOf(
   now: Millis,
 ): Operation {
   requireIdle(view, name);
-  const holding = isFolder(name) ? undefined : selectInstance(instancesNamed(view, name), name, nodes.from);
-  if (!holding) throw new CreelError("no_such_volume", { name });
-  const all: NonEmpty<typeof holding> = [
-    holding,
-    ...colocatedVolumes(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId),
+  const instance = isFolder(name) ? undefined : selectInstance(instancesNamed(view, name), name, nodes.from);
+  if (!instance) throw new CreelError("no_such_volume", { name });
+  const all: NonEmpty<typeof instance> = [
+    instance,
+    ...colocatedVolumes(view, instance).filter(({ nodeId }) => nodeId === instance.nodeId),
   ];
   for (const each of all) {
     requireIdle(view, each.name);
@@ -97,21 +97,21 @@ export function moveOf(
         `volume ${each.name} cannot be copied from ${each.hostname} (${each.state}): creel backup restore ${each.name} uses its backup`,
       );
   }
-  requireSupported([view.node(holding.nodeId)!]);
-  if (nodes.toNodeId === holding.nodeId)
-    throw conflictError(`volume ${name} is on ${holding.hostname} already`);
+  requireSupported([view.node(instance.nodeId)!]);
+  if (nodes.toNodeId === instance.nodeId)
+    throw conflictError(`volume ${name} is on ${instance.hostname} already`);
   const toNodeId = nodes.toNodeId ?? chooseTarget(view, all, now);
   requireTarget(view, toNodeId, all, now);
   const volumes = all.map((each) => ({ name: each.name, fromCreatedAt: each.createdAt }));
-  return Operation.fromPartial({ kind: "move", volumes, fromNodeId: holding.nodeId, toNodeId });
+  return Operation.fromPartial({ kind: "move", volumes, fromNodeId: instance.nodeId, toNodeId });
 }
 
 function selected(view: StoreView, names: string[]): VolumeInstance[] {
   if (names.length === 0) return backedUpInstances(view);
   return [...new Set(names)].flatMap((name) => {
-    const holdings = instancesNamed(view, name);
-    if (holdings.length === 0) throw new CreelError("no_such_volume", { name });
-    return holdings;
+    const instances = instancesNamed(view, name);
+    if (instances.length === 0) throw new CreelError("no_such_volume", { name });
+    return instances;
   });
 }
 
@@ -125,14 +125,14 @@ function operationOn(kind: Operation["kind"], group: VolumeInstance[]): Operatio
 
 /** Selects the instance on the node `from` (hostname or id), which is required if there are several. */
 export function selectInstance(
-  holdings: VolumeInstance[],
+  instances: VolumeInstance[],
   name: string,
   from: string | undefined,
 ): VolumeInstance | undefined {
-  const found = holdings.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
-  if (found.length === 1 || holdings.length === 0) return found[0];
+  const found = instances.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
+  if (found.length === 1 || instances.length === 0) return found[0];
   throw conflictError(
-    `volume ${name} is on ${holdings.map(({ hostname }) => hostname).join(", ")}: choose one with --from`,
+    `volume ${name} is on ${instances.map(({ hostname }) => hostname).join(", ")}: choose one with --from`,
   );
 }
 

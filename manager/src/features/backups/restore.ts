@@ -195,8 +195,8 @@ export function checkRestore(
 }
 
 /** Where these volumes are, or are being restored. */
-function nodeOfAll(view: StoreView, holdings: VolumeInstance[]): string | undefined {
-  return holdings
+function nodeOfAll(view: StoreView, instances: VolumeInstance[]): string | undefined {
+  return instances
     .map((each) => replacementOf(view, each.name)?.toNodeId ?? (isLost(view, each) ? "" : each.nodeId))
     .find((id) => id !== "");
 }
@@ -214,14 +214,14 @@ function checkRestoredName(name: string): void {
 }
 
 /** The other volumes and folders that have to be on the same node, because their tasks are the same. */
-function colocatedInstances(view: StoreView, holding: VolumeInstance): VolumeInstance[] {
+function colocatedInstances(view: StoreView, instance: VolumeInstance): VolumeInstance[] {
   const sharesTasks = (other: VolumeInstance) =>
-    other.name !== holding.name &&
-    [other.name, holding.name].some(isFolder) &&
-    other.services.some((service) => holding.services.includes(service)) &&
-    (other.nodeId === holding.nodeId || instancesNamed(view, other.name).length === 1);
+    other.name !== instance.name &&
+    [other.name, instance.name].some(isFolder) &&
+    other.services.some((service) => instance.services.includes(service)) &&
+    (other.nodeId === instance.nodeId || instancesNamed(view, other.name).length === 1);
   return [
-    ...(isFolder(holding.name) ? [] : colocatedVolumes(view, holding)),
+    ...(isFolder(instance.name) ? [] : colocatedVolumes(view, instance)),
     ...allInstances(view).filter(sharesTasks),
   ];
 }
@@ -240,14 +240,14 @@ function replacementNode(view: StoreView, { name, hostname }: VolumeInstance): s
 function planGroupMembers(
   view: StoreView,
   catalog: Catalog,
-  holding: VolumeInstance,
+  instance: VolumeInstance,
   plan: VolumePlan,
   isExplicit: boolean,
 ): Planned[] {
-  const isGone = isLost(view, holding);
+  const isGone = isLost(view, instance);
   if (!isGone && plan.snapshot.base && (plan.replay || !isExplicit)) return [];
   const { moment, hostname } = plan.snapshot;
-  const [, ...others] = consistencyGroupsOf(view, [holding])[0] ?? [];
+  const [, ...others] = consistencyGroupsOf(view, [instance])[0] ?? [];
   return others.flatMap(({ name, series, services }) => {
     const all = catalog.snapshots.filter(({ volume }) => volume === name);
     const same = all.find((each) => moment !== "" && each.moment === moment);

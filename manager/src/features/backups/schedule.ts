@@ -42,26 +42,26 @@ export function stateDigest(view: StoreView): string {
 export function nextExtraBackupTime(
   view: StoreView,
   config: BackupConfig,
-  holding: VolumeInstance | undefined,
+  instance: VolumeInstance | undefined,
 ): Millis | undefined {
-  const own = holding && ownScheduleOf(holding.services, holding.name);
-  const { failure, covers } = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES) ?? {};
+  const own = instance && ownScheduleOf(instance.services, instance.name);
+  const { failure, covers } = view.of(BACKUP_RECORDS).get(instance?.series ?? STATE_SERIES) ?? {};
   const isRetried = failure !== undefined && (own ?? config.schedule) !== OFF;
-  const isOutdated = !holding && !failure && config.schedule !== OFF && covers !== stateDigest(view);
+  const isOutdated = !instance && !failure && config.schedule !== OFF && covers !== stateDigest(view);
   if (own === undefined && !isRetried && !isOutdated) return undefined;
   // A cancelled backup also counts as an attempt.
   const last = operationsIn(view).findLast(
     (each) =>
       each.kind === "backup" &&
-      (holding
-        ? involvesVolume(each, holding.name) && each.fromNodeId === holding.nodeId
+      (instance
+        ? involvesVolume(each, instance.name) && each.fromNodeId === instance.nodeId
         : each.volumes.length === 0),
   );
   const triedAt = Math.max(last?.phaseSince ?? 0, failure?.at ?? 0);
   const times: Millis[] = [];
   if (isOutdated) times.push(Math.max(triedAt, config.meta?.createdAt ?? 0) + STATE_EVERY_MS);
   if (isRetried) times.push(triedAt + backoff(RETRY_MS.first, RETRY_MS.longest, Math.max(1, failure.count)));
-  const after = Math.max(triedAt, coveredUntil(view, config, holding));
+  const after = Math.max(triedAt, coveredUntil(view, config, instance));
   const next = own && nextTime({ pattern: own, timeZone: config.timeZone }, after);
   if (next) times.push(next);
   return times.length > 0 ? minOf(times) : undefined;
@@ -71,20 +71,21 @@ export function nextExtraBackupTime(
 export function overdueAt(
   view: StoreView,
   config: BackupConfig,
-  holding: VolumeInstance | undefined,
+  instance: VolumeInstance | undefined,
 ): Millis | undefined {
-  const pattern = (holding && ownScheduleOf(holding.services, holding.name)) ?? config.schedule;
+  const pattern = (instance && ownScheduleOf(instance.services, instance.name)) ?? config.schedule;
   if (pattern === OFF) return undefined;
-  const after = Math.max(coveredUntil(view, config, holding), recoveredAt(view) ?? 0);
+  const after = Math.max(coveredUntil(view, config, instance), recoveredAt(view) ?? 0);
   const due = nextTime({ pattern, timeZone: config.timeZone }, after);
   return due && due + OVERDUE_MS;
 }
 
 /** The time of the last backup, or else the earliest time at which one was possible. */
-function coveredUntil(view: StoreView, config: BackupConfig, holding: VolumeInstance | undefined): Millis {
-  const last = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES)?.last;
-  const changes = [config, ...(holding?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
+function coveredUntil(view: StoreView, config: BackupConfig, instance: VolumeInstance | undefined): Millis {
+  const last = view.of(BACKUP_RECORDS).get(instance?.series ?? STATE_SERIES)?.last;
+  const changes = [config, ...(instance?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
   // A directory has no creation time, so use its service's last update.
-  const created = holding && (holding.copy ? holding.createdAt * 1000 : holding.services[0]?.meta?.updatedAt);
+  const created =
+    instance && (instance.copy ? instance.createdAt * 1000 : instance.services[0]?.meta?.updatedAt);
   return last?.time ?? maxOf(changes, created ?? 0);
 }

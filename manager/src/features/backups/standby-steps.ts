@@ -17,13 +17,13 @@ import type { VolumeInstance } from "./volume-instance.ts";
 const WATCH_MS = 1_000;
 const PREFETCH_MS = 10 * 60_000;
 
-export type RefreshContext = ControllerContext & { peers: NodeConnector };
+export type StandbyContext = ControllerContext & { peers: NodeConnector };
 
-const randomId = ({ random }: RefreshContext): string => Buffer.from(random.bytes(6)).toString("hex");
+const randomId = ({ random }: StandbyContext): string => Buffer.from(random.bytes(6)).toString("hex");
 
 /** Runs a step on a node. The node cancels any earlier step for this copy, and rejects steps with a stale record version. */
 export async function runStandbyStep(
-  { view, peers, signal, clock }: RefreshContext,
+  { view, peers, signal, clock }: StandbyContext,
   nodeId: string,
   step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
 ): Promise<StepResult> {
@@ -48,7 +48,7 @@ export async function runStandbyStep(
 
 /** Fails if the record has changed meanwhile. */
 export async function updateStandbyCopy(
-  { view, propose }: RefreshContext,
+  { view, propose }: StandbyContext,
   copy: StandbyCopy,
   change: Partial<StandbyCopy>,
 ): Promise<StandbyCopy> {
@@ -59,14 +59,14 @@ export async function updateStandbyCopy(
 }
 
 /** The record of a copy that has no node yet. */
-export function blankCopy(context: RefreshContext, holdings: NonEmpty<VolumeInstance>): StandbyCopy {
-  const sources = holdings.map(({ name, createdAt }) => ({ name, createdAt }));
-  return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: holdings[0].nodeId, sources });
+export function blankCopy(context: StandbyContext, instances: NonEmpty<VolumeInstance>): StandbyCopy {
+  const sources = instances.map(({ name, createdAt }) => ({ name, createdAt }));
+  return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: instances[0].nodeId, sources });
 }
 
 /** Removes unfinished generations, and forgets one that the node has lost. `room` is the node's free space. */
 export async function prepareStandby(
-  context: RefreshContext,
+  context: StandbyContext,
   copy: StandbyCopy,
 ): Promise<{ copy: StandbyCopy; room: number | undefined }> {
   const { ready, numbers } = await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
@@ -79,7 +79,7 @@ export async function prepareStandby(
 
 /** Transfers the next generation to the standby node, and returns the changes to the record. */
 export async function transferGeneration(
-  context: RefreshContext,
+  context: StandbyContext,
   copy: StandbyCopy,
   { room, last }: Pick<StandbyStep, "room" | "last">,
 ): Promise<Partial<StandbyCopy>> {

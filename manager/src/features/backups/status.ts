@@ -71,8 +71,8 @@ export function servicesOnHold(view: StoreView): ServiceHold[] {
 /** The risk that volumes have data, and backups are not set up. */
 export function dataWithoutBackups(view: StoreView): Risk[] {
   if (configIn(view)?.repository) return [];
-  const holdings = allRecordedInstances(view).filter(({ included }) => included);
-  const names = [...new Set(holdings.map(({ name }) => name))];
+  const instances = allRecordedInstances(view).filter(({ included }) => included);
+  const names = [...new Set(instances.map(({ name }) => name))];
   if (names.length === 0) return [];
   return [
     {

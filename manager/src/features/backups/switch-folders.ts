@@ -17,14 +17,14 @@ export function switchFolders(view: StoreView, operation: Operation, node: Node)
   const records = view.of(BACKUP_RECORDS);
   const home = homeOn(node);
   const switches = operation.volumes.map(({ name, snapshot = operation.snapshot }): Action[] => {
-    const holdings = isFolder(name) ? directoryInstances(view).filter((each) => each.name === name) : [];
+    const instances = isFolder(name) ? directoryInstances(view).filter((each) => each.name === name) : [];
     const id = folderSeries(name, hostnameOf(node));
     const currentHome = records.get(id)?.home;
-    const old = holdings.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
+    const old = instances.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
     const former = old && records.get(old.series);
     const isSwitched =
       currentHome?.nodeId === home.nodeId && currentHome.engineId === home.engineId && !former;
-    if (!snapshot || holdings.length === 0) return [];
+    if (!snapshot || instances.length === 0) return [];
     const retied = reassignNodePath(view, name, operation.fromNodeId, node.id);
     if (isSwitched) return retied;
     const before = former ?? records.get(id) ?? BackupRecord.fromPartial({});

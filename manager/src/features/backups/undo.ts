@@ -64,8 +64,8 @@ export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): vo
   for (const { name, take } of volumes) {
     if (!take || !restored.some((each) => each.name === name && each.kept === take))
       throw conflictError(`there is no restore of ${formatVolumeName(name)} on ${node} to undo`);
-    const holdings = instancesNamed(view, name);
-    if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
+    const instances = instancesNamed(view, name);
+    if (instances.length > 0 && !instances.some(({ nodeId }) => nodeId === toNodeId))
       throw conflictError(`${formatVolumeName(name)} has left ${node}, where ${take} has its former data`);
   }
 }

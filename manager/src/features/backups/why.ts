@@ -15,12 +15,12 @@ import type { VolumeInstance } from "./volume-instance.ts";
  */
 export function volumeCauses(
   view: StoreView,
-  matches: (holding: VolumeInstance | undefined) => boolean,
+  matches: (instance: VolumeInstance | undefined) => boolean,
 ): WhyCause[] {
   if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size + view.of(LOG_STREAMS).size === 0) return [];
-  const holdings = allInstances(view).filter(matches);
-  const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
-  const lost = holdings.filter(
+  const instances = allInstances(view).filter(matches);
+  const operations = new Set(instances.flatMap(({ name }) => replacementOf(view, name) ?? []));
+  const lost = instances.filter(
     ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
   );
   return [
@@ -35,7 +35,7 @@ export function volumeCauses(
         : [];
     }),
     ...[...backupFailures(view), ...streamProblems(view)]
-      .filter(({ holding }) => matches(holding))
+      .filter(({ instance }) => matches(instance))
       .map(({ at, text }) => newCause("backup-failed", at, text)),
   ];
 }

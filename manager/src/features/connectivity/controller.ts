@@ -34,14 +34,14 @@ export type Leadership = Pick<RaftServer, "status" | "stalls" | "transferLeader"
  */
 export class ConnectivityController implements Controller {
   readonly #raft: Leadership;
-  readonly #surveyor: ConnectivityProber;
+  readonly #prober: ConnectivityProber;
   readonly #history = new FailureHistory();
   #leadingSince: Millis | undefined;
   #earlierCommit = 0;
   #isTransferring = false;
 
   constructor(peers: NodeConnector, raft: Leadership) {
-    this.#surveyor = new ConnectivityProber(peers);
+    this.#prober = new ConnectivityProber(peers);
     this.#raft = raft;
   }
 
@@ -77,7 +77,7 @@ export class ConnectivityController implements Controller {
       void this.#transferLeadershipIfBetter(context, reports, leaderId);
     const survey =
       viewAtStart.nodes().length > 1
-        ? await this.#surveyor.survey(viewAtStart, context, onReport)
+        ? await this.#prober.survey(viewAtStart, context, onReport)
         : { reports: [], silent: [] };
     const [view, raft, stalls] = [context.view(), this.#raft.status(), this.#raft.stalls()];
     if (context.signal.aborted) return;
@@ -93,7 +93,7 @@ export class ConnectivityController implements Controller {
     const needsWrite = raft.commit === this.#earlierCommit && stalls.some(({ diskMs }) => diskMs > 0);
     this.#earlierCommit = raft.commit;
     const valid = failures.filter(({ nodeId, peerId }) => hasSameState(nodeId) && hasSameState(peerId));
-    const problems = this.#history.judge(view, valid, cutOffNodes(view, survey), at, leaderId);
+    const problems = this.#history.addRound(view, valid, cutOffNodes(view, survey), at, leaderId);
     const writes = changesTo(view, withReachability(problems, viewAtStart, survey, at));
     if (writes.length > 0 || needsWrite) await context.propose([write(writes)]);
   }

@@ -31,7 +31,7 @@ export class FailureHistory {
   }
 
   /** Adds the failures of the round that started at `at`, and returns the desired problem records. */
-  judge(
+  addRound(
     view: StoreView,
     found: ConnectivityFailure[],
     cutOff: ConnectivityFailure[],

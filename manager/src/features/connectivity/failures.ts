@@ -106,12 +106,12 @@ export function stallFailures(
 
 /** The Raft id of a manager without problems, if the leader is slow or has a wrong clock. */
 export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
-  const troubles = view.of(NODE_TROUBLES);
-  const own = troubles.get(leaderId);
+  const problems = view.of(NODE_TROUBLES);
+  const own = problems.get(leaderId);
   if (!own?.confirmed || !own.symptoms.some(isMachineSymptom)) return undefined;
   return successors(raft).find((id) => {
     const node = view.nodeOfMember(id);
-    return node?.spec.role === NodeRole.NODE_ROLE_MANAGER && isReady(node) && !troubles.get(node.id);
+    return node?.spec.role === NodeRole.NODE_ROLE_MANAGER && isReady(node) && !problems.get(node.id);
   });
 }
 

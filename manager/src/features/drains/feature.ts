@@ -8,5 +8,5 @@ import { DRAIN } from "./steps.ts";
 export const drains = {
   requests: { drainNode: { propose: drainNode, needs: RUNNING_PROCEDURES, retries: true } },
   loops: ({ planning, checks }) => (planning ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
-  controllers: (parts) => ({ retirements: procedureController(DRAIN, parts) }),
+  controllers: (manager) => ({ retirements: procedureController(DRAIN, manager) }),
 } satisfies ManagerFeature;

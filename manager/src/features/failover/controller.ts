@@ -51,7 +51,7 @@ const RETRY_MS = { first: 5_000, max: 60_000 };
 
 /** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
 export class FailoverController implements Controller {
-  readonly #parts: ManagerContext;
+  readonly #manager: ManagerContext;
   #grants: LeaseGranter | undefined;
   #hasBegun = false;
   /** By lease. `nextAt` is infinite during an attempt. */
@@ -60,8 +60,8 @@ export class FailoverController implements Controller {
   /** Per lease, the monotonic time since which a failover has been impossible. */
   readonly #uselessSince = new Map<string, number>();
 
-  constructor(parts: ManagerContext) {
-    this.#parts = parts;
+  constructor(manager: ManagerContext) {
+    this.#manager = manager;
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -75,13 +75,13 @@ export class FailoverController implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const { view, clock, random } = context;
-    this.#grants ??= new LeaseGranter(this.#parts, context);
+    this.#grants ??= new LeaseGranter(this.#manager, context);
     const commit = async (writes: ObjectWrite[]): Promise<void> => {
       // On a conflict with a node's report, the next round retries.
       if (writes.length > 0) await context.propose([write(writes)]).catch(unless("out_of_sequence"));
     };
     // After a full outage, give slow-booting nodes the same grace period as for a reboot.
-    if (!this.#hasBegun && this.#parts.leadsAfterOutage())
+    if (!this.#hasBegun && this.#manager.leadsAfterOutage())
       for (const lease of view().of(LEASES).list())
         if (lease.state === "held") await commit([updateLease(lease, { extended: true })]);
     this.#hasBegun = true;
@@ -155,12 +155,12 @@ export class FailoverController implements Controller {
       activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
     const before = lostGroup();
     if (!before) return;
-    const withoutCopy = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
+    const withoutCopy = before.instances.find((each) => !bestSource(view(), each, clock.now()));
     if (withoutCopy)
       throw invalid(
         `${formatVolumeName(withoutCopy.name)} has no backup, and no standby copy on a node that is up`,
       );
-    const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
+    const plan = await new VolumeAdmin(this.#manager).planRestore(requestFor(before));
     await retryOutOfSequence(async () => {
       const group = lostGroup();
       if (!group) return;

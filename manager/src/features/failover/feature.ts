@@ -18,31 +18,31 @@ export const failover = {
       throw invalid("only the leader records a failover");
     }),
   ],
-  controllers: (parts) => ({
-    failover: new FailoverController(parts),
-    "spare images": spareImages(parts.peers),
+  controllers: (manager) => ({
+    failover: new FailoverController(manager),
+    "spare images": spareImages(manager.peers),
   }),
   findings: ({ view, now }) => failoverProblems(view, now),
   serviceCauses: failoverCauses,
   risks: failoverRisks,
-  serve: (parts) => ({
+  serve: (manager) => ({
     /** Moves a service, or the volume of this name, to its standby copy. */
     async promote(name: string, acceptLoss: boolean): Promise<OperationsStarted> {
-      const view = await parts.replica.linearizableView();
-      return await new VolumeAdmin(parts).restore(promotionOf(view, name, acceptLoss));
+      const view = await manager.replica.linearizableView();
+      return await new VolumeAdmin(manager).restore(promotionOf(view, name, acceptLoss));
     },
     async list(): Promise<FailoverStatus[]> {
-      const view = await parts.replica.linearizableView();
-      return failoverGroups(view).map((group) => statusOf(view, group, parts.clock.now()));
+      const view = await manager.replica.linearizableView();
+      return failoverGroups(view).map((group) => statusOf(view, group, manager.clock.now()));
     },
     /** Clears the problems of a service's failovers, or of all. Returns their services. */
     async acknowledge(service?: string): Promise<string[]> {
-      const all = (await parts.replica.linearizableView()).of(FAILOVERS).list();
+      const all = (await manager.replica.linearizableView()).of(FAILOVERS).list();
       const found = all.filter(
         ({ serviceId, serviceName }) => !service || [serviceId, serviceName].includes(service),
       );
       if (service && found.length === 0) throw invalid(`service ${service} has no failover to acknowledge`);
-      if (found.length > 0) await parts.control(write(found.map(({ id }) => FAILOVERS.remove(id))));
+      if (found.length > 0) await manager.control(write(found.map(({ id }) => FAILOVERS.remove(id))));
       return [...new Set(found.map(({ serviceName }) => serviceName))];
     },
   }),

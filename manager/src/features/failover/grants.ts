@@ -29,18 +29,18 @@ const MAX_ERROR_LENGTH = 300;
 
 /** Renews the nodes' leases during one leadership term, and tracks when each is certain to have expired. */
 export class LeaseGranter {
-  readonly #parts: ManagerContext;
+  readonly #manager: ManagerContext;
   readonly #context: ControllerContext;
   /** The start of this term. The previous leader may have granted leases until then. */
   readonly #termStartedAt: number;
   /** The monotonic time of the last grant, by lease id. */
   readonly #lastGrantedAt = new Map<string, number>();
 
-  constructor(parts: ManagerContext, context: ControllerContext) {
-    this.#parts = parts;
+  constructor(manager: ManagerContext, context: ControllerContext) {
+    this.#manager = manager;
     this.#context = context;
     this.#termStartedAt = elapsed(context.clock);
-    const { server, replica } = parts;
+    const { server, replica } = manager;
     const service: LeasesServer = {
       renew: unaryMethod(
         () => replica.leaderAddr(),
@@ -76,8 +76,8 @@ export class LeaseGranter {
     // Rewrite leases that are already extended too: the new version invalidates reports in flight.
     if (extend)
       await propose([write(open().map((lease) => updateLease(lease, { extended: true, activeUntil })))]);
-    await this.#parts.replica.linearizableView();
-    this.#parts.replica.requireLeader();
+    await this.#manager.replica.linearizableView();
+    this.#manager.replica.requireLeader();
     signal.throwIfAborted();
 
     const granted = open().filter(({ extended }) => extended || !extend);

@@ -44,18 +44,19 @@ export interface Blocker {
 /** The recovery source with the least data loss. */
 export function bestSource(
   view: StoreView,
-  holding: VolumeInstance,
+  instance: VolumeInstance,
   now: Millis,
 ): RecoverySource | undefined {
-  const { series, included, nodeId } = holding;
+  const { series, included, nodeId } = instance;
   const sources: RecoverySource[] = [];
   const stream = view.of(LOG_STREAMS).get(series);
   if (stream && streamStatusOf(view, series).Stream && !stream.trouble) {
     const lossMs = stream.synchronous ? 0 : WAL_LOSS_MS.otherNode;
     sources.push({ kind: "wal", lossMs: stream.receiverId === nodeId ? WAL_LOSS_MS.ownNode : lossMs });
   }
-  const copy = standbyOf(view, holding);
-  const intervalMs = standbyGroups(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
+  const copy = standbyOf(view, instance);
+  const intervalMs =
+    standbyGroups(view).find(({ instances }) => instances.includes(instance))?.intervalMs ?? 0;
   if (copy && isReady(view.node(copy.nodeId)))
     sources.push({
       kind: "standby",
@@ -98,23 +99,23 @@ export function clusterBlocker(view: StoreView): Blocker | undefined {
 /** A blocker that applies regardless of the age of the copies. */
 export function setupBlocker(
   view: StoreView,
-  { holdings, service, nodeId }: FailoverGroup,
+  { instances, service, nodeId }: FailoverGroup,
 ): Blocker | undefined {
   // a one-off task beside the service, such as a migration, need not run again
-  const services = holdings
+  const services = instances
     .flatMap((each) => each.services)
     .filter((each) => each === service || restartConditionOf(each.spec) !== "none");
   const blocker = clusterBlocker(view) ?? services.map(({ spec }) => specBlocker(view, spec)).find(Boolean);
   if (blocker) return blocker;
   const foreign = allInstances(view).find(
-    (each) => each.nodeId === nodeId && each.services.includes(service) && !holdings.includes(each),
+    (each) => each.nodeId === nodeId && each.services.includes(service) && !instances.includes(each),
   );
   if (foreign)
     return {
       cause: `it also needs ${formatVolumeName(foreign.name)}, which stays on its node`,
       fix: "add the label creel.standby to the service that writes there",
     };
-  const spare = view.node(standbyOf(view, holdings[0])?.nodeId ?? "");
+  const spare = view.node(standbyOf(view, instances[0])?.nodeId ?? "");
   if (!spare || !isReady(spare) || acceptsTasks(spare)) return undefined;
   return {
     cause: `its standby copy is on ${hostnameOf(spare)}, which takes no tasks`,
@@ -125,10 +126,10 @@ export function setupBlocker(
 /** Whether a failover at this moment would stay within the allowed loss, even if that is not assured for later. */
 export function hasRecentCopies(
   view: StoreView,
-  { holdings, maxLossMs }: FailoverGroup,
+  { instances, maxLossMs }: FailoverGroup,
   now: Millis,
 ): boolean {
-  return holdings.every(
+  return instances.every(
     (each) => (bestSource(view, each, now)?.lossMs ?? Infinity) <= maxLossMs + REFRESH_MS,
   );
 }
@@ -143,28 +144,28 @@ export function blockerOf(view: StoreView, group: FailoverGroup, now: Millis): B
 
 function copyBlocker(
   view: StoreView,
-  { holdings, service, maxLossMs }: FailoverGroup,
+  { instances, service, maxLossMs }: FailoverGroup,
   now: Millis,
 ): Blocker | undefined {
-  const standby = standbyGroups(view).find((each) => each.holdings.includes(holdings[0]));
-  for (const holding of holdings) {
-    if (holding.state === "missing")
+  const standby = standbyGroups(view).find((each) => each.instances.includes(instances[0]));
+  for (const instance of instances) {
+    if (instance.state === "missing")
       return {
-        cause: `${formatVolumeName(holding.name)} is missing`,
+        cause: `${formatVolumeName(instance.name)} is missing`,
         fix: "mount its disk, or run creel backup restore --lost",
       };
-    const source = bestSource(view, holding, now);
-    if (source?.kind !== "wal" && continuousOf(holding.services, holding.name)?.synchronous)
+    const source = bestSource(view, instance, now);
+    if (source?.kind !== "wal" && continuousOf(instance.services, instance.name)?.synchronous)
       return {
-        cause: `the WAL of ${formatVolumeName(holding.name)} cannot be restored`,
+        cause: `the WAL of ${formatVolumeName(instance.name)} cannot be restored`,
         fix: "check its WAL stream: creel backup status",
       };
     if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
-    const cause = `${formatVolumeName(holding.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
+    const cause = `${formatVolumeName(instance.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
     if (standby && !meetsMaxLoss(standby.intervalMs, maxLossMs))
       return { cause, fix: "shorten creel.standby, or raise creel.failover" };
     if (standby) return { cause, fix: currentCopy(view, standby)?.error || "wait for its standby copy" };
-    const hasWal = continuousOf(holding.services, holding.name);
+    const hasWal = continuousOf(instance.services, instance.name);
     return {
       cause,
       fix: hasWal

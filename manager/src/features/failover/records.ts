@@ -60,8 +60,8 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   const restore = restoreUnder(view, lease);
   if (!restore || restore.phase <= Phase.PHASE_SWITCHING) return undefined;
   if (restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)) return undefined;
-  const holdings = allInstances(view).filter(({ name }) => lease.volumes.includes(name));
-  const services = holdings
+  const instances = allInstances(view).filter(({ name }) => lease.volumes.includes(name));
+  const services = instances
     .filter(({ nodeId }) => nodeId === restore.toNodeId)
     .flatMap((each) => each.services);
   const service = services.find(({ spec }) => policyOf(spec).failover?.maxLossMs) ?? services[0];

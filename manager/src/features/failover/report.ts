@@ -44,7 +44,7 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
     const blocker = blockerOf(view, group, now);
     return blocker ? ["not ready", `${blocker.cause}: ${blocker.fix}`] : ["ready", ""];
   }
-  const running = replacementOf(view, group.holdings[0].name);
+  const running = replacementOf(view, group.instances[0].name);
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
   const hasLongTerm = lease?.state === "held" && (lease.extended || isShuttingDown(node));
@@ -134,7 +134,7 @@ export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
   return failoverGroups(view)
     .filter(
       (group) =>
-        hasSourceFailed(view, group) && group.holdings.some(({ services }) => services.includes(service)),
+        hasSourceFailed(view, group) && group.instances.some(({ services }) => services.includes(service)),
     )
     .flatMap((group) => {
       const { State, Message } = statusOf(view, group, view.time);

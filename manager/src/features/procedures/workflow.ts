@@ -145,7 +145,7 @@ export function procedureController<F extends DataField>(
   type: ProcedureType<F>,
   { peers, control, raft }: Omit<StepIo, "signal" | "clock">,
 ): Controller {
-  const performer = new StepExecutor(({ view, clock, propose, logger }) =>
+  const executor = new StepExecutor(({ view, clock, propose, logger }) =>
     turnsOf(type, view(), clock.now()).flatMap((turn) => {
       const { id, step: name, cancelled } = turn.procedure;
       const [step] = stepsOf(type, turn);
@@ -164,6 +164,6 @@ export function procedureController<F extends DataField>(
   );
   return {
     concerns: (changes) => changesOf(PROCEDURES, changes).length > 0,
-    run: async (context) => void performer.reconcile(context),
+    run: async (context) => void executor.reconcile(context),
   };
 }

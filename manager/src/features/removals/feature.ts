@@ -15,5 +15,5 @@ export const removals = {
   // Run before the reaper, which deletes the tasks that record failed hooks.
   firstLoops: ({ planning, checks }) =>
     planning ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
-  controllers: (parts) => ({ "removals from nodes": procedureController(REMOVAL, parts) }),
+  controllers: (manager) => ({ "removals from nodes": procedureController(REMOVAL, manager) }),
 } satisfies ManagerFeature;

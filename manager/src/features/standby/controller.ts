@@ -6,7 +6,7 @@ import { policyOf } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isReady } from "../../state/store/mod.ts";
-import { type RefreshContext, runStandbyStep } from "../backups/standby-steps.ts";
+import { runStandbyStep, type StandbyContext } from "../backups/standby-steps.ts";
 import { type Disposal, disposalOf } from "./disposal.ts";
 import { currentCopy, isCopyable, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
@@ -18,14 +18,14 @@ const MAX_CONCURRENT_JOBS = 8;
 
 /** Refreshes each standby copy at its interval, and disposes of those that are no longer needed. */
 export class StandbyController implements Controller {
-  readonly #parts: ManagerContext;
+  readonly #manager: ManagerContext;
   #leavingNodes: ReadonlySet<string> | undefined;
   readonly #running = new Set<Job>();
   /** The last start time, by job key. */
   #startedAt = new Map<string, number>();
 
-  constructor(parts: ManagerContext) {
-    this.#parts = parts;
+  constructor(manager: ManagerContext) {
+    this.#manager = manager;
   }
 
   concerns({ services }: ChangeSet): boolean {
@@ -33,15 +33,15 @@ export class StandbyController implements Controller {
   }
 
   async run(given: ControllerContext): Promise<Millis | undefined> {
-    const context = { ...given, peers: this.#parts.peers };
-    this.#leavingNodes ??= serveLastCopies(this.#parts, context);
+    const context = { ...given, peers: this.#manager.peers };
+    this.#leavingNodes ??= serveLastCopies(this.#manager, context);
     const view = context.view();
     const [groups, copies] = [standbyGroups(view), view.of(STANDBY_COPIES).list()];
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
       // A refresh would interrupt the final copy of a node that is shutting down.
       if (this.#leavingNodes.has(group.nodeId)) continue;
-      const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
+      const volumes = group.instances.map(({ nodeId, name }) => `${nodeId} ${name}`);
       const isHealthy = currentCopy(view, group)?.error === "";
       const everyMs = isHealthy ? group.intervalMs : Math.min(group.intervalMs, RETRY_MS);
       jobs.push({ key: volumes.join(), volumes, everyMs, run: () => refresh(context, group) });
@@ -61,7 +61,7 @@ export class StandbyController implements Controller {
       : undefined;
   }
 
-  #startIfDue({ clock, logger, signal }: RefreshContext, job: Job): void {
+  #startIfDue({ clock, logger, signal }: StandbyContext, job: Job): void {
     const { key, volumes, everyMs, run } = job;
     const isDue = elapsed(clock) >= (this.#startedAt.get(key) ?? -Infinity) + everyMs;
     const isBusy = this.#running.values().some((other) => other.volumes.some((id) => volumes.includes(id)));
@@ -87,7 +87,7 @@ interface Job {
 }
 
 /** Empties the record before the node deletes the data, so that no restore reads a partly deleted copy. */
-async function dispose(context: RefreshContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
+async function dispose(context: StandbyContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
   const emptied = { ...copy, sources: [], generation: "" };
   if (disposal === "set-aside") await runStandbyStep(context, copy.nodeId, { action: "set-aside", copy });
   await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);

@@ -27,7 +27,7 @@ function disposalOfSource(
   const named = allInstances(view).filter((each) => each.name === name);
   const original = named.find((each) => isCopyOf(copy, each));
   if (original) {
-    const isWanted = groups.some(({ holdings }) => holdings.includes(original));
+    const isWanted = groups.some(({ instances }) => instances.includes(original));
     const isNewest = standbyOf(view, original)?.id === copy.id;
     return original.state !== "present" || (isWanted && isNewest) ? "keep" : "delete";
   }

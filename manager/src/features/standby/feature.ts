@@ -19,23 +19,23 @@ const SLACK_MS = 60_000;
 const FIRST_COPY_MS = 3_600_000;
 const LONG_PAUSE_MS = 1_000;
 
-const serviceOf = ({ holdings }: StandbyGroup): Service | undefined =>
-  holdings.flatMap(({ services }) => services).find(({ spec }) => policyOf(spec).standby);
+const serviceOf = ({ instances }: StandbyGroup): Service | undefined =>
+  instances.flatMap(({ services }) => services).find(({ spec }) => policyOf(spec).standby);
 
 function staleCopies(view: StoreView, now: Millis): DetectedProblem[] {
   return standbyGroups(view).flatMap((group): DetectedProblem | [] => {
-    const { holdings, intervalMs } = group;
+    const { instances, intervalMs } = group;
     const copy = currentCopy(view, group);
     const service = serviceOf(group);
     if (!copy || !service || !isCopyable(view, group)) return [];
-    const time = minOf(holdings.map((each) => standbyOf(view, each)?.time ?? 0));
+    const time = minOf(instances.map((each) => standbyOf(view, each)?.time ?? 0));
     const staleAt = time > 0 ? time + 2 * intervalMs + SLACK_MS : copy.meta.createdAt + FIRST_COPY_MS;
     const failedAt = time > 0 ? time + intervalMs : copy.meta.createdAt;
     const since = copy.error ? failedAt : staleAt;
     if (now < since) return [];
-    const names = holdings.map(({ name }) => name).join(", ");
+    const names = instances.map(({ name }) => name).join(", ");
     return {
-      ID: `standby/${holdings[0].nodeId}/${holdings[0].name}`,
+      ID: `standby/${instances[0].nodeId}/${instances[0].name}`,
       Kind: "standby-stale",
       Severity: "warning",
       Subject: serviceSubject(service),
@@ -70,7 +70,7 @@ function longPauses(view: StoreView): Risk[] {
 
 /** Copies of volumes on a second node. */
 export const standby = {
-  controllers: (parts) => ({ "standby copies": new StandbyController(parts) }),
+  controllers: (manager) => ({ "standby copies": new StandbyController(manager) }),
   findings: ({ view, now }) => staleCopies(view, now),
   risks: longPauses,
 } satisfies ManagerFeature;

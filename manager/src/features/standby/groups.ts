@@ -28,7 +28,7 @@ export function standbyGroups(view: StoreView): StandbyGroup[] {
 }
 
 export interface ColocationGroup {
-  holdings: NonEmpty<VolumeInstance>;
+  instances: NonEmpty<VolumeInstance>;
   nodeId: string;
   /** The sorted names of the instances. */
   volumes: string[];
@@ -49,16 +49,16 @@ function findColocationGroups(view: StoreView): ColocationGroup[] {
   );
   const groups: ColocationGroup[] = [];
   for (const first of remaining) {
-    const holdings = linkedInstances(first, remaining, belongTogether);
-    for (const each of holdings) remaining.delete(each);
-    const services = holdings
+    const instances = linkedInstances(first, remaining, belongTogether);
+    for (const each of instances) remaining.delete(each);
+    const services = instances
       .flatMap((each) => owningServices(each.services, each.name))
       .filter((service) => !isPreview(view, stackOf(service)));
     groups.push({
-      holdings,
+      instances,
       services,
       nodeId: first.nodeId,
-      volumes: holdings.map(({ name }) => name).sort(),
+      volumes: instances.map(({ name }) => name).sort(),
     });
   }
   return groups;
@@ -77,17 +77,17 @@ function belongTogether(a: VolumeInstance, b: VolumeInstance): boolean {
 }
 
 /** The group's newest copy, which is the one that gets refreshed. */
-export function currentCopy(view: StoreView, { holdings }: StandbyGroup): WithMeta<StandbyCopy> | undefined {
+export function currentCopy(view: StoreView, { instances }: StandbyGroup): WithMeta<StandbyCopy> | undefined {
   return view
     .of(STANDBY_COPIES)
     .list()
     .filter(
-      (copy) => copy.sources.length === holdings.length && holdings.every((each) => isCopyOf(copy, each)),
+      (copy) => copy.sources.length === instances.length && instances.every((each) => isCopyOf(copy, each)),
     )
     .sort((a, b) => b.meta.version - a.meta.version)[0];
 }
 
 /** Whether the data is there, and is not about to be replaced. */
-export function isCopyable(view: StoreView, { holdings }: StandbyGroup): boolean {
-  return holdings.every(({ name, state }) => state === "present" && !replacementOf(view, name));
+export function isCopyable(view: StoreView, { instances }: StandbyGroup): boolean {
+  return instances.every(({ name, state }) => state === "present" && !replacementOf(view, name));
 }

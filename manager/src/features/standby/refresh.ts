@@ -10,8 +10,8 @@ import { hasFailedDisk, isDown, isDrained, type StoreView } from "../../state/st
 import {
   blankCopy,
   prepareStandby,
-  type RefreshContext,
   runStandbyStep,
+  type StandbyContext,
   transferGeneration,
   updateStandbyCopy,
 } from "../backups/standby-steps.ts";
@@ -26,8 +26,8 @@ const REPLACE_AFTER_MS = 5 * 60_000;
  * Updates the group's copy, or records the error. `isLast` marks the final copy before a shutdown, which cancels a running
  * refresh.
  */
-export async function refresh(context: RefreshContext, group: StandbyGroup, isLast = false): Promise<void> {
-  const blank = blankCopy(context, group.holdings);
+export async function refresh(context: StandbyContext, group: StandbyGroup, isLast = false): Promise<void> {
+  const blank = blankCopy(context, group.instances);
   let copy = currentCopy(context.view(), group) ?? blank;
   try {
     if (isLast) copy = await updateStandbyCopy(context, copy, {});
@@ -41,7 +41,7 @@ export async function refresh(context: RefreshContext, group: StandbyGroup, isLa
     copy = await updateStandbyCopy(context, copy, { ...update, error: "" });
     if (isLast) return;
     if (update.generation) await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
-    const prefetch = [...new Set(group.holdings.flatMap(({ services }) => services))].map(
+    const prefetch = [...new Set(group.instances.flatMap(({ services }) => services))].map(
       ({ spec }) => spec.task.container,
     );
     await runStandbyStep(context, copy.nodeId, { action: "prefetch", copy, prefetch });
@@ -52,7 +52,7 @@ export async function refresh(context: RefreshContext, group: StandbyGroup, isLa
   }
 }
 
-function needsNode({ view, clock }: RefreshContext, { nodeId }: StandbyCopy, group: StandbyGroup): boolean {
+function needsNode({ view, clock }: StandbyContext, { nodeId }: StandbyCopy, group: StandbyGroup): boolean {
   const node = view().node(nodeId);
   if (!node || isDrained(node) || hasFailedDisk(node)) return true;
   if (isDown(node)) return clock.now() > (node.status?.since ?? 0) + REPLACE_AFTER_MS;
@@ -60,8 +60,8 @@ function needsNode({ view, clock }: RefreshContext, { nodeId }: StandbyCopy, gro
 }
 
 /** A service that is pinned to its node gets a copy too, which can be restored once its constraints are changed. */
-function chooseNode({ view, clock }: RefreshContext, group: StandbyGroup): string {
-  const [first, ...rest] = group.holdings;
+function chooseNode({ view, clock }: StandbyContext, group: StandbyGroup): string {
+  const [first, ...rest] = group.instances;
   const needs = (each: VolumeInstance): VolumeInstance =>
     isPinned(view(), group) ? { ...each, services: [] } : each;
   return chooseTarget(view(), [needs(first), ...rest.map(needs)], clock.now());
@@ -71,6 +71,6 @@ function isPinned(view: StoreView, group: StandbyGroup): boolean {
   return !view.nodes().some((node) => node.id !== group.nodeId && fits(group, node));
 }
 
-function fits({ holdings }: StandbyGroup, node: Node): boolean {
-  return holdings.every(({ services }) => services.every(({ spec }) => fitsSpec(spec.task, node)));
+function fits({ instances }: StandbyGroup, node: Node): boolean {
+  return instances.every(({ services }) => services.every(({ spec }) => fitsSpec(spec.task, node)));
 }

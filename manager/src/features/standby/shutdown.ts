@@ -8,7 +8,7 @@ import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
 import type { ManagerContext } from "../../feature.ts";
 import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
 import { isReady, isShuttingDown, isWanted, occupiesNode } from "../../state/store/mod.ts";
-import type { RefreshContext } from "../backups/standby-steps.ts";
+import type { StandbyContext } from "../backups/standby-steps.ts";
 import { currentCopy, isCopyable, type StandbyGroup, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 
@@ -17,7 +17,7 @@ const POLL_MS = 250;
 /** Serves requests for final copies during this leadership term. Returns the live set of node ids with a pending request. */
 export function serveLastCopies(
   { server, replica }: ManagerContext,
-  context: RefreshContext,
+  context: StandbyContext,
 ): ReadonlySet<string> {
   const waiting = new Set<string>();
   const service: StandbysServer = {
@@ -43,7 +43,7 @@ export function serveLastCopies(
 }
 
 /** Has no timeout: the node enforces its own, and then shuts down without the copy. */
-async function stopAndCopy(context: RefreshContext, group: StandbyGroup): Promise<void> {
+async function stopAndCopy(context: StandbyContext, group: StandbyGroup): Promise<void> {
   const { view, clock, signal, propose } = context;
   const { nodeId, volumes } = group;
   if (!isCopyable(view(), group) || !isReady(view().node(currentCopy(view(), group)?.nodeId ?? ""))) return;

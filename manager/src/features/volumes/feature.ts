@@ -8,5 +8,7 @@ export const volumes = {
   requests: { adoptVolume: { propose: adoptVolume } },
   checkService: (spec, existing, { view }) => volumeWarnings(spec, existing?.spec, view),
   loops: () => [{ name: "volumes", run: volumeRecords }],
-  serve: (parts) => ({ adopt: (name: string, nodeId: string): Promise<void> => adopt(parts, name, nodeId) }),
+  serve: (manager) => ({
+    adopt: (name: string, nodeId: string): Promise<void> => adopt(manager, name, nodeId),
+  }),
 } satisfies ManagerFeature;

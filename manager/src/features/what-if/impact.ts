@@ -24,17 +24,17 @@ const MORE_MANAGERS = "run three managers: creel node promote, or creel node add
 
 /** Compares the current cluster with its simulated state after the failure. */
 export function impactOf(view: StoreView, node: Node, after: FailureSimulation, now: Millis): NodeFailure {
-  const holdings = allInstances(view).filter(
+  const instances = allInstances(view).filter(
     (each) => each.nodeId === node.id && each.services.some((service) => !isPerNode(service)),
   );
   const leased = new Set(
     failoverGroups(view)
       .filter((group) => leaseOf(view, group))
-      .flatMap((group) => group.holdings.flatMap(({ services, name }) => writersOf(services, name))),
+      .flatMap((group) => group.instances.flatMap(({ services, name }) => writersOf(services, name))),
   );
   const impacts = new Map<Service, ServiceImpact>();
   for (const service of view.services().filter((each) => !isJob(each))) {
-    const own = holdings.filter(({ services }) => services.includes(service));
+    const own = instances.filter(({ services }) => services.includes(service));
     const impact: Omit<ServiceImpact, "Name"> | undefined =
       !after.hasMajority && leased.has(service)
         ? {
@@ -56,7 +56,7 @@ export function impactOf(view: StoreView, node: Node, after: FailureSimulation, 
     HasCapacity: !Services.some(({ Fix }) => Fix === NEEDS_CAPACITY),
     Sites,
     Services,
-    Data: holdings.map((holding) => dataImpact(view, holding, now)),
+    Data: instances.map((instance) => dataImpact(view, instance, now)),
   };
 }
 
@@ -131,14 +131,14 @@ function replacementBlocker(
   return waiting && { cause: waiting.err || "no node can run it", fix: NEEDS_CAPACITY };
 }
 
-function dataImpact(view: StoreView, holding: VolumeInstance, now: Millis): DataImpact {
-  const source = bestSource(view, holding, now);
+function dataImpact(view: StoreView, instance: VolumeInstance, now: Millis): DataImpact {
+  const source = bestSource(view, instance, now);
   const Fix =
     source && source.kind !== "backup"
       ? undefined
       : "add the label creel.standby, or for PostgreSQL creel.backup.continuous";
   return {
-    Name: holding.name,
+    Name: instance.name,
     Source: source?.kind ?? "none",
     LossSeconds: source && Math.ceil(source.lossMs / 1000),
     Fix,

@@ -40,22 +40,22 @@ export async function simulateNodeFailure(
   await dryRun.loseNode(node);
   for (const group of failoverGroups(before).filter(({ nodeId }) => nodeId === node.id)) {
     const blocker = blockerOf(before, group, now) ?? (await failOver(dryRun, group, now));
-    for (const holding of group.holdings)
-      if (blocker) result.blockers.set(holding, blocker);
-      else result.failedOver.add(holding);
+    for (const instance of group.instances)
+      if (blocker) result.blockers.set(instance, blocker);
+      else result.failedOver.add(instance);
   }
   return { ...result, view: dryRun.view };
 }
 
 async function failOver(
   dryRun: ClusterSimulation,
-  { holdings, nodeId: fromNodeId, volumes: names }: FailoverGroup,
+  { instances, nodeId: fromNodeId, volumes: names }: FailoverGroup,
   now: Millis,
 ): Promise<Blocker | undefined> {
-  let toNodeId = standbyOf(dryRun.view, holdings[0])?.nodeId ?? "";
+  let toNodeId = standbyOf(dryRun.view, instances[0])?.nodeId ?? "";
   try {
-    if (isReady(dryRun.view.node(toNodeId))) requireTarget(dryRun.view, toNodeId, holdings, now);
-    else toNodeId = chooseTarget(dryRun.view, holdings, now);
+    if (isReady(dryRun.view.node(toNodeId))) requireTarget(dryRun.view, toNodeId, instances, now);
+    else toNodeId = chooseTarget(dryRun.view, instances, now);
   } catch (error) {
     return { cause: messageOf(error), fix: NEEDS_CAPACITY };
   }

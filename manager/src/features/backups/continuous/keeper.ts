@@ -55,7 +55,7 @@ export class StreamKeeper {
   readonly #nodes: WalStreamClient;
   readonly #series: string;
   /** Ends the current wait. */
-  #nudge = new AbortController();
+  #wake = new AbortController();
   #offered: { key: string; at: Millis } | undefined;
   #report: { key: string; value: LogReceived } | undefined;
   /** The chain is new, and its database may still be initializing, or its receiver pulling the image. */
@@ -87,14 +87,14 @@ export class StreamKeeper {
   }
 
   /** Shortens the current backoff after a relevant store change. */
-  nudge(): void {
-    this.#nudge.abort();
+  wake(): void {
+    this.#wake.abort();
   }
 
   async run(): Promise<void> {
     const { clock, signal, logger } = this.#context;
     for (let idle = 0; !signal.aborted && (this.#stream || desiredStreamFor(this.#view, this.#instance)); ) {
-      this.#nudge = new AbortController();
+      this.#wake = new AbortController();
       const hasWaited = await this.#reconcile().catch((error: unknown) => {
         if (!signal.aborted) logger.info({ volume: this.#series, error: messageOf(error) }, "a stream waits");
         return false;
@@ -103,22 +103,22 @@ export class StreamKeeper {
       if (hasWaited) continue;
       await sleep(clock, WAIT_MS.first, signal);
       const longer = backoff(WAIT_MS.first, WAIT_MS.longest, idle, 1.3) - WAIT_MS.first;
-      await sleep(clock, longer, AbortSignal.any([signal, this.#nudge.signal]));
-      if (this.#nudge.signal.aborted) idle = 0;
+      await sleep(clock, longer, AbortSignal.any([signal, this.#wake.signal]));
+      if (this.#wake.signal.aborted) idle = 0;
     }
   }
 
   /** Returns whether the next round may follow at once. */
   async #reconcile(): Promise<boolean> {
-    const [stream, holding] = [this.#stream, this.#instance];
-    const wanted = desiredStreamFor(this.#view, holding);
+    const [stream, instance] = [this.#stream, this.#instance];
+    const wanted = desiredStreamFor(this.#view, instance);
     this.#closing ??= this.#closeFormerReceivers().finally(() => {
       this.#closing = undefined;
     });
-    if (!holding || !wanted) return stream ? await this.#disable(stream, holding) : true;
-    if (!stream || !isChainCurrent(this.#view, stream, holding))
-      return await this.#beginChain(holding, wanted);
-    const { nodeId, createdAt } = holding;
+    if (!instance || !wanted) return stream ? await this.#disable(stream, instance) : true;
+    if (!stream || !isChainCurrent(this.#view, stream, instance))
+      return await this.#beginChain(instance, wanted);
+    const { nodeId, createdAt } = instance;
     await this.#update((old) => ({
       ...old,
       nodeId,
@@ -126,7 +126,7 @@ export class StreamKeeper {
       baseless: old.baseless && !hasBaseBackup(this.#view, old),
     }));
     try {
-      return await this.#maintainStream(holding, wanted);
+      return await this.#maintainStream(instance, wanted);
     } catch (error) {
       this.#context.signal.throwIfAborted();
       this.#offered = undefined;
@@ -141,7 +141,7 @@ export class StreamKeeper {
     if (!stream?.synchronous || !isReady(this.#view.node(stream.receiverId))) return false;
     const receiver = { nodeId: stream.receiverId, chainId: stream.chain.id };
     // the caller reports the first error
-    return await this.#nodes.ask(this.#view, receiver, "look").then(
+    return await this.#nodes.request(this.#view, receiver, "look").then(
       ({ streaming }) => streaming,
       () => false,
     );
@@ -165,9 +165,9 @@ export class StreamKeeper {
     return offered;
   }
 
-  async #maintainStream(holding: VolumeInstance, wanted: ContinuousBackupSettings): Promise<boolean> {
+  async #maintainStream(instance: VolumeInstance, wanted: ContinuousBackupSettings): Promise<boolean> {
     // If the database is lost, its receiver has the only copy of the latest WAL and must not be replaced.
-    if (holding.state !== "present") return await this.#drainReceiver();
+    if (instance.state !== "present") return await this.#drainReceiver();
     await this.#update((old) =>
       withReceiver(old, receiverFor(this.#view, old, wanted.synchronous, this.#failedReceiverIds)),
     );
@@ -187,7 +187,7 @@ export class StreamKeeper {
       const current = this.#instance;
       if (!current || !isChainCurrent(this.#view, stream, current)) return true;
       const broken = detectChainBreak(stream, offered, report);
-      if (broken) return await this.#beginChain(holding, wanted, broken.gap);
+      if (broken) return await this.#beginChain(instance, wanted, broken.gap);
       const { layout, start, position } = offered;
       const seen = { chainId: stream.chain.id, from: position, to: position, sure: 0, until: now };
       const isNoted =
@@ -224,7 +224,7 @@ export class StreamKeeper {
       received.full === true || (this.#isFull && (problem !== "" || !hasBaseBackup(this.#view, stream)));
     const suspended =
       this.#isFull && wanted.synchronous ? "synchronous commits are off until it has caught up" : "";
-    if (received.streaming) await this.#ensureBase(holding);
+    if (received.streaming) await this.#ensureBase(instance);
     await this.#record(this.#progress(stream, received), [problem, suspended].filter(Boolean).join("; "));
     return true;
   }
@@ -350,7 +350,7 @@ export class StreamKeeper {
     return true;
   }
 
-  async #ensureBase(holding: VolumeInstance): Promise<void> {
+  async #ensureBase(instance: VolumeInstance): Promise<void> {
     const { clock, propose } = this.#context;
     const [view, stream, now] = [this.#view, this.#stream, clock.now()];
     if (!stream || hasBaseBackup(view, stream)) {
@@ -359,20 +359,20 @@ export class StreamKeeper {
     }
     const { tried, at } = this.#baseBackupAttempts;
     const isEarly = tried > 0 && now < at + backoff(BASE_RETRY_MS.first, BASE_RETRY_MS.longest, tried);
-    if (isEarly || activeBackupOf(view, holding.name)) return;
-    await propose([write(assignOperationIds(view, operationsOn(view, "backup", [holding]), now).writes)]);
+    if (isEarly || activeBackupOf(view, instance.name)) return;
+    await propose([write(assignOperationIds(view, operationsOn(view, "backup", [instance]), now).writes)]);
     this.#baseBackupAttempts = { tried: tried + 1, at: now };
   }
 
   /** Disables the stream. The record stays until the database has dropped its replication state, or its volume is gone. */
-  async #disable(stream: LogStream, holding: VolumeInstance | undefined): Promise<boolean> {
+  async #disable(stream: LogStream, instance: VolumeInstance | undefined): Promise<boolean> {
     await this.#update((old) => ({ ...withReceiver(old, ""), streaming: false, gap: undefined }));
-    if (holding && stream.nodeId !== "") {
+    if (instance && stream.nodeId !== "") {
       let problem = "";
       const hasEnded =
-        holding.state === "present" &&
-        holding.services.length > 0 &&
-        (await this.#offer({ ...stream, nodeId: holding.nodeId }, { synchronous: false, end: true }).catch(
+        instance.state === "present" &&
+        instance.services.length > 0 &&
+        (await this.#offer({ ...stream, nodeId: instance.nodeId }, { synchronous: false, end: true }).catch(
           (error: unknown) => {
             problem = `it cannot be switched off: ${messageOf(error)}`;
           },
@@ -396,7 +396,7 @@ export class StreamKeeper {
       const isListed = () => this.#stream?.formers.some((each) => isDeepStrictEqual(each, former));
       if ((node && !isReady(node)) || !isListed()) continue;
       try {
-        if (node) await this.#nodes.ask(this.#view, former, "close");
+        if (node) await this.#nodes.request(this.#view, former, "close");
         await this.#update((old) => ({
           ...old,
           formers: old.formers.filter((each) => !isDeepStrictEqual(each, former)),

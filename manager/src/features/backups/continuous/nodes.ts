@@ -45,7 +45,7 @@ export class WalStreamClient {
   }
 
   /** Queries a receiver ("look"), uploads its WAL ("store") or closes it. For `until`, see `ReceiveLog.until`. */
-  ask(
+  request(
     view: StoreView,
     { nodeId, chainId, discards }: Receiver,
     action: "look" | "store" | "close",

@@ -79,7 +79,7 @@ export async function receivedWalSegments(view: StoreView, nodes: WalStreamClien
   const ready = streamsIn(view)
     .flatMap(receiversOf)
     .filter(({ nodeId }) => isReady(view.node(nodeId)));
-  const responses = await Promise.allSettled(ready.map((receiver) => nodes.ask(view, receiver, "look")));
+  const responses = await Promise.allSettled(ready.map((receiver) => nodes.request(view, receiver, "look")));
   return [
     ...recordedWalSegments(view),
     ...responses.flatMap((each) => (each.status === "fulfilled" && each.value.piece) || []),
@@ -113,33 +113,33 @@ export function findRecoveryPoint(
   const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
   const own = ofVolume.filter((snapshot) => isOwnSnapshot(view, snapshot));
   const snapshots = own.length > 0 ? own : ofVolume;
-  const spans = recoveryWindowsOf(snapshots, pieces);
+  const windows = recoveryWindowsOf(snapshots, pieces);
   const last = snapshots.at(-1);
-  const span = time
-    ? spans.findLast((each) => each.from <= time && time <= each.until)
-    : spans.findLast(
+  const window = time
+    ? windows.findLast((each) => each.from <= time && time <= each.until)
+    : windows.findLast(
         (each) => last && (each.until >= last.time || each.bases.some(({ id }) => id === last.id)),
       );
-  const snapshot = span && baseFor(span, time || Number.POSITIVE_INFINITY);
-  if (span && snapshot) {
-    const until = time || Math.max(span.until, snapshot.time);
-    return { snapshot, replay: { time, until, to: span.log.to, note: "", tails: [] } };
+  const snapshot = window && baseFor(window, time || Number.POSITIVE_INFINITY);
+  if (window && snapshot) {
+    const until = time || Math.max(window.until, snapshot.time);
+    return { snapshot, replay: { time, until, to: window.log.to, note: "", tails: [] } };
   }
   if (!time) return undefined;
   const message =
-    spans.length === 0
+    windows.length === 0
       ? `${formatVolumeName(name)} has no continuous backup, which point-in-time recovery needs: pick a backup from creel backup ls, and pass it with --snapshot`
-      : `${formatVolumeName(name)} cannot be restored to ${formatToSecond(time)}: its recovery window is ${describeNearbyWindows(spans, time)}`;
+      : `${formatVolumeName(name)} cannot be restored to ${formatToSecond(time)}: its recovery window is ${describeNearbyWindows(windows, time)}`;
   throw new CreelError("no_such_backup", { message });
 }
 
 /** Lists the recovery windows nearest to `time`, and counts the rest. */
-function describeNearbyWindows(spans: RecoveryWindow[], time: Millis): string {
+function describeNearbyWindows(windows: RecoveryWindow[], time: Millis): string {
   const named = [
-    ...spans.filter(({ until }) => until < time).slice(-LISTED_WINDOWS),
-    ...spans.filter(({ from }) => from > time).slice(0, LISTED_WINDOWS),
+    ...windows.filter(({ until }) => until < time).slice(-LISTED_WINDOWS),
+    ...windows.filter(({ from }) => from > time).slice(0, LISTED_WINDOWS),
   ];
-  const others = spans.length - named.length;
+  const others = windows.length - named.length;
   return [
     ...named.map(formatRecoveryWindow),
     ...(others > 0 ? [`in ${plural(others, "other window")}`] : []),

@@ -19,13 +19,13 @@ export function streamProblems(view: StoreView): BackupProblem[] {
     .of(LOG_STREAMS)
     .list()
     .flatMap(({ id, volume, trouble, gap }) => {
-      const holding = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
-      if (!holding) return [];
+      const instance = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
+      if (!instance) return [];
       const subject = `the continuous backup of ${formatVolumeName(volume)}`;
       const gapText = `${subject} has a gap, and continues from a new base backup`;
       return [
-        ...(gap ? [{ holding, at: gap.since, text: `${gapText}: ${gap.message}` }] : []),
-        ...(trouble ? [{ holding, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
+        ...(gap ? [{ instance, at: gap.since, text: `${gapText}: ${gap.message}` }] : []),
+        ...(trouble ? [{ instance, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
       ];
     });
 }
@@ -36,9 +36,9 @@ export function streamStatusOf(
   series: string,
 ): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
   const stream = view.of(LOG_STREAMS).get(series);
-  const holding = stream && allInstances(view).find((each) => each.series === series);
-  if (!stream || holding?.state !== "present" || !desiredStreamFor(view, holding)) return {};
-  if (!isChainCurrent(view, stream, holding) || !hasBaseBackup(view, stream))
+  const instance = stream && allInstances(view).find((each) => each.series === series);
+  if (!stream || instance?.state !== "present" || !desiredStreamFor(view, instance)) return {};
+  if (!isChainCurrent(view, stream, instance) || !hasBaseBackup(view, stream))
     return { StreamWaitsFor: "base" };
   if (!stream.streaming) return { StreamWaitsFor: "log" };
   return {
@@ -57,8 +57,8 @@ export function blockedCommitProblems(view: StoreView): DetectedProblem[] {
     .list()
     .flatMap(({ id, volume, synchronous, streaming, trouble }): DetectedProblem[] => {
       if (!synchronous || streaming || !trouble) return [];
-      const holding = allInstances(view).find(({ series, state }) => series === id && state === "present");
-      const writers = writersOf(holding?.services ?? [], volume);
+      const instance = allInstances(view).find(({ series, state }) => series === id && state === "present");
+      const writers = writersOf(instance?.services ?? [], volume);
       const service = writers.find(({ spec }) => policyOf(spec).backup.continuous) ?? writers[0];
       if (!service || !view.recordsOfService(service.id).some(isLive)) return [];
       const advice = continuousOf([service], volume)?.synchronous

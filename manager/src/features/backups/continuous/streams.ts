@@ -15,10 +15,10 @@ import type { VolumeInstance } from "../volume-instance.ts";
 /** The instance's continuous backup settings, or undefined if it should have no stream. */
 export function desiredStreamFor(
   view: StoreView,
-  holding: VolumeInstance | undefined,
+  instance: VolumeInstance | undefined,
 ): ContinuousBackupSettings | undefined {
-  if (!holding?.included || !configIn(view) || isRehearsal(view)) return undefined;
-  return continuousOf(holding.services, holding.name);
+  if (!instance?.included || !configIn(view) || isRehearsal(view)) return undefined;
+  return continuousOf(instance.services, instance.name);
 }
 
 /** The number of the last restore that may have changed the volume; 0 if there is none. */
@@ -60,11 +60,11 @@ export function hasBaseBackup(view: StoreView, { id, chain }: LogStream): boolea
 }
 
 /** The chain that a new base backup belongs to. Its id is empty if no valid chain exists yet. Undefined for ordinary backups. */
-export function chainFor(view: StoreView, holding: VolumeInstance): LogChain | undefined {
-  const wanted = continuousOf(holding.services, holding.name);
+export function chainFor(view: StoreView, instance: VolumeInstance): LogChain | undefined {
+  const wanted = continuousOf(instance.services, instance.name);
   if (!wanted) return undefined;
-  const stream = view.of(LOG_STREAMS).get(holding.series);
-  const isUsable = stream?.chain.layout && isChainCurrent(view, stream, holding);
+  const stream = view.of(LOG_STREAMS).get(instance.series);
+  const isUsable = stream?.chain.layout && isChainCurrent(view, stream, instance);
   return isUsable ? stream.chain : { id: "", database: wanted.database, layout: undefined };
 }
 

@@ -29,14 +29,14 @@ const METHODS: Record<string, string> = {
 /** Runs a backup, verification or prune, then stores the result and finishes the operation in one write. */
 export async function runAndRecord(work: OperationContext): Promise<void> {
   const { kind, volumes, accept } = work.operation;
-  const holdings = instancesOf(work);
-  const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
+  const instances = instancesOf(work);
+  const ids = volumes.map(({ name }, i) => instances[i]?.series ?? name);
   if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
-  const found = holdings.filter((holding) => holding !== undefined);
+  const found = instances.filter((instance) => instance !== undefined);
   if (accept && isNonEmpty(found) && found.every(({ name, state }) => isFolder(name) && state !== "present"))
     return await acceptLoss(work, found);
   const attempt = async (): Promise<OperationOutcome> => {
-    const gone = volumes.find((_, i) => !holdings[i]);
+    const gone = volumes.find((_, i) => !instances[i]);
     if (gone) throw permanentError(`${formatVolumeName(gone.name)} is gone`);
     if (kind === "verify") return await verify(work, found);
     requireWritableRepository(work.view);
@@ -45,7 +45,7 @@ export async function runAndRecord(work: OperationContext): Promise<void> {
   };
   const field = kind === "verify" ? "verifyFailure" : "failure";
   const outcome = await work
-    .persist(attempt)
+    .retry(attempt)
     .catch((error: unknown): OperationOutcome => ({ error, message: "" }));
   const message = [outcome.message, outcome.error ? messageOf(outcome.error) : ""]
     .filter(Boolean)
@@ -69,21 +69,24 @@ function failureOf({ context }: OperationContext, error: unknown, before: Failur
 /** The operation's volumes, which may have moved while it waited. */
 function instancesOf({ operation, view }: OperationContext): (VolumeInstance | undefined)[] {
   return operation.volumes.map(({ name }) => {
-    const holdings = instancesNamed(view, name);
-    return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
+    const instances = instancesNamed(view, name);
+    return instances.find(({ nodeId }) => instances.length === 1 || nodeId === operation.fromNodeId);
   });
 }
 
 /** Deletes the backup records of lost directories. Their backups stay in the repository. */
-async function acceptLoss(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<void> {
-  const message = `the loss of its data on ${holdings[0].hostname} is accepted`;
-  await work.finish(true, message, () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)));
+async function acceptLoss(work: OperationContext, instances: NonEmpty<VolumeInstance>): Promise<void> {
+  const message = `the loss of its data on ${instances[0].hostname} is accepted`;
+  await work.finish(true, message, () => instances.map(({ series }) => BACKUP_RECORDS.remove(series)));
 }
 
-async function backUp(work: OperationContext, holdings: NonEmpty<VolumeInstance>): Promise<OperationOutcome> {
-  const { nodeId } = holdings[0];
+async function backUp(
+  work: OperationContext,
+  instances: NonEmpty<VolumeInstance>,
+): Promise<OperationOutcome> {
+  const { nodeId } = instances[0];
   const recordOf = ({ series }: VolumeInstance) => work.view.of(BACKUP_RECORDS).get(series);
-  for (const { name, state, hostname, nodeId: other } of holdings) {
+  for (const { name, state, hostname, nodeId: other } of instances) {
     if (other !== nodeId) throw permanentError(`${formatVolumeName(name)} has moved meanwhile`);
     const place = placeOn(work.view.node(nodeId), name);
     if (place && !allows(place, "read")) throw permanentError(placeText(place, hostname));
@@ -92,25 +95,25 @@ async function backUp(work: OperationContext, holdings: NonEmpty<VolumeInstance>
         message: `the data of ${name} was on ${hostname}, whose disk is no longer in the cluster: run creel backup restore ${name}, or accept the loss with creel backup run --accept ${name}`,
       });
   }
-  const isDamaged = holdings.some((holding) => recordOf(holding)?.verifyFailure?.damaged);
+  const isDamaged = instances.some((instance) => recordOf(instance)?.verifyFailure?.damaged);
   const mayRepair = isDamaged && !requireConfig(work.view).keepAll;
   const advice = mayRepair ? (await work.step(nodeId, { $case: "repair", value: {} })).message : "";
-  const { snapshots, message } = await createSnapshots(work, holdings);
+  const { snapshots, message } = await createSnapshots(work, instances);
   const records = new Map<string, Partial<BackupRecord>>();
-  for (const [i, holding] of holdings.entries()) {
+  for (const [i, instance] of instances.entries()) {
     const last = snapshots[i]!;
-    const shrink = work.operation.accept ? undefined : detectShrink(recordOf(holding), last);
+    const shrink = work.operation.accept ? undefined : detectShrink(recordOf(instance), last);
     const node = work.view.node(nodeId);
-    records.set(holding.series, {
+    records.set(instance.series, {
       last,
       shrink,
-      home: node && isFolder(holding.name) ? homeOn(node) : undefined,
+      home: node && isFolder(instance.name) ? homeOn(node) : undefined,
     });
   }
   if (!isDamaged) return { records, message };
   // restic deduplicates against existing data, so the new backup may share the damage.
   try {
-    const { records: verified, message: result } = await verify(work, holdings, snapshots);
+    const { records: verified, message: result } = await verify(work, instances, snapshots);
     for (const [id, record] of records)
       records.set(id, { ...record, ...verified?.get(id), verifyFailure: undefined });
     return { records, message: `${message}; ${result}` };
@@ -123,23 +126,23 @@ async function backUp(work: OperationContext, holdings: NonEmpty<VolumeInstance>
 /** Backs up the instances on their node. Returns the snapshots in the same order. */
 async function createSnapshots(
   work: OperationContext,
-  holdings: NonEmpty<VolumeInstance>,
+  instances: NonEmpty<VolumeInstance>,
 ): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
   const { view } = work;
   const { maxPause, keepAll } = requireConfig(view);
   const notes: string[] = [];
-  const volumes = holdings.map((holding) => {
-    const { name, hostname, series, createdAt, services } = holding;
+  const volumes = instances.map((instance) => {
+    const { name, hostname, series, createdAt, services } = instance;
     const [clusterId, writer] = [view.cluster().id, writerOf(view)];
     const as = RepositorySnapshot.fromPartial({ series, volume: name, hostname, clusterId, writer });
     const dump = dumpOf(services, name);
     const isWhole = dump && isWholeDump(dump, services, name);
     if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
-    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, holding) };
+    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, instance) };
   });
-  const { nodeId } = holdings[0];
+  const { nodeId } = instances[0];
   const result = await work.step(nodeId, { $case: "backUpVolumes", value: { volumes, keepAll } });
-  const snapshots = holdings.flatMap(
+  const snapshots = instances.flatMap(
     ({ name }) => result.snapshots.find(({ volume }) => volume === name) ?? [],
   );
   const ids = snapshots.map(({ id }) => id.slice(0, 8)).join(", ");

@@ -81,7 +81,7 @@ function advanced(operation: Operation, { failure, data }: OperationProgress, no
   return { ...operation, ...data, phase, phaseSince: now, message: "" };
 }
 
-/** The workflow of volume operations. Cancelling marks the record as finished, and the performer then aborts the running step. */
+/** The workflow of volume operations. Cancelling marks the record as finished, and the executor then aborts the running step. */
 export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
   turns: (view, { now }) =>
     view

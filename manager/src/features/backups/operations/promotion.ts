@@ -17,13 +17,13 @@ import { type OperationContext, permanentError } from "./work.ts";
 /** Fills the scratch volumes from a final copy. If that fails and is optional, falls back to the planned source. */
 export async function promote(work: OperationContext): Promise<void> {
   const { operation } = work;
-  const holdings = allInstances(work.view).filter(
+  const instances = allInstances(work.view).filter(
     ({ name, nodeId }) => nodeId === operation.fromNodeId && involvesVolume(operation, name),
   );
   let volumes = operation.volumes;
   try {
-    const copy = await work.persist(() => makeLastCopy(work, holdings));
-    volumes = holdings.map((holding) => OperationVolume.fromPartial(planOfCopy(copy, holding)));
+    const copy = await work.retry(() => makeLastCopy(work, instances));
+    volumes = instances.map((instance) => OperationVolume.fromPartial(planOfCopy(copy, instance)));
   } catch (error) {
     const shortfall = `the last copy failed: ${messageOf(error)}`;
     if (operation.lastCopy === "required") throw permanentError(shortfall);
@@ -39,19 +39,19 @@ export async function promote(work: OperationContext): Promise<void> {
 }
 
 /** Refreshes the standby copy, or creates it for a database that has only streamed WAL so far. */
-async function makeLastCopy(work: OperationContext, holdings: VolumeInstance[]): Promise<StandbyCopy> {
+async function makeLastCopy(work: OperationContext, instances: VolumeInstance[]): Promise<StandbyCopy> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   const from = nodeName(work.view, fromNodeId);
   if (isDown(work.view.node(fromNodeId))) throw permanentError(`${from} is down`);
-  if (!isNonEmpty(holdings) || holdings.length < volumes.length)
+  if (!isNonEmpty(instances) || instances.length < volumes.length)
     throw permanentError(`${from} lacks a volume`);
   const context = { ...work.context, peers: work.peers, signal: work.signal };
   const existing = work.view
     .of(STANDBY_COPIES)
     .list()
-    .find((copy) => copy.nodeId === toNodeId && holdings.every((each) => isCopyOf(copy, each)));
+    .find((copy) => copy.nodeId === toNodeId && instances.every((each) => isCopyOf(copy, each)));
   // Bumping the record's version cancels any refresh in progress.
-  const claimed = await updateStandbyCopy(context, existing ?? blankCopy(context, holdings), {
+  const claimed = await updateStandbyCopy(context, existing ?? blankCopy(context, instances), {
     nodeId: toNodeId,
   });
   const { copy } = await prepareStandby(context, claimed);

@@ -26,20 +26,20 @@ const INSTALLED_FOLDER = -1;
 
 /** Fills scratch volumes on the new node while the tasks run. */
 export async function fillScratchVolumes(work: OperationContext): Promise<Partial<Operation>> {
-  if (work.operation.unplanned) await work.persist(() => plan(work));
+  if (work.operation.unplanned) await work.retry(() => plan(work));
   const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
   const restored = kind === "restore" ? volumes : [];
   for (const { name, take, replay: own, snapshot = work.operation.snapshot } of restored) {
     if (take !== "" || !snapshot) continue;
     if (snapshot.method === "standby") {
-      await work.persist(() => unpackStandby(work, snapshot));
+      await work.retry(() => unpackStandby(work, snapshot));
       continue;
     }
     const dump = restorerOf(servicesMounting(work.view, snapshot.volume), snapshot.volume);
     const replay = name === volumes[0]?.name ? work.operation.replay : own;
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
-    await work.persist(() => unpack(work, toNodeId, value));
+    await work.retry(() => unpack(work, toNodeId, value));
   }
   if (kind === "move") await repeatPasses(clock, () => runCopyPass(work, false));
   return { stoppedAt: clock.now() };
@@ -82,7 +82,7 @@ async function plan(work: OperationContext): Promise<void> {
 export async function runCopyPass(work: OperationContext, last: boolean): Promise<void> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
-    const copiedAt = await work.persist(async () => {
+    const copiedAt = await work.retry(async () => {
       const offer = { volume, createdAt, toNodeId, changedSince, last };
       const offered = (await work.step(fromNodeId, { $case: "offer", value: offer })).offered!;
       const fromAddr = nodeAddress(work.view.node(fromNodeId)!);
@@ -136,7 +136,7 @@ export async function installScratchVolumes(work: OperationContext): Promise<Par
     volumes.filter((each) => each.take !== "").map((each) => [each.name, each.take]),
   );
   const value = { volumes: names, suffix, labels, take };
-  const installed = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
+  const installed = await work.retry(() => work.step(toNodeId, { $case: "install", value }));
   const kept = installed.message;
   return {
     kept,
@@ -177,7 +177,7 @@ export async function completeReplacement(work: OperationContext): Promise<void>
   if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
   if (kind === "move") {
     const problem = volumes.every(({ name }) => isSafeWithout(work.view, name, fromNodeId))
-      ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
+      ? await problemOf(work.retry(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
       : "the new copy could not be confirmed";
     if (problem) notes.push(`${from} keeps its old copy (${problem})`);
   } else if (left) {
@@ -216,8 +216,10 @@ export async function cleanUpOperation(work: OperationContext, nodeId: string): 
 
 /** Whether the volume's data is on other nodes, which are up and have it. */
 function isSafeWithout(view: StoreView, name: string, nodeId: string): boolean {
-  const holdings = recordedInstances(view, name);
-  return holdings.length > 0 && holdings.every((each) => each.nodeId !== nodeId && each.state === "present");
+  const instances = recordedInstances(view, name);
+  return (
+    instances.length > 0 && instances.every((each) => each.nodeId !== nodeId && each.state === "present")
+  );
 }
 
 function containersOf({ view, operation }: OperationContext) {

@@ -23,29 +23,29 @@ import { type OperationContext, type OperationOutcome, permanentError } from "./
  */
 export async function verify(
   work: OperationContext,
-  holdings: VolumeInstance[],
+  instances: VolumeInstance[],
   given?: RepositorySnapshot[],
 ): Promise<OperationOutcome> {
-  const ids = holdings.length > 0 ? holdings.map(({ series }) => series) : [STATE_SERIES];
+  const ids = instances.length > 0 ? instances.map(({ series }) => series) : [STATE_SERIES];
   const records = ids.map((id) => work.view.of(BACKUP_RECORDS).get(id));
   const snapshots = given ?? records.flatMap((record) => record?.last ?? []);
   if (snapshots.length < ids.length) throw permanentError("it has no backup");
-  const home = holdings[0]?.nodeId ?? "";
+  const home = instances[0]?.nodeId ?? "";
   // Record the node first, so that it is cleaned up after a failure.
   const toNodeId =
     work.operation.toNodeId || (isReady(work.view.node(home)) ? home : pickBackupManager(work.view).id);
   await work.update((operation) => ({ ...operation, toNodeId }));
-  const planned = holdings.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
+  const planned = instances.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
   requireNewest(planned ?? []);
   const plans = planned ?? snapshots.map((snapshot) => ({ snapshot, replay: undefined }));
   let recovered = "";
   for (const [i, { snapshot, replay }] of plans.entries()) {
     if (replay) recovered = `, and recovers to ${formatToSecond(replay.until)}`;
-    const holding = holdings[i];
-    const dump = holding && restorerOf(holding.services, holding.name);
+    const instance = instances[i];
+    const dump = instance && restorerOf(instance.services, instance.name);
     const value = {
       snapshot,
-      volume: holding?.name ?? STATE_SERIES,
+      volume: instance?.name ?? STATE_SERIES,
       dump,
       replay,
       trial: true,
@@ -55,8 +55,8 @@ export async function verify(
   }
   const hadStarted = records.some((record) => record?.hasStarted);
   const trial =
-    holdings.length > 0
-      ? await testServiceStartup(work, toNodeId, holdings, hadStarted)
+    instances.length > 0
+      ? await testServiceStartup(work, toNodeId, instances, hadStarted)
       : await verifyState(work);
   await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
   const record: Partial<BackupRecord> = {
@@ -92,11 +92,11 @@ async function verifyState(work: OperationContext): Promise<StartupTestResult> {
 async function testServiceStartup(
   work: OperationContext,
   nodeId: string,
-  holdings: VolumeInstance[],
+  instances: VolumeInstance[],
   hadStarted: boolean,
 ): Promise<StartupTestResult> {
   const { view } = work;
-  const [service, other] = new Set(holdings.flatMap(({ name, services }) => writersOf(services, name)));
+  const [service, other] = new Set(instances.flatMap(({ name, services }) => writersOf(services, name)));
   if (!service) return onlyFiles("no service writes to it");
   if (other) return onlyFiles("several services write to it");
   const name = service.spec.name;
@@ -110,20 +110,20 @@ async function testServiceStartup(
   ];
   const values = keys.flatMap(({ id, revision }) => assignedData({ id, revision }, view) ?? []);
   const request = {
-    task: taskOf(view, service, holdings, nodeId),
-    volumes: holdings.map((each) => each.name),
+    task: taskOf(view, service, instances, nodeId),
+    volumes: instances.map((each) => each.name),
     values,
   };
   const start = (empty: boolean) => work.step(nodeId, { $case: "tryService", value: { ...request, empty } });
   const restored = await start(false);
   if (restored.ready) return { hasStarted: true, text: `${name} ${restored.message} on the copy` };
   const control = await start(true);
-  const isUnchanged = hadStarted && (service.meta?.updatedAt ?? 0) < lastVerified(view, holdings);
+  const isUnchanged = hadStarted && (service.meta?.updatedAt ?? 0) < lastVerified(view, instances);
   if (!control.ready && !isUnchanged)
     return onlyFiles(
       `${name} does not become ready without a network, even with empty volumes; it ${restored.message}`,
     );
-  const subject = holdings.map((each) => formatVolumeName(each.name)).join(" and ");
+  const subject = instances.map((each) => formatVolumeName(each.name)).join(" and ");
   throw permanentError(`${name} does not start on the restored copy of ${subject}: it ${restored.message}`);
 }
 
@@ -148,8 +148,8 @@ function startupTestSkipReason(service: Service): string {
 }
 
 /** Builds the test task with the slot of the data's owner, so that templates expand to the same names. */
-function taskOf(view: StoreView, { id, spec }: Service, holdings: VolumeInstance[], nodeId: string): Task {
-  const users = holdings.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
+function taskOf(view: StoreView, { id, spec }: Service, instances: VolumeInstance[], nodeId: string): Task {
+  const users = instances.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
   const slots = users.flatMap(
     (user) => (user.startsWith(`${spec.name}.`) && Number(user.split(".").at(-1))) || [],
   );

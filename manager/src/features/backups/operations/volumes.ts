@@ -36,12 +36,12 @@ const POLL_INTERVAL_MS = 5 * 60_000;
 
 /** Queues scheduled backups, and admits and executes volume operations. */
 export class VolumeController implements Controller {
-  readonly #performer: StepExecutor;
+  readonly #executor: StepExecutor;
   #awaitsNodes = false;
   #isSetUp = false;
 
   constructor(peers: NodeConnector) {
-    this.#performer = new StepExecutor((context) => dueSteps(context, peers));
+    this.#executor = new StepExecutor((context) => dueSteps(context, peers));
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -54,9 +54,9 @@ export class VolumeController implements Controller {
   async run(context: ControllerContext): Promise<Millis | undefined> {
     this.#isSetUp = configIn(context.view()) !== undefined;
     const dueAt = await queueScheduled(context);
-    await admit(context, this.#performer);
+    await admit(context, this.#executor);
     await deleteExpired(context);
-    this.#performer.reconcile(context);
+    this.#executor.reconcile(context);
     this.#awaitsNodes = operationsIn(context.view()).some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
     return dueAt;
   }
@@ -96,23 +96,23 @@ async function queueScheduled(context: ControllerContext): Promise<Millis | unde
   const due = dueTimes(config);
   const [backup, verify] = [due.backup, due.verify].map((time) => time !== undefined && time <= now);
   const active = operationsIn(view).filter(isActive);
-  const isUnderWay = (holding: VolumeInstance | undefined) =>
+  const isUnderWay = (instance: VolumeInstance | undefined) =>
     active.some((each) =>
-      holding ? involvesVolume(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
+      instance ? involvesVolume(each, instance.name) && each.kind !== "verify" : each.kind === "backup",
     );
   const included = backedUpInstances(view);
   const extras = [...included, undefined]
-    .filter((holding) => !isUnderWay(holding))
-    .map((holding) => ({
-      holding,
-      at: nextExtraBackupTime(view, config, holding) ?? Number.POSITIVE_INFINITY,
+    .filter((instance) => !isUnderWay(instance))
+    .map((instance) => ({
+      instance,
+      at: nextExtraBackupTime(view, config, instance) ?? Number.POSITIVE_INFINITY,
     }));
-  const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
+  const extra = extras.filter(({ at }) => at <= now).map(({ instance }) => instance);
   const pollAt = now + POLL_INTERVAL_MS;
   if (!backup && !verify && extra.length === 0)
     return minOf([due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), pollAt].flat());
-  const isWanted = (holding: VolumeInstance) =>
-    extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
+  const isWanted = (instance: VolumeInstance) =>
+    extra.includes(instance) || (backup && ownScheduleOf(instance.services, instance.name) === undefined);
   const drafts = [
     ...operationsOn(view, "backup", included.filter(isWanted)),
     ...(backup || extra.includes(undefined) ? [draft("backup")] : []),
@@ -133,10 +133,10 @@ async function queueScheduled(context: ControllerContext): Promise<Millis | unde
 }
 
 /** Starts the queued operations that conflict with no running operation. */
-async function admit(context: ControllerContext, performer: StepExecutor): Promise<void> {
+async function admit(context: ControllerContext, executor: StepExecutor): Promise<void> {
   const all = operationsIn(context.view());
   const busy = all.filter(
-    (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || performer.isBusy(each.id),
+    (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || executor.isBusy(each.id),
   );
   const waiting = all.filter(({ phase }) => phase === Phase.PHASE_WAITING);
   const admitted: Operation[] = [];

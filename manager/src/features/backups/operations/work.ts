@@ -139,7 +139,7 @@ export class OperationContext {
   }
 
   /** Retries `work` after transient errors, such as a lost connection. */
-  async persist<T>(work: () => Promise<T>): Promise<T> {
+  async retry<T>(work: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await work();

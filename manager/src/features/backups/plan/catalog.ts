@@ -77,7 +77,7 @@ async function flush(
     if (isDown(node)) return { ...about, state: "down", since: node.status?.since ?? 0 };
     try {
       const catchUp = isReady(view().node(stream.nodeId)) ? until : 0;
-      const { piece, stored, storedUntil } = await nodes.ask(view(), receiver, "store", catchUp);
+      const { piece, stored, storedUntil } = await nodes.request(view(), receiver, "store", catchUp);
       if (!piece) return { ...about, state: "gone" };
       return { ...about, state: "stored", piece: { ...piece, to: stored, until: storedUntil } };
     } catch (error) {
@@ -86,7 +86,7 @@ async function flush(
       const failed = { ...about, state: "failed", error: messageOf(error) } as const;
       if (nodesWithout(TAILS, view().nodes()).length > 0) return failed;
       // The upload failed, perhaps on a locked or full repository. A restore can still read the WAL from the receiver.
-      return await nodes.ask(view(), receiver, "look").then(
+      return await nodes.request(view(), receiver, "look").then(
         ({ piece }): ReceiverReport => (piece ? { ...about, state: "readable", piece } : failed),
         () => failed,
       );

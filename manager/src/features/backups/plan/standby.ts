@@ -17,7 +17,7 @@ import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
 /** A lost volume's copy, with all the lost volumes in it. */
 export interface StandbySource {
   copy: StandbyCopy;
-  holdings: VolumeInstance[];
+  instances: VolumeInstance[];
   /** Names of the volumes for which the repository or a WAL receiver may have newer data. */
   contested: string[];
 }
@@ -39,8 +39,8 @@ export function standbyFor(
   const copy = lost && !other && (isChosen || isLost(view, lost)) ? standbyOf(view, lost) : undefined;
   if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
   const all = allInstances(view).filter((each) => isCopyOf(copy, each));
-  const holdings = all.filter((each) => !request.Only || each.name === name);
-  if (isChosen) return { copy, holdings, contested: [] };
+  const instances = all.filter((each) => !request.Only || each.name === name);
+  if (isChosen) return { copy, instances, contested: [] };
   // Intact volumes in the same copy would have to move too, and lose their newer data.
   if (!all.every((each) => isLost(view, each))) return undefined;
   const mayBeNewer = ({ series, included }: VolumeInstance): boolean => {
@@ -48,7 +48,7 @@ export function standbyFor(
     // WAL is of no use before the first backup
     return last ? last.time > copy.time || view.of(LOG_STREAMS).get(series) !== undefined : false;
   };
-  return { copy, holdings, contested: holdings.filter(mayBeNewer).map((each) => each.name) };
+  return { copy, instances, contested: instances.filter(mayBeNewer).map((each) => each.name) };
 }
 
 /** The plan that restores a volume from the copy's recorded generation. */
@@ -70,11 +70,11 @@ export function planOfCopy(
 /** For each volume, the newer of its standby copy and its backup. */
 export function planWithStandby(
   catalog: Catalog,
-  { copy, holdings, contested }: StandbySource,
+  { copy, instances, contested }: StandbySource,
 ): (VolumePlan & { name: string })[] {
   const { time } = copy;
-  return holdings.map((holding) => {
-    const own = planOfCopy(copy, holding);
+  return instances.map((instance) => {
+    const own = planOfCopy(copy, instance);
     const { name, snapshot } = own;
     if (!contested.includes(name)) return own;
     if (!catalog.snapshots.some((each) => each.volume === name && isOwnSnapshot(catalog.view, each)))
