@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { systemClock } from "@creel/shared";
 import type { Operation, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { describeVolumes } from "../../src/features/backups/describe.ts";
+import { repeatPasses } from "../../src/features/backups/operations/replacements.ts";
 import { assignOperationIds, backupsOf, moveOf } from "../../src/features/backups/requests.ts";
 import { restoreOf } from "../../src/features/backups/restore.ts";
 import { proposalFor } from "../../src/requests.ts";
@@ -210,5 +212,17 @@ describe("backups and restores", () => {
       restoreOf(sim.view, { Volume: "data", Snapshot }, catalogOf(sim, snapshots), sim.now).snapshot!.id;
     assert.deepEqual([chosen(), chosen("b")], ["a1", "b2"]);
     assert.throws(() => chosen("c3"), /volume data has no backup c3/);
+  });
+});
+
+describe("copy passes", () => {
+  it("continue while they get shorter, even if the clock is set back", async () => {
+    const durations = [60_000, 10_000, 1_000];
+    let time = 0;
+    const clock = { ...systemClock, now: () => (time > 0 ? time - 3_600_000 : 0), monotonic: () => time };
+    await repeatPasses(clock, async () => {
+      time += durations.shift() ?? 0;
+    });
+    assert.deepEqual(durations, []);
   });
 });

@@ -1,7 +1,7 @@
 // The steps of restores and moves that run on nodes. Data is staged in scratch volumes and installed once the tasks have
 // stopped.
 
-import { type Clock, type Millis, messageOf } from "@creel/shared";
+import { type Clock, elapsed, type Millis, messageOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
@@ -48,9 +48,9 @@ export async function fillScratchVolumes(work: OperationContext): Promise<Partia
 /** Copies data that is in use, until little is left for the last pass. */
 export async function repeatPasses(clock: Clock, copy: () => Promise<void>): Promise<void> {
   for (let passes = 0, before = Number.POSITIVE_INFINITY; passes < MAX_PASSES; passes++) {
-    const startedAt = clock.now();
+    const startedAt = elapsed(clock);
     await copy();
-    const took = clock.now() - startedAt;
+    const took = elapsed(clock) - startedAt;
     if (took < SHORT_PASS_MS || took > 0.7 * before) break;
     before = took;
   }
