@@ -37,6 +37,8 @@ export interface DataImpact {
   Source: "wal" | "standby" | "backup" | "none";
   /** Writes in this many seconds before the failure may be lost. Absent: all data is lost. */
   LossSeconds?: number;
+  /** The larger loss of a failover if the node is only cut off, and accepts writes until its lease ends. */
+  PartitionLossSeconds?: number;
   Fix?: string;
 }
 

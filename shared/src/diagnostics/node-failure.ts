@@ -53,10 +53,12 @@ export function failureRows({ Sites, Services, Data }: NodeFailure): FailureRow[
       detail: Reason,
       fix: Fix,
     })),
-    ...Data.map(({ Name, Source, LossSeconds, Fix }) => ({
+    ...Data.map(({ Name, Source, LossSeconds, PartitionLossSeconds, Fix }) => ({
       subject: `data ${Name}`,
       outcome: lossText(LossSeconds),
-      detail: SOURCES[Source],
+      detail: PartitionLossSeconds
+        ? `${SOURCES[Source]}; ${lossText(PartitionLossSeconds)} in a network partition`
+        : SOURCES[Source],
       fix: Fix,
     })),
   ];

@@ -20,13 +20,14 @@ import { streamStatusOf } from "../backups/continuous/status.ts";
 import { allInstances } from "../backups/inventory.ts";
 import { continuousOf } from "../backups/labels.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
-import { currentCopy, standbyGroups } from "../standby/groups.ts";
+import { currentCopy, standbyGroupOf } from "../standby/groups.ts";
 import { type FailoverGroup, hasEnoughManagers, isFailoverOn, leaseOf } from "./policy.ts";
 
 /** docs/data/point-in-time-recovery.md */
 const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
 /** The typical duration of a standby refresh. A slower refresh shows in the copy's age. */
 const REFRESH_MS = 30_000;
+const CHECK_WAL = "check its WAL stream: creel backup status";
 
 /** A copy that outlives a volume's node. */
 export interface RecoverySource {
@@ -55,8 +56,7 @@ export function bestSource(
     sources.push({ kind: "wal", lossMs: stream.receiverId === nodeId ? WAL_LOSS_MS.ownNode : lossMs });
   }
   const copy = standbyOf(view, instance);
-  const intervalMs =
-    standbyGroups(view).find(({ instances }) => instances.includes(instance))?.intervalMs ?? 0;
+  const intervalMs = standbyGroupOf(view, instance)?.intervalMs ?? 0;
   if (copy && isReady(view.node(copy.nodeId)))
     sources.push({
       kind: "standby",
@@ -147,7 +147,7 @@ function copyBlocker(
   { instances, service, maxLossMs }: FailoverGroup,
   now: Millis,
 ): Blocker | undefined {
-  const standby = standbyGroups(view).find((each) => each.instances.includes(instances[0]));
+  const standby = standbyGroupOf(view, instances[0]);
   for (const instance of instances) {
     if (instance.state === "missing")
       return {
@@ -158,20 +158,21 @@ function copyBlocker(
     if (source?.kind !== "wal" && continuousOf(instance.services, instance.name)?.synchronous)
       return {
         cause: `the WAL of ${formatVolumeName(instance.name)} cannot be restored`,
-        fix: "check its WAL stream: creel backup status",
+        fix: CHECK_WAL,
       };
     if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
     const cause = `${formatVolumeName(instance.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
     if (standby && !meetsMaxLoss(standby.intervalMs, maxLossMs))
       return { cause, fix: "shorten creel.standby, or raise creel.failover" };
-    if (standby) return { cause, fix: currentCopy(view, standby)?.error || "wait for its standby copy" };
-    const hasWal = continuousOf(instance.services, instance.name);
-    return {
-      cause,
-      fix: hasWal
-        ? "check its WAL stream: creel backup status"
-        : `add the label creel.standby to ${service.spec.name}`,
-    };
+    const fix = missingCopyAdvice(view, instance) ?? `add the label creel.standby to ${service.spec.name}`;
+    return { cause, fix };
   }
   return undefined;
+}
+
+/** What to do while the instance lacks the copy that its labels request. Undefined if they request none. */
+export function missingCopyAdvice(view: StoreView, instance: VolumeInstance): string | undefined {
+  const standby = standbyGroupOf(view, instance);
+  if (standby) return currentCopy(view, standby)?.error || "wait for its standby copy";
+  return continuousOf(instance.services, instance.name) && CHECK_WAL;
 }

@@ -27,6 +27,10 @@ export function standbyGroups(view: StoreView): StandbyGroup[] {
   });
 }
 
+export function standbyGroupOf(view: StoreView, instance: VolumeInstance): StandbyGroup | undefined {
+  return standbyGroups(view).find(({ instances }) => instances.includes(instance));
+}
+
 export interface ColocationGroup {
   instances: NonEmpty<VolumeInstance>;
   nodeId: string;

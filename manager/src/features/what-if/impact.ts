@@ -4,22 +4,24 @@ import type { Millis } from "@creel/shared";
 import type { DataImpact, NodeFailure, Outcome, ServiceImpact, SiteImpact } from "@creel/shared/api/failover";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
+import { leaseTermMs } from "@creel/shared/leases";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { nodeName } from "../../diagnostics/task-texts.ts";
-import { standbyOf } from "../../state/locations/mod.ts";
 import { acceptsTraffic, isJob, isLive, isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { allInstances } from "../backups/inventory.ts";
 import { continuousOf, writersOf } from "../backups/labels.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
 import { followedHost } from "../dns/hosts.ts";
 import { failoverGroups, leaseOf } from "../failover/policy.ts";
-import { type Blocker, bestSource } from "../failover/readiness.ts";
+import { type Blocker, bestSource, missingCopyAdvice } from "../failover/readiness.ts";
 import { type Claim, claimsOf } from "../sites/claims.ts";
+import { standbyGroupOf } from "../standby/groups.ts";
 import { type FailureSimulation, NEEDS_CAPACITY } from "./rehearsal.ts";
 
 const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
+const ADD_COPY = "add the label creel.standby, or for PostgreSQL creel.backup.continuous";
 const MORE_MANAGERS = "run three managers: creel node promote, or creel node add --role manager";
 
 /** Compares the current cluster with its simulated state after the failure. */
@@ -56,7 +58,7 @@ export function impactOf(view: StoreView, node: Node, after: FailureSimulation, 
     HasCapacity: !Services.some(({ Fix }) => Fix === NEEDS_CAPACITY),
     Sites,
     Services,
-    Data: instances.map((instance) => dataImpact(view, instance, now)),
+    Data: instances.map((instance) => dataImpact(view, instance, after.failedOver.has(instance), now)),
   };
 }
 
@@ -74,7 +76,7 @@ function serviceImpact(
   const tasks = view.recordsOfService(service.id).filter(isLive);
   if (data.length === 0 && !tasks.some(({ nodeId }) => nodeId === node.id)) return undefined;
   const survivors = tasks.filter((task) => task.nodeId !== node.id && acceptsTraffic(task)).length;
-  const blocker = replacementBlocker(after, service, data);
+  const blocker = replacementBlocker(view, after, service, data);
   if (survivors > 0)
     return blocker && !isPerNode(service)
       ? {
@@ -100,6 +102,7 @@ function serviceImpact(
 
 /** Why some of the service's tasks would not be replaced, if any. */
 function replacementBlocker(
+  before: StoreView,
   { view, hasMajority, failedOver, blockers, lostImages }: FailureSimulation,
   service: Service,
   data: VolumeInstance[],
@@ -109,7 +112,7 @@ function replacementBlocker(
   const stranded = data.find((each) => !failedOver.has(each));
   if (stranded) {
     const labels =
-      standbyOf(view, stranded) || continuousOf(stranded.services, stranded.name)
+      standbyGroupOf(before, stranded) || continuousOf(stranded.services, stranded.name)
         ? "label creel.failover"
         : "labels creel.standby and creel.failover";
     return (
@@ -131,17 +134,17 @@ function replacementBlocker(
   return waiting && { cause: waiting.err || "no node can run it", fix: NEEDS_CAPACITY };
 }
 
-function dataImpact(view: StoreView, instance: VolumeInstance, now: Millis): DataImpact {
+function dataImpact(view: StoreView, instance: VolumeInstance, failsOver: boolean, now: Millis): DataImpact {
   const source = bestSource(view, instance, now);
-  const Fix =
-    source && source.kind !== "backup"
-      ? undefined
-      : "add the label creel.standby, or for PostgreSQL creel.backup.continuous";
+  const isReplicated = source && source.kind !== "backup";
+  const LossSeconds = source && Math.ceil(source.lossMs / 1000);
   return {
     Name: instance.name,
     Source: source?.kind ?? "none",
-    LossSeconds: source && Math.ceil(source.lossMs / 1000),
-    Fix,
+    LossSeconds,
+    // A partitioned node accepts writes until its lease ends. Synchronous commits, which lose nothing, block instead.
+    PartitionLossSeconds: failsOver && LossSeconds ? LossSeconds + leaseTermMs(false) / 1000 : undefined,
+    Fix: isReplicated ? undefined : (missingCopyAdvice(view, instance) ?? ADD_COPY),
   };
 }
 
