@@ -195,8 +195,7 @@ export function noLeaderProblem(
       `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
       "tasks keep running, but none is replaced and nothing can be changed",
       ...view
-        .of(LEASES)
-        .list()
+        .list(LEASES)
         .map(
           ({ volumes }) =>
             `exception: the tasks that write to ${volumes.join(", ")} stop, because their failover lease expires`,

@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { CreelError, invalid, isCreelError, messageOf, retryOutOfSequence } from "@creel/shared";
+import { CreelError, conflict, invalid, isCreelError, messageOf, retryOutOfSequence } from "@creel/shared";
 import type {
   BackupSnapshot,
   BackupStatus,
@@ -39,15 +39,7 @@ import { instancesNamed, recordedInstances } from "./inventory.ts";
 import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWritableRepository } from "./recovery.ts";
-import {
-  assignOperationIds,
-  backupsOf,
-  conflictError,
-  draft,
-  moveOf,
-  requireIdle,
-  verificationsOf,
-} from "./requests.ts";
+import { assignOperationIds, backupsOf, draft, moveOf, requireIdle, verificationsOf } from "./requests.ts";
 import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { changeConfig, configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { runVolumeStep } from "./steps.ts";
@@ -144,9 +136,7 @@ export class VolumeAdmin {
     );
     await this.#write((view) => {
       const old = configIn(view);
-      const outdated = isSameKey(old?.repository?.keyId, repository.keyId)
-        ? []
-        : view.of(BACKUP_RECORDS).list();
+      const outdated = isSameKey(old?.repository?.keyId, repository.keyId) ? [] : view.list(BACKUP_RECORDS);
       const put = BACKUP_CONFIGS.put(
         { ...configOf(view), repository, password: request.Password },
         old?.meta?.version ?? ABSENT,
@@ -195,7 +185,7 @@ export class VolumeAdmin {
     await this.#write((view) => {
       const config = requireConfig(view);
       if (config.repository?.keyId !== old.repository?.keyId)
-        throw conflictError("the repository was changed by another request: try again");
+        throw conflict("the repository was changed by another request: try again");
       const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter(
         (id) => !current.some((each) => isSameKey(each, id)),
       );

@@ -92,7 +92,7 @@ function findInstances(view: StoreView): VolumeInstance[] {
       .flatMap((service) => ownPaths(view, service))
       .filter((path) => written.includes(path) || !written.some((each) => isWithin(path, each))),
   );
-  const records = view.of(BACKUP_RECORDS).list();
+  const records = view.list(BACKUP_RECORDS);
   const all = [...paths].sort().flatMap((path) => {
     const services = permanent.filter((service) => mountsOf(service, path).length > 0);
     const recorded = records.flatMap(({ id, home, last }) =>

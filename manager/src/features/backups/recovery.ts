@@ -1,6 +1,6 @@
 // A cluster restored from a backup shares its id with the original, which may still be running. Writer ids distinguish their
 // snapshots.
-import { CreelError, type Millis } from "@creel/shared";
+import { conflict, type Millis } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Failure, Recovery, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -27,10 +27,7 @@ export function isRehearsal(view: StoreView): boolean {
 
 /** Throws if the cluster must not change the repository. */
 export function requireWritableRepository(view: StoreView): void {
-  if (isRehearsal(view))
-    throw new CreelError("conflict", {
-      message: "this cluster is a rehearsal, and only reads the repository",
-    });
+  if (isRehearsal(view)) throw conflict("this cluster is a rehearsal, and only reads the repository");
 }
 
 /** The writer id on this cluster's snapshots. Empty unless the cluster was restored. */

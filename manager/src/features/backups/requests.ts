@@ -1,6 +1,6 @@
 // Checks requests for backups, restores and moves, and makes their operations.
 
-import { CreelError, isNonEmpty, type Millis, type NonEmpty } from "@creel/shared";
+import { CreelError, conflict, isNonEmpty, type Millis, type NonEmpty } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -91,15 +91,14 @@ export function moveOf(
   for (const each of all) {
     requireIdle(view, each.name);
     if (isPerNodeInstance(each))
-      throw conflictError(`volume ${each.name} stays on its node: a global service uses it there`);
+      throw conflict(`volume ${each.name} stays on its node: a global service uses it there`);
     if (each.state !== "present")
-      throw conflictError(
+      throw conflict(
         `volume ${each.name} cannot be copied from ${each.hostname} (${each.state}): creel backup restore ${each.name} uses its backup`,
       );
   }
   requireSupported([view.node(instance.nodeId)!]);
-  if (nodes.toNodeId === instance.nodeId)
-    throw conflictError(`volume ${name} is on ${instance.hostname} already`);
+  if (nodes.toNodeId === instance.nodeId) throw conflict(`volume ${name} is on ${instance.hostname} already`);
   const toNodeId = nodes.toNodeId ?? chooseTarget(view, all, now);
   requireTarget(view, toNodeId, all, now);
   const volumes = all.map((each) => ({ name: each.name, fromCreatedAt: each.createdAt }));
@@ -131,7 +130,7 @@ export function selectInstance(
 ): VolumeInstance | undefined {
   const found = instances.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
   if (found.length === 1 || instances.length === 0) return found[0];
-  throw conflictError(
+  throw conflict(
     `volume ${name} is on ${instances.map(({ hostname }) => hostname).join(", ")}: choose one with --from`,
   );
 }
@@ -140,14 +139,9 @@ export function selectInstance(
 export function requireIdle(view: StoreView, name: string): void {
   const other = replacementOf(view, name);
   if (other)
-    throw conflictError(
+    throw conflict(
       `${replacementText(view, other)}: wait for that, or run creel operation cancel ${other.id}`,
     );
-}
-
-/** The error for a request that conflicts with the cluster's state. */
-export function conflictError(message: string): CreelError {
-  return new CreelError("conflict", { message });
 }
 
 /** Fails an operation that has not begun to switch over. Returns no write for one that has. */

@@ -1,7 +1,7 @@
 // Chooses the snapshots and the node of a restore, and checks them for the leader.
 
 import { posix } from "node:path";
-import { CreelError, type Millis } from "@creel/shared";
+import { CreelError, conflict, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import {
   type Feature,
@@ -27,7 +27,7 @@ import type { Catalog } from "./plan/catalog.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { planWithStandby, standbyFor } from "./plan/standby.ts";
 import { isOwnSnapshot } from "./recovery.ts";
-import { conflictError, requireIdle, selectInstance } from "./requests.ts";
+import { requireIdle, selectInstance } from "./requests.ts";
 import { chooseTarget, requireTarget } from "./targets.ts";
 import { formatVolumeName, isLost, type VolumeInstance } from "./volume-instance.ts";
 
@@ -57,8 +57,7 @@ export function restoreOf(
     const { sourceNodeId, nodeId } = standby.copy;
     return operationOf(view, request, planWithStandby(catalog, standby), sourceNodeId, nodeId);
   }
-  if (request.promotes)
-    throw conflictError(`${formatVolumeName(name)} has no standby copy on a node that is up`);
+  if (request.promotes) throw conflict(`${formatVolumeName(name)} has no standby copy on a node that is up`);
   if (!request.Snapshot && !time && name === request.Volume) rejectIfExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
@@ -139,7 +138,7 @@ function rejectIfStillServing(view: StoreView, volumes: Planned[], nodeId: strin
   const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
   const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
   if (!used) return;
-  throw conflictError(
+  throw conflict(
     `${nodeName(view, nodeId)} is still running, and has newer data in ${formatVolumeName(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,
   );
 }
@@ -160,7 +159,7 @@ function rejectIfExcluded(view: StoreView, name: string): void {
   const label = lost && exclusionBy(lost.services, name);
   if (!label) return;
   const command = isFolder(name) ? `creel backup run --accept ${name}` : `creel volume adopt ${name} NODE`;
-  throw conflictError(
+  throw conflict(
     `${formatVolumeName(name)} is excluded from backups by ${label}, so any backup of it is outdated: start it empty with ${command}, or choose a backup with --snapshot`,
   );
 }
@@ -178,14 +177,14 @@ export function checkRestore(
   const services = servicesMounting(view, original);
   // Only dumps from release 0.3.0 lack their restore command.
   if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
-    throw conflictError(
+    throw conflict(
       `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
     );
   const replaced = instancesNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
   const companions = replaced ? colocatedInstances(view, replaced) : [];
   const staying = companions.filter((each) => !involvesVolume(operation, each.name));
   if (staying.length > 0 && (nodeOfAll(view, companions) ?? toNodeId) !== toNodeId)
-    throw conflictError(
+    throw conflict(
       `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
     );
   const node = view.node(toNodeId);
@@ -210,7 +209,7 @@ function checkRestoredName(name: string): void {
   const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
   if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
   if (isPath && isSystemPath(name))
-    throw conflictError(`${name} is a system path of the node: restore into another directory`);
+    throw conflict(`${name} is a system path of the node: restore into another directory`);
 }
 
 /** The other volumes and folders that have to be on the same node, because their tasks are the same. */

@@ -24,10 +24,7 @@ const STATE_EVERY_MS = 60_000;
 
 /** Changes when a recovery needs a new backup of the state: a deployment has ended, or other data is to be restored. */
 export function stateDigest(view: StoreView): string {
-  const deployments = view
-    .of(DEPLOYMENTS)
-    .list()
-    .filter((each) => hasEnded(each) && !isPreview(view, each.stack));
+  const deployments = view.list(DEPLOYMENTS).filter((each) => hasEnded(each) && !isPreview(view, each.stack));
   const facts = [
     ...deployments.map(({ id, content }) => `${id} ${content}`),
     ...backedUpInstances(view).map(({ series, nodeId }) => `${series} ${nodeId}`),

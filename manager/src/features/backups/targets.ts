@@ -1,6 +1,6 @@
 // Chooses and validates the target node of a volume move or restore.
 
-import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
+import { CreelError, conflict, type Millis, type NonEmpty } from "@creel/shared";
 import { isTooOld } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -25,7 +25,7 @@ export function requireTarget(
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   const message = rejectionReason(view, node, volumes, now);
-  if (message) throw new CreelError("conflict", { message });
+  if (message) throw conflict(message);
 }
 
 /** Picks the least loaded other node that can host these volumes. */
@@ -41,7 +41,7 @@ export function chooseTarget(view: StoreView, volumes: NonEmpty<VolumeRequiremen
     reasons.push(text);
   }
   const cause = reasons.slice(0, 3).join("; ") || "no other node is active";
-  throw new CreelError("conflict", { message: `no node can get volume ${volumes[0].name}: ${cause}` });
+  throw conflict(`no node can get volume ${volumes[0].name}: ${cause}`);
 }
 
 function rejectionReason(

@@ -1,9 +1,10 @@
+import { conflict } from "@creel/shared";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { instancesNamed } from "./inventory.ts";
-import { conflictError, requireIdle } from "./requests.ts";
+import { requireIdle } from "./requests.ts";
 import { formatVolumeName } from "./volume-instance.ts";
 
 /**
@@ -18,17 +19,17 @@ export function undoOf(view: StoreView, name: string): Operation {
   const last =
     restores.findLast((each) => involvesVolume(each, name)) ??
     restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
-  if (!last) throw conflictError(`there is no restore of ${formatVolumeName(name)} to undo`);
+  if (!last) throw conflict(`there is no restore of ${formatVolumeName(name)} to undo`);
   if (reinstatedNames(restores).has(name))
-    throw conflictError(`${formatVolumeName(name)} has been brought back already`);
+    throw conflict(`${formatVolumeName(name)} has been brought back already`);
   const { toNodeId } = last;
   const kept = last.volumes.filter((volume) => volume.kept !== "");
   const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
   const restore = `the last restore of ${formatVolumeName(name)}`;
   const former = left ? `: the former data is on ${left}` : "";
-  if (!kept[0]) throw conflictError(`${restore} has replaced nothing on ${node}${former}`);
+  if (!kept[0]) throw conflict(`${restore} has replaced nothing on ${node}${former}`);
   if (left && involvesVolume(last, name))
-    throw conflictError(
+    throw conflict(
       `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${kept[0].kept}`,
     );
   const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
@@ -63,10 +64,10 @@ export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): vo
   const restored = operationsIn(view).flatMap((each) => (each.toNodeId === toNodeId ? each.volumes : []));
   for (const { name, take } of volumes) {
     if (!take || !restored.some((each) => each.name === name && each.kept === take))
-      throw conflictError(`there is no restore of ${formatVolumeName(name)} on ${node} to undo`);
+      throw conflict(`there is no restore of ${formatVolumeName(name)} on ${node} to undo`);
     const instances = instancesNamed(view, name);
     if (instances.length > 0 && !instances.some(({ nodeId }) => nodeId === toNodeId))
-      throw conflictError(`${formatVolumeName(name)} has left ${node}, where ${take} has its former data`);
+      throw conflict(`${formatVolumeName(name)} has left ${node}, where ${take} has its former data`);
   }
 }
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, invalid, type Millis } from "@creel/shared";
+import { CreelError, conflict, invalid, type Millis } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { checkRepository } from "@creel/shared/repository";
@@ -7,7 +7,7 @@ import { type WriteCheck, writable } from "../../control/writes.ts";
 import { isActive, replacesData } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { requireWritableRepository } from "./recovery.ts";
-import { conflictError, moveOf, requireIdle } from "./requests.ts";
+import { moveOf, requireIdle } from "./requests.ts";
 import { checkRestore } from "./restore.ts";
 import { checkSchedules, requireConfig } from "./settings.ts";
 import { checkUndo } from "./undo.ts";
@@ -60,7 +60,7 @@ const sourcesOf = ({ fromNodeId, volumes }: Operation): Set<string> =>
 function checkCancel(operation: Operation): void {
   const { id, phase } = operation;
   if (phase > Phase.PHASE_FINISHING && phase !== Phase.PHASE_STARTING)
-    throw conflictError(
+    throw conflict(
       `operation ${id} has ${isActive(operation) ? "begun to switch over, and can no longer be cancelled" : "ended"}`,
     );
 }

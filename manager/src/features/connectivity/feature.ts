@@ -23,32 +23,29 @@ export const paths = {
  * alert.
  */
 function partialReachabilityProblems({ view }: DiagnosticContext): DetectedProblem[] {
-  return view
-    .of(NODE_TROUBLES)
-    .list()
-    .flatMap(({ id, since, confirmed, symptoms }): DetectedProblem[] => {
-      const node = view.node(id);
-      if (!node || !isReady(node) || symptoms.length === 0) return [];
-      const severity = symptoms.some(isOverlaySymptom) ? "critical" : "warning";
-      return [
-        {
-          ID: nodeDownId(id),
-          Kind: "node-unreachable",
-          Severity: confirmed ? severity : "pending",
-          Subject: nodeSubject(node),
-          Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
-          ...(confirmed && symptoms.every(isMachineSymptom) && machineProblem(hostnameOf(node), symptoms)),
-          since,
-          alertDelay: 0,
-          ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
-          causes: () => [
-            ...connectivityCauses(view, node).map(({ text }) => text),
-            ...quorumWarning(view, node),
-            ...openPortsAdvice(view, node),
-          ],
-        },
-      ];
-    });
+  return view.list(NODE_TROUBLES).flatMap(({ id, since, confirmed, symptoms }): DetectedProblem[] => {
+    const node = view.node(id);
+    if (!node || !isReady(node) || symptoms.length === 0) return [];
+    const severity = symptoms.some(isOverlaySymptom) ? "critical" : "warning";
+    return [
+      {
+        ID: nodeDownId(id),
+        Kind: "node-unreachable",
+        Severity: confirmed ? severity : "pending",
+        Subject: nodeSubject(node),
+        Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
+        ...(confirmed && symptoms.every(isMachineSymptom) && machineProblem(hostnameOf(node), symptoms)),
+        since,
+        alertDelay: 0,
+        ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
+        causes: () => [
+          ...connectivityCauses(view, node).map(({ text }) => text),
+          ...quorumWarning(view, node),
+          ...openPortsAdvice(view, node),
+        ],
+      },
+    ];
+  });
 }
 
 function machineProblem(name: string, [first]: Symptom[]): Pick<DetectedProblem, "Kind" | "Summary"> {

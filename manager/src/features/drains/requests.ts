@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, conflict, invalid } from "@creel/shared";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type DrainNode, NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -7,7 +7,6 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
-import { conflictError } from "../backups/requests.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
 import { describePinnedDirectory, movableVolumes } from "./data.ts";
 import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
@@ -26,7 +25,7 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
   );
   if (same) return { actions: [], id: same.id, warnings: [] };
   const blocker = request.retire && retirementBlocker(view, node, request.successorId);
-  if (blocker) throw conflictError(`${hostnameOf(node)} cannot be retired: ${blocker}`);
+  if (blocker) throw conflict(`${hostnameOf(node)} cannot be retired: ${blocker}`);
   const procedure = newProcedure(view, DRAIN, {
     kind: request.retire ? "retirement" : "drain",
     subject: hostnameOf(node),

@@ -19,7 +19,7 @@ import type { Controller, ControllerContext } from "../../orchestration/controll
 import { isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
-  changesOf,
+  hasChangesOf,
   isReady,
   isShuttingDown,
   occupiesNode,
@@ -70,7 +70,7 @@ export class FailoverController implements Controller {
     if (isLabelled || changes.nodes.values().some(({ before, after }) => !isReady(before) && isReady(after)))
       for (const attempt of this.#attempts.values())
         if (attempt.nextAt < Infinity) attempt.nextAt = -Infinity;
-    return isLabelled || changesOf(LEASES, changes).length > 0;
+    return isLabelled || hasChangesOf(changes, LEASES);
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
@@ -82,7 +82,7 @@ export class FailoverController implements Controller {
     };
     // After a full outage, give slow-booting nodes the same grace period as for a reboot.
     if (!this.#hasBegun && this.#manager.leadsAfterOutage())
-      for (const lease of view().of(LEASES).list())
+      for (const lease of view().list(LEASES))
         if (lease.state === "held") await commit([updateLease(lease, { extended: true })]);
     this.#hasBegun = true;
 
@@ -91,7 +91,7 @@ export class FailoverController implements Controller {
     await commit(recordWrites(view(), leased, () => newId(random)));
     for (const byLease of [this.#attempts, this.#uselessSince])
       for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
-    const leases = view().of(LEASES).list();
+    const leases = view().list(LEASES);
     await commit(leases.flatMap((lease) => this.#reconcileLease(context, lease, grants.hasExpired(lease))));
     const isInUse = view().of(LEASES).size + view().of(FAILOVERS).size > 0 || usesFailover(view());
     return isInUse ? clock.now() + TICK_MS : undefined;

@@ -37,7 +37,7 @@ export const failover = {
     },
     /** Clears the problems of a service's failovers, or of all. Returns their services. */
     async acknowledge(service?: string): Promise<string[]> {
-      const all = (await manager.replica.linearizableView()).of(FAILOVERS).list();
+      const all = (await manager.replica.linearizableView()).list(FAILOVERS);
       const found = all.filter(
         ({ serviceId, serviceName }) => !service || [serviceId, serviceName].includes(service),
       );

@@ -59,8 +59,5 @@ export function isLeaseOf(lease: Lease, { nodeId, volumes }: FailoverGroup): boo
 
 /** The lease of a group, if it has one. */
 export function leaseOf(view: StoreView, group: FailoverGroup): Lease | undefined {
-  return view
-    .of(LEASES)
-    .list()
-    .find((lease) => isLeaseOf(lease, group));
+  return view.list(LEASES).find((lease) => isLeaseOf(lease, group));
 }

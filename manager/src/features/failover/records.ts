@@ -27,7 +27,7 @@ export function restoreUnder(view: StoreView, { operationId }: Lease): Operation
 export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: () => string): ObjectWrite[] {
   const writes: ObjectWrite[] = [];
   const kept: Lease[] = [];
-  for (const lease of view.of(LEASES).list()) {
+  for (const lease of view.list(LEASES)) {
     const failover = lease.recorded ? undefined : failoverOf(view, lease);
     if (failover) writes.push(FAILOVERS.put(failover), updateLease(lease, { recorded: true, problem: "" }));
     if (failover || isStillNeeded(view, lease, groups)) kept.push(lease);
@@ -40,7 +40,7 @@ export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: ()
     if (!isTaken && isReady(view.node(nodeId)))
       writes.push(LEASES.put(Lease.fromPartial({ id: newId(), nodeId, volumes, state: "pending" }), ABSENT));
   }
-  const failovers = view.of(FAILOVERS).list();
+  const failovers = view.list(FAILOVERS);
   return [...writes, ...failovers.flatMap((failover) => trackRetainedData(view, failover) ?? [])];
 }
 

@@ -85,7 +85,7 @@ export function failoverProblems(view: StoreView, now: Millis): DetectedProblem[
       causes: () => [Message, manualAdvice(view, group)],
     };
   });
-  const completed = view.of(FAILOVERS).list();
+  const completed = view.list(FAILOVERS);
   return [...blocked, ...completed.map((each) => completedFailoverProblem(view, each))];
 }
 

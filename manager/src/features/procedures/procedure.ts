@@ -64,10 +64,7 @@ export interface ProcedureType<Field extends DataField> {
 }
 
 export function runningProcedures(view: StoreView): Procedure[] {
-  return view
-    .of(PROCEDURES)
-    .list()
-    .filter(({ state }) => state === "running");
+  return view.list(PROCEDURES).filter(({ state }) => state === "running");
 }
 
 /** A procedure with the next id, at its first step. Store it with the expected version `ABSENT`, so that id collisions fail. */
@@ -77,7 +74,7 @@ export function newProcedure<Field extends DataField>(
   fields: Pick<Procedure, "kind" | "subject" | "cancellable" | Field>,
 ): Procedure {
   if (runningProcedures(view).length >= MAX_RUNNING) throw new CreelError("queue_full");
-  const last = maxOf(view.of(PROCEDURES).list().map(procedureNumber), 0);
+  const last = maxOf(view.list(PROCEDURES).map(procedureNumber), 0);
   const id = `${fields.kind}-${last + 1}`;
   return { ...Procedure.fromPartial({ id, state: "running", step: steps[0]?.name }), ...fields };
 }

@@ -13,7 +13,7 @@ import type { Loop } from "../../orchestration/loops/mod.ts";
 import { workflowLoop } from "../../orchestration/runner/loop.ts";
 import { StepExecutor } from "../../orchestration/runner/performer.ts";
 import { isDone, type Step, type Workflow } from "../../orchestration/runner/workflow.ts";
-import { changesOf, type StoreView } from "../../state/store/mod.ts";
+import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import {
   type DataField,
   type DataOf,
@@ -163,7 +163,7 @@ export function procedureController<F extends DataField>(
     }),
   );
   return {
-    concerns: (changes) => changesOf(PROCEDURES, changes).length > 0,
+    concerns: (changes) => hasChangesOf(changes, PROCEDURES),
     run: async (context) => void executor.reconcile(context),
   };
 }

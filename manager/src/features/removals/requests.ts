@@ -1,5 +1,5 @@
 // Starts stack removals, and rejects changes to a stack during its removal.
-import { CreelError } from "@creel/shared";
+import { conflict } from "@creel/shared";
 import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
@@ -51,7 +51,7 @@ function isBlocking({ step, removal }: Procedure): boolean {
 export function checkNotBeingRemoved(view: StoreView, stack: string | undefined): void {
   const { id, message } = removalsOf(view, stack).find(isBlocking) ?? {};
   if (id !== undefined)
-    throw new CreelError("conflict", {
-      message: `stack ${stack} is being removed${message ? ` (${message})` : ""}: run creel operation wait ${id}, or creel operation cancel ${id}`,
-    });
+    throw conflict(
+      `stack ${stack} is being removed${message ? ` (${message})` : ""}: run creel operation wait ${id}, or creel operation cancel ${id}`,
+    );
 }

@@ -36,7 +36,7 @@ export class StandbyController implements Controller {
     const context = { ...given, peers: this.#manager.peers };
     this.#leavingNodes ??= serveLastCopies(this.#manager, context);
     const view = context.view();
-    const [groups, copies] = [standbyGroups(view), view.of(STANDBY_COPIES).list()];
+    const [groups, copies] = [standbyGroups(view), view.list(STANDBY_COPIES)];
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
       // A refresh would interrupt the final copy of a node that is shutting down.

@@ -83,8 +83,7 @@ function belongTogether(a: VolumeInstance, b: VolumeInstance): boolean {
 /** The group's newest copy, which is the one that gets refreshed. */
 export function currentCopy(view: StoreView, { instances }: StandbyGroup): WithMeta<StandbyCopy> | undefined {
   return view
-    .of(STANDBY_COPIES)
-    .list()
+    .list(STANDBY_COPIES)
     .filter(
       (copy) => copy.sources.length === instances.length && instances.every((each) => isCopyOf(copy, each)),
     )

@@ -41,7 +41,7 @@ export class StreamController implements Controller {
     const wanted =
       this.#labelled.size > 0 ? backedUpInstances(view).filter((each) => desiredStreamFor(view, each)) : [];
     for (const keeper of this.#keepers.values()) keeper.wake();
-    const recorded = view.of(LOG_STREAMS).list();
+    const recorded = view.list(LOG_STREAMS);
     for (const series of [...wanted.map((each) => each.series), ...recorded.map(({ id }) => id)]) {
       if (this.#keepers.has(series)) continue;
       const keeper = new StreamKeeper(context, new WalStreamClient(this.#peers, context.signal), series);

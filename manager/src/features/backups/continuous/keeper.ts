@@ -3,7 +3,15 @@
 //
 // A chain is an unbroken WAL sequence, usable once it has a base backup. A restore or a gap starts a new chain.
 import { isDeepStrictEqual } from "node:util";
-import { backoff, isCreelError, type Millis, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
+import {
+  backoff,
+  conflict,
+  isCreelError,
+  type Millis,
+  messageOf,
+  retryOutOfSequence,
+  sleep,
+} from "@creel/shared";
 import {
   type DatabaseAccess,
   type LogOffered,
@@ -22,7 +30,7 @@ import { involvesVolume, isActive, operationsIn } from "../../../state/locations
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
 import { allInstances } from "../inventory.ts";
 import type { ContinuousBackupSettings } from "../labels.ts";
-import { assignOperationIds, conflictError, operationsOn } from "../requests.ts";
+import { assignOperationIds, operationsOn } from "../requests.ts";
 import type { VolumeInstance } from "../volume-instance.ts";
 import type { WalStreamClient } from "./nodes.ts";
 import { describeLateBaseBackup, describeUploadProblem, detectChainBreak } from "./stream-problems.ts";
@@ -210,9 +218,7 @@ export class StreamKeeper {
     const { receiverId } = stream;
     const received = await this.#receive(stream, access).catch((error: unknown) => {
       this.#trackReceiverHealth(receiverId, false);
-      throw conflictError(
-        `${nodeName(this.#view, receiverId)} is not receiving its WAL: ${messageOf(error)}`,
-      );
+      throw conflict(`${nodeName(this.#view, receiverId)} is not receiving its WAL: ${messageOf(error)}`);
     });
     // A disk that is full because the repository is unreachable is no receiver failure: any other node would fill up too.
     this.#trackReceiverHealth(

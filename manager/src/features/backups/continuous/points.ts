@@ -62,16 +62,13 @@ export function receiversOf({ chain, receiverId, formers }: LogStream): Receiver
  * upload.
  */
 export function recordedWalSegments(view: StoreView): LogPiece[] {
-  return view
-    .of(LOG_STREAMS)
-    .list()
-    .map(({ chain, stored, storedUntil }) => ({
-      chainId: chain.id,
-      from: stored,
-      to: stored,
-      sure: 0,
-      until: storedUntil,
-    }));
+  return view.list(LOG_STREAMS).map(({ chain, stored, storedUntil }) => ({
+    chainId: chain.id,
+    from: stored,
+    to: stored,
+    sure: 0,
+    until: storedUntil,
+  }));
 }
 
 /** The recorded segments plus the receivers' WAL. Unresponsive receivers are skipped, as a restore could not read them either. */
@@ -88,7 +85,7 @@ export async function receivedWalSegments(view: StoreView, nodes: WalStreamClien
 
 /** Empty in a rehearsal, whose stream records refer to the real cluster's nodes, which it must not contact. */
 export function streamsIn(view: StoreView): LogStream[] {
-  return isRehearsal(view) ? [] : view.of(LOG_STREAMS).list();
+  return isRehearsal(view) ? [] : view.list(LOG_STREAMS);
 }
 
 /** "from 2027-03-01T03:00:12Z to 2027-03-02T14:05:30Z" */

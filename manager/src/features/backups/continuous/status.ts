@@ -15,19 +15,16 @@ import { desiredStreamFor, hasBaseBackup, isChainCurrent } from "./streams.ts";
 
 /** The streams that lag, and those that have a gap. */
 export function streamProblems(view: StoreView): BackupProblem[] {
-  return view
-    .of(LOG_STREAMS)
-    .list()
-    .flatMap(({ id, volume, trouble, gap }) => {
-      const instance = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
-      if (!instance) return [];
-      const subject = `the continuous backup of ${formatVolumeName(volume)}`;
-      const gapText = `${subject} has a gap, and continues from a new base backup`;
-      return [
-        ...(gap ? [{ instance, at: gap.since, text: `${gapText}: ${gap.message}` }] : []),
-        ...(trouble ? [{ instance, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
-      ];
-    });
+  return view.list(LOG_STREAMS).flatMap(({ id, volume, trouble, gap }) => {
+    const instance = (trouble || gap) && backedUpInstances(view).find(({ series }) => series === id);
+    if (!instance) return [];
+    const subject = `the continuous backup of ${formatVolumeName(volume)}`;
+    const gapText = `${subject} has a gap, and continues from a new base backup`;
+    return [
+      ...(gap ? [{ instance, at: gap.since, text: `${gapText}: ${gap.message}` }] : []),
+      ...(trouble ? [{ instance, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
+    ];
+  });
 }
 
 /** Returns `Stream` if current commits are recoverable, `StreamWaitsFor` if not yet, and neither if no stream applies. */
@@ -53,8 +50,7 @@ export function streamStatusOf(
 /** Reports running databases whose synchronous commits are blocked because no node receives their WAL. */
 export function blockedCommitProblems(view: StoreView): DetectedProblem[] {
   return view
-    .of(LOG_STREAMS)
-    .list()
+    .list(LOG_STREAMS)
     .flatMap(({ id, volume, synchronous, streaming, trouble }): DetectedProblem[] => {
       if (!synchronous || streaming || !trouble) return [];
       const instance = allInstances(view).find(({ series, state }) => series === id && state === "present");

@@ -80,7 +80,7 @@ export function receiverFor(
 ): string {
   const others = view.nodes().filter(({ id }) => id !== nodeId);
   const isPossible = (node: Node) => isReady(node) || (node.id === receiverId && !isDown(node));
-  const streams = view.of(LOG_STREAMS).list();
+  const streams = view.list(LOG_STREAMS);
   const rank = (node: Node): number[] => [
     failing.indexOf(node.id),
     Number(isReady(node) && !acceptsTasks(node)),

@@ -85,8 +85,7 @@ function advanced(operation: Operation, { failure, data }: OperationProgress, no
 export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
   turns: (view, { now }) =>
     view
-      .of(OPERATIONS)
-      .list()
+      .list(OPERATIONS)
       .filter(isActive)
       .map((operation) => ({ view, operation, now })),
   stepsOf: ({ operation }) => stepsLeft(operation).slice(0, 1),

@@ -47,8 +47,7 @@ async function makeLastCopy(work: OperationContext, instances: VolumeInstance[])
     throw permanentError(`${from} lacks a volume`);
   const context = { ...work.context, peers: work.peers, signal: work.signal };
   const existing = work.view
-    .of(STANDBY_COPIES)
-    .list()
+    .list(STANDBY_COPIES)
     .find((copy) => copy.nodeId === toNodeId && instances.every((each) => isCopyOf(copy, each)));
   // Bumping the record's version cancels any refresh in progress.
   const claimed = await updateStandbyCopy(context, existing ?? blankCopy(context, instances), {

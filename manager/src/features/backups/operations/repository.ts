@@ -75,8 +75,7 @@ export async function prune(work: OperationContext): Promise<OperationOutcome> {
   const { view } = work;
   const { keep, keepAll } = requireConfig(view);
   const spared = view
-    .of(BACKUP_RECORDS)
-    .list()
+    .list(BACKUP_RECORDS)
     .flatMap(({ id, shrink, verifyFailure, lostImages }) =>
       shrink || verifyFailure || lostImages.length > 0 ? id : [],
     );
@@ -112,8 +111,7 @@ export function pickBackupManager(view: StoreView): Node {
 
 function imagesOf(view: StoreView): string[] {
   const deployed = view
-    .of(DEPLOYMENTS)
-    .list()
+    .list(DEPLOYMENTS)
     .flatMap(({ content }) => contentOf(view, content).services.map(({ spec }) => spec));
   const specs = [...view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec]), ...deployed];
   const lasting = specs.filter((spec) => !isPreview(view, stackOf({ spec })));

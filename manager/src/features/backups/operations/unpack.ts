@@ -64,10 +64,7 @@ export async function unpackStandby(
   work: OperationContext,
   { id, volume }: RepositorySnapshot,
 ): Promise<void> {
-  const copy = work.view
-    .of(STANDBY_COPIES)
-    .list()
-    .find(({ generation }) => generation === id);
+  const copy = work.view.list(STANDBY_COPIES).find(({ generation }) => generation === id);
   if (!copy) throw permanentError(`the standby copy of ${volume} has changed: restore it again`);
   await work.step(work.operation.toNodeId, {
     $case: "standby",

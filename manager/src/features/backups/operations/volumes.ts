@@ -14,7 +14,7 @@ import {
   operationsIn,
   replacesData,
 } from "../../../state/locations/mod.ts";
-import { type ChangeSet, changesOf, isReady } from "../../../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, isReady } from "../../../state/store/mod.ts";
 import { backedUpInstances } from "../inventory.ts";
 import { ownScheduleOf } from "../labels.ts";
 import { isRehearsal } from "../recovery.ts";
@@ -47,8 +47,8 @@ export class VolumeController implements Controller {
   concerns(changes: ChangeSet): boolean {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
     if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
-    if (this.#isSetUp && changesOf(DEPLOYMENTS, changes).length > 0) return true;
-    return changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0;
+    if (this.#isSetUp && hasChangesOf(changes, DEPLOYMENTS)) return true;
+    return hasChangesOf(changes, OPERATIONS, BACKUP_CONFIGS);
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {

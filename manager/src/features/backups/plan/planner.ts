@@ -1,5 +1,5 @@
 // Plans the restore of one volume. Restores, recoveries, verifications and previews' copies all use this.
-import { CreelError, type Millis, maxOf } from "@creel/shared";
+import { CreelError, conflict, type Millis, maxOf } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot, RestorePoints } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -8,7 +8,6 @@ import type { StoreView } from "../../../state/store/mod.ts";
 import { findRecoveryPoint, formatToSecond, recordedWalSegments } from "../continuous/points.ts";
 import { instancesNamed } from "../inventory.ts";
 import { isOwnSnapshot } from "../recovery.ts";
-import { conflictError } from "../requests.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";
@@ -48,7 +47,7 @@ export function requireNewest(plans: VolumePlan[], advice = ""): void {
       const known = newest > reached ? `, but there was data of ${formatToSecond(newest)}` : "";
       return `${formatVolumeName(snapshot.volume)} can be restored only to ${formatToSecond(reached)}${known}: ${shortfall}`;
     });
-  if (texts.length > 0) throw conflictError([...texts, advice].filter(Boolean).join("; "));
+  if (texts.length > 0) throw conflict([...texts, advice].filter(Boolean).join("; "));
 }
 
 function chooseSource(
@@ -96,7 +95,7 @@ function snapshotFor(
     throw missing(`the repository has no backup of ${formatVolumeName(name)}${from ? ` from ${from}` : ""}`);
   const isAmbiguous = isFolder(name) ? instancesNamed(view, name).length > 1 : last.series !== name;
   if (!from && isAmbiguous)
-    throw conflictError(
+    throw conflict(
       `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
     );
   return last;
