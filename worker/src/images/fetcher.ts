@@ -126,10 +126,15 @@ export class ImageFetcher {
     }
     const abort = new AbortController();
     const layers = new Map<string, PullProgress>();
-    const done = this.#pull(request, layers, abort.signal).finally(() => this.#pulls.delete(key));
+    const forget = (): void => {
+      if (this.#pulls.get(key) === pull) this.#pulls.delete(key);
+    };
+    // a cancelled pull takes a moment to end, and would fail a request that joined it
+    abort.signal.addEventListener("abort", forget);
+    const done = this.#pull(request, layers, abort.signal).finally(forget);
     // its error is thrown where it is awaited
     done.catch(() => {});
-    const pull = { done, layers, waiting: 1, cancel: () => abort.abort() };
+    const pull: Pull = { done, layers, waiting: 1, cancel: () => abort.abort() };
     this.#pulls.set(key, pull);
     return pull;
   }
