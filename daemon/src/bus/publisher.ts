@@ -167,11 +167,7 @@ export class Publisher {
   }
 
   async #send(connection: NatsConnection, stream: JetStreamClient | undefined): Promise<void> {
-    const closed = connection.closed().then((error) => {
-      throw error ?? new Error("the connection was closed");
-    });
-    // its error is thrown where it is awaited
-    closed.catch(() => {});
+    const unlessClosed = raceWithClose(connection);
     while (!this.#stopping.signal.aborted) {
       if (this.#queue.length === 0) {
         this.#reportDropped();
@@ -179,11 +175,11 @@ export class Publisher {
           this.#wake = resolve;
           if (this.#queue.length > 0 || this.#stopping.signal.aborted) resolve();
         });
-        await Promise.race([woken, closed]);
+        await unlessClosed(woken);
         continue;
       }
       const window = this.#window();
-      await Promise.race([this.#sendAll(connection, stream, window), closed]);
+      await unlessClosed(this.#sendAll(connection, stream, window));
       this.#remove(window);
     }
   }
@@ -249,4 +245,23 @@ export class Publisher {
       this.#report(`JetStream does not keep messages: ${describeError(error)}`, "messages have no history");
     else if (code !== "PERMISSIONS_VIOLATION") throw error;
   }
+}
+
+/**
+ * Returns a function that awaits one promise at a time, and rejects once the connection has closed. `Promise.race` would retain memory
+ * for each call until then.
+ */
+function raceWithClose(connection: NatsConnection): (work: Promise<void>) => Promise<void> {
+  let closeError: Error | undefined;
+  let rejectCurrent: ((error: Error) => void) | undefined;
+  void connection.closed().then((error) => {
+    closeError = error ?? new Error("the connection was closed");
+    rejectCurrent?.(closeError);
+  });
+  return (work) =>
+    new Promise((resolve, reject) => {
+      rejectCurrent = reject;
+      work.then(resolve, reject);
+      if (closeError) reject(closeError);
+    });
 }

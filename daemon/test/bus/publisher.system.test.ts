@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { queryObjects } from "node:v8";
 import { connectBus, readBus } from "@creel/bus";
 import { busOptions } from "@creel/bus/options";
 import { createLogger, systemClock, systemRandom } from "@creel/shared";
@@ -68,6 +69,17 @@ describe("the publisher", () => {
     await connection.close();
     return bodies;
   }
+
+  it("retains no memory for messages that it has sent", async () => {
+    await server.start("");
+    const bus = publisher(server.address);
+    await connected(bus);
+    const before = queryObjects(Promise, { format: "count" });
+    for (let i = 0; i < 300; i++)
+      await new Promise<void>((onSent) => bus.add({ ...message("creel.c.events", "{}"), onSent }));
+    const retained = queryObjects(Promise, { format: "count" }) - before;
+    assert.ok(retained < 100, `${retained} promises`);
+  });
 
   it("loses nothing and stores nothing twice while a server with JetStream is killed under load", async () => {
     const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }`;
