@@ -4,6 +4,7 @@ import { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { ApplyRequest, type Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { Networks } from "../src/tasks/networks.ts";
 import { SimulatedEngine } from "./simulated-engine.ts";
+import { steppedClock } from "./stepped-clock.ts";
 
 class FaultyEngine extends SimulatedEngine {
   fault: CreelError | undefined;
@@ -37,6 +38,19 @@ describe("a network that fails on a node", () => {
     networks = new Networks(engine, systemClock, createLogger("fatal"), () => void assign("new"));
   });
   afterEach(() => networks.stop());
+
+  it("is not removed by a worker that stopped during the first attempt", async () => {
+    const { clock, pass } = steppedClock();
+    networks = new Networks(engine, clock, createLogger("fatal"), () => {});
+    await assign("old");
+    engine.inUse = true;
+    const removal = networks.remove(["old"]);
+    networks.stop();
+    await removal;
+    engine.inUse = false;
+    await pass(1_000);
+    assert.equal((await engine.networks()).length, 1);
+  });
 
   it("is waited for while a removed one with its name still has containers", async () => {
     await assign("old");

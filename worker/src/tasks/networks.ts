@@ -202,7 +202,8 @@ export class Networks implements NetworkKinds {
       }
     }
     // if the engine is unavailable, the next removal finds them again
-    if (remaining > 0) this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
+    if (remaining > 0 && !this.#stopped)
+      this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
   }
 
   /** Stops retrying. */
