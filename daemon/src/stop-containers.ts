@@ -1,6 +1,6 @@
 import { existsSync, globSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { CreelError, createLogger, messageOf, sleep, systemClock } from "@creel/shared";
+import { CreelError, createLogger, elapsed, messageOf, sleep, systemClock } from "@creel/shared";
 import { LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import { connectEngine, Shutdown } from "@creel/worker";
 import { MembershipFiles } from "./cluster/membership-files.ts";
@@ -66,9 +66,9 @@ async function stopEngine({ engineSocket, execRoot }: DaemonConfig): Promise<voi
   try {
     await client.engine.shutdown({ stopContainers: true }, { timeoutMs: TIMEOUT_MS });
     // Wait while the engine removes its networks from the machine.
-    const end = systemClock.now() + END_TIMEOUT_MS;
+    const end = elapsed(systemClock) + END_TIMEOUT_MS;
     while (livePid(join(execRoot, "engine.pid"), /creel-engine/) !== undefined) {
-      if (systemClock.now() > end)
+      if (elapsed(systemClock) > end)
         throw new CreelError("timeout", {
           what: "creel-engine, which was asked to exit,",
           ms: END_TIMEOUT_MS,

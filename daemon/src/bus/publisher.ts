@@ -1,6 +1,6 @@
 import { connectBus, describeError, ensureStream, type Message, shownServers, split } from "@creel/bus";
 import type { BusOptions } from "@creel/bus/options";
-import { Backoff, type Clock, type Logger, type Random, sleep } from "@creel/shared";
+import { Backoff, type Clock, elapsed, type Logger, type Random, sleep } from "@creel/shared";
 import { headers, type JetStreamClient, type NatsConnection } from "nats";
 
 /** Maximum total length of queued messages, in characters. */
@@ -56,8 +56,8 @@ export class Publisher {
   /** Sends what is queued if that is possible quickly, and disconnects. */
   async stop(): Promise<void> {
     const { clock } = this.#options;
-    const end = clock.now() + STOP_TIMEOUT_MS;
-    while (this.#connection && this.#queue.length > 0 && clock.now() < end) await sleep(clock, 10);
+    const end = elapsed(clock) + STOP_TIMEOUT_MS;
+    while (this.#connection && this.#queue.length > 0 && elapsed(clock) < end) await sleep(clock, 10);
     this.#stopping.abort();
     this.#wake();
     await this.#connection?.close();

@@ -8,7 +8,15 @@ import {
   renewIdentity,
   startManager,
 } from "@creel/manager";
-import { CreelError, loopFailureText, messageOf, messageWithHint, sleep, type Timer } from "@creel/shared";
+import {
+  CreelError,
+  elapsed,
+  loopFailureText,
+  messageOf,
+  messageWithHint,
+  sleep,
+  type Timer,
+} from "@creel/shared";
 import { type LostAddress, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import {
@@ -206,9 +214,9 @@ export class Member {
   /** Resolves when this node has a session with the leader; rejects with `timeout` after `ms`. */
   async waitConnected(ms: number): Promise<void> {
     const { clock } = this.#dependencies;
-    const end = clock.now() + ms;
+    const end = elapsed(clock) + ms;
     while (!this.connected) {
-      if (clock.now() > end) {
+      if (elapsed(clock) > end) {
         const what = `the cluster's leader${this.error && ` (${this.error})`}`;
         throw new CreelError("timeout", { what, ms });
       }

@@ -1,4 +1,4 @@
-import { type Clock, dropOldest } from "@creel/shared";
+import { type Clock, dropOldest, elapsed } from "@creel/shared";
 
 /** Failed or unfinished handshakes allowed per address. A client opens dozens of connections at once. */
 const BURST = 100;
@@ -18,7 +18,7 @@ export class FailedHandshakes {
 
   /** Whether the address may begin a handshake. It counts as failed until {@link succeeded}. */
   begin(address: string): boolean {
-    const now = this.#clock.now();
+    const now = elapsed(this.#clock);
     const clearAt = Math.max(now, this.#clearAt.get(address) ?? 0) + INTERVAL_MS;
     if (clearAt - now > BURST * INTERVAL_MS) return false;
     this.#clearAt.delete(address);

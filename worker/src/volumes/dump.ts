@@ -3,7 +3,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { unless } from "@creel/shared";
+import { elapsed, unless } from "@creel/shared";
 import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
@@ -44,15 +44,15 @@ export async function writeDump(
     ExecCreateRequest.fromPartial({ containerId, cmd, stdout: true, stderr: true }),
   );
   await using file = await open(path, "w", 0o600);
-  let [size, end, errors, lastOutputAt] = [0, "", "", clock.now()];
+  let [size, end, errors, lastOutputAt] = [0, "", "", elapsed(clock)];
   const check = () => {
-    if (clock.now() - lastOutputAt > SILENCE_MS)
+    if (elapsed(clock) - lastOutputAt > SILENCE_MS)
       throw permanentError("the dump command has printed nothing for 10 minutes");
   };
   const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
   await withPeriodicCheck(context, SILENCE_MS / 10, check, async ({ signal }) => {
     for await (const [stream, data] of framesOf(socket, signal)) {
-      lastOutputAt = clock.now();
+      lastOutputAt = elapsed(clock);
       if (stream !== STDOUT) errors = (errors + data).slice(-4096);
       else {
         await file.writeFile(data);

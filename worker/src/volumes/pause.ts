@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CreelError, isCreelError, Semaphore, sleep } from "@creel/shared";
+import { CreelError, elapsed, isCreelError, Semaphore, sleep } from "@creel/shared";
 import { withInternalPause } from "../engine/own-pauses.ts";
 import {
   permanentError,
@@ -63,9 +63,9 @@ async function pauseFor(
         message: `a container of volume ${names} started or stopped during its backup`,
       });
   };
-  const [startedAt, paused] = [clock.now(), running.length > 0];
+  const [startedAt, paused] = [elapsed(clock), running.length > 0];
   const check = () => {
-    if (!paused || clock.now() < startedAt + limitMs) return requireSameWriters();
+    if (!paused || elapsed(clock) < startedAt + limitMs) return requireSameWriters();
     throw permanentError(
       `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: ${remedy}`,
     );
@@ -79,7 +79,7 @@ async function pauseFor(
   } finally {
     await resumePaused(context);
   }
-  return { paused, pausedFor: paused ? clock.now() - startedAt : 0 };
+  return { paused, pausedFor: paused ? elapsed(clock) - startedAt : 0 };
 }
 
 /** Resumes the containers in the journal, including those paused by a previous creeld. */

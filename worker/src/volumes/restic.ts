@@ -9,7 +9,7 @@ import {
 } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
-import { CreelError, sleep } from "@creel/shared";
+import { CreelError, elapsed, sleep } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { resticMinor, resticProblem, shownRepository, sshOptions } from "@creel/shared/repository";
@@ -63,9 +63,13 @@ export async function runRestic(
   if (result.code === 0 || !/already locked/.test(result.errors)) return result;
   await attempt(context, repository, ["unlock"], {});
   const { clock, signal, waitsForLocks } = context;
-  for (const end = clock.now() + (waitsForLocks ? LOCK_WAIT_MS : 0); ; await sleep(clock, POLL_MS, signal)) {
+  for (
+    const end = elapsed(clock) + (waitsForLocks ? LOCK_WAIT_MS : 0);
+    ;
+    await sleep(clock, POLL_MS, signal)
+  ) {
     const again = await attempt(context, repository, args, options);
-    if (again.code === 0 || !/already locked/.test(again.errors) || clock.now() >= end) return again;
+    if (again.code === 0 || !/already locked/.test(again.errors) || elapsed(clock) >= end) return again;
   }
 }
 
@@ -124,12 +128,12 @@ async function attempt(
   };
   let pid = 0;
   let stderr = "";
-  let last = { at: context.clock.now(), bytes: 0, time: 0 };
+  let last = { at: elapsed(context.clock), bytes: 0, time: 0 };
   const check = () => {
     // newer versions retry this for minutes, although their init creates the bucket
     if (args[0] !== "init" && /bucket does not exist/.test(stderr))
       throw new CreelError("repository_missing", { message: missingText(repository) });
-    const now = { at: context.clock.now(), ...activityOf(pid) };
+    const now = { at: elapsed(context.clock), ...activityOf(pid) };
     if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_BUSY_MS) last = now;
     if (now.at - last.at < STALL_MS) return;
     const where = `the repository ${shownRepository(repository.location)}`;

@@ -1,6 +1,6 @@
 import { globSync, mkdirSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
-import { CreelError, dropOldest, invalid, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { CreelError, dropOldest, elapsed, invalid, messageOf, Semaphore, toGrpc } from "@creel/shared";
 import { DockerResult } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -79,8 +79,8 @@ export function serveVolumes(
       call.on("cancelled", () => abort.abort(new CreelError("stopped", { what: "the step" })));
       let reportedAt = 0;
       const progress = (text: string) => {
-        if (environment.clock.now() - reportedAt < PROGRESS_MS || abort.signal.aborted) return;
-        reportedAt = environment.clock.now();
+        if (elapsed(environment.clock) - reportedAt < PROGRESS_MS || abort.signal.aborted) return;
+        reportedAt = elapsed(environment.clock);
         call.write({ progress: text, result: undefined });
       };
       steps.do(call.request, abort, progress).then(

@@ -2,7 +2,7 @@
 
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { sleep } from "@creel/shared";
+import { elapsed, sleep } from "@creel/shared";
 import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { isWithin } from "@creel/shared/data-files";
 import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
@@ -95,17 +95,19 @@ async function isolatedMount(
   );
 }
 
-async function waitUntilReady(context: StepContext, id: string, timeoutMs: number): Promise<Outcome> {
+/** Polls the container until it is ready, exits or times out. */
+export async function waitUntilReady(context: StepContext, id: string, timeoutMs: number): Promise<Outcome> {
   const { engine, clock, signal } = context;
-  const startedAt = clock.now();
+  const startedAt = elapsed(clock);
   const notReady = async (what: string): Promise<Outcome> => {
     await throwIfOomKilled(context, id, "the service in the restore test");
     const output = await lastOutput(context, id);
     return { ready: false, message: `${what}${output && `: ${output}`}` };
   };
   for (let listensSince: number | undefined; ; await sleep(clock, POLL_MS, signal)) {
+    signal.throwIfAborted();
     const { state, mergedHealthcheck } = await engine.containers.inspect({ id });
-    const now = clock.now();
+    const now = elapsed(clock);
     if (state?.status !== "running") return await notReady(`exits with code ${state?.exitCode}`);
     if (state.health === "healthy") return { ready: true, message: "is healthy" };
     if (now - startedAt > timeoutMs + (mergedHealthcheck?.startPeriodNanos ?? 0) / 1e6)

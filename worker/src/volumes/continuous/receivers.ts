@@ -106,7 +106,7 @@ export class WalReceivers {
 }
 
 async function waitFor({ clock, signal }: StepContext, ms: number, isDone: () => boolean): Promise<void> {
-  for (const end = clock.now() + ms; !isDone() && clock.now() < end && !signal.aborted; )
+  for (const end = elapsed(clock) + ms; !isDone() && elapsed(clock) < end && !signal.aborted; )
     await sleep(clock, ms > CATCH_UP_MS ? 5 * POLL_MS : POLL_MS, signal);
 }
 
@@ -165,7 +165,7 @@ class Receiver {
       signal: AbortSignal.any([this.#abort.signal, ...(signal ? [signal] : [])]),
     };
     return this.#uploads.run(async () => {
-      const began = context.clock.now();
+      const began = elapsed(context.clock);
       const hadTail = this.#hasTail;
       this.#hasTail = false;
       try {
@@ -195,7 +195,7 @@ class Receiver {
 
   report(): LogReceived {
     const { piece, stored } = this.folder.state;
-    const now = this.#context.clock.now();
+    const now = elapsed(this.#context.clock);
     return {
       piece: { ...piece },
       stored: stored.to,
@@ -230,7 +230,7 @@ class Receiver {
         this.streaming = !signal.aborted;
         this.#isFull = false;
         failures = 1;
-        if (this.#hasUnstored()) this.#unstoredSince ??= clock.now();
+        if (this.#hasUnstored()) this.#unstoredSince ??= elapsed(clock);
       };
       await runSession(context, this.folder, this.#access, onStream).catch((error: unknown) => {
         if (!signal.aborted) this.#error = messageOf(error);

@@ -4,6 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { addAbortSignal, type Duplex } from "node:stream";
+import { elapsed } from "@creel/shared";
 import type { DatabaseAccess } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { connectForHandOver, connectForTransfer } from "@creel/shared/tls";
@@ -28,10 +29,10 @@ export async function runSession(
   const { image, registryAuth } = access.container;
   requireSpoolSpace(folder);
   await outer.ensureImage(image, registryAuth, outer.signal);
-  let lastMarkAt = outer.clock.now();
+  let lastMarkAt = elapsed(outer.clock);
   const check = () => {
     requireSpoolSpace(folder);
-    if (outer.clock.now() - lastMarkAt > SILENCE_MS)
+    if (elapsed(outer.clock) - lastMarkAt > SILENCE_MS)
       throw permanentError(`the database did not respond within the timeout of ${SILENCE_MS / 1000} s`);
   };
   const onLine = (line: string) => {
@@ -39,7 +40,7 @@ export async function runSession(
     if (!mark) return;
     folder.note(mark);
     if (mark.received === undefined) return;
-    lastMarkAt = outer.clock.now();
+    lastMarkAt = elapsed(outer.clock);
     onStream();
   };
   const ended = new AbortController();
