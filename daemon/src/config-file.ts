@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { invalid, messageOf } from "@creel/shared";
+import { isObject } from "@creel/shared/objects";
 import { jsonOf, nearest } from "@creel/shared/text";
 import { poolFlag } from "./bridge-settings.ts";
 import { dockerdKey } from "./dockerd-keys.ts";
@@ -103,8 +104,7 @@ export function readConfigFile(path: string, required: boolean, flags: Record<st
   } catch (error) {
     throw invalidFile(messageOf(error), error);
   }
-  if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed))
-    throw invalidFile("it does not contain a JSON object");
+  if (!isObject(parsed)) throw invalidFile("it does not contain a JSON object");
   const settings: Record<string, unknown> = {};
   const notices: string[] = [];
   for (const [name, value] of Object.entries(parsed).flatMap(expandProxies)) {
@@ -146,7 +146,7 @@ function settingOf(kind: Kind, value: unknown): unknown {
   if (kind === "pools") return Array.isArray(value) ? value.map(poolFlag) : undefined;
   if (kind === "string" || kind === "boolean" || kind === "number")
     return typeof value === kind ? value : undefined;
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (!isObject(value)) return undefined;
   const inside = (each: unknown) => {
     if (kind === "programs") return (each as { path?: unknown } | null)?.path;
     if (kind !== "ulimits") return each;

@@ -118,10 +118,7 @@ export async function startDaemon(
     let registryOptions = config.registry;
     const registry = () => registryOptions;
     const onProposed = (ms: number) => metrics.proposed(ms);
-    let onFatal = (_: CreelError) => {};
-    const fatal = new Promise<CreelError>((resolve) => {
-      onFatal = resolve;
-    });
+    const { promise: fatal, resolve: onFatal } = Promise.withResolvers<CreelError>();
     const proxy = new ProxySupervisor(config, engine, clock, logger);
     const taskApi = new TaskApi(join(config.execRoot, "tasks.sock"));
     const auditLog = new AuditLog(join(config.dataRoot, "audit"), logger);

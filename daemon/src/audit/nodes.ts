@@ -1,5 +1,5 @@
 import { type Manager, nodeAddress } from "@creel/manager";
-import { createPromiseClient, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { createPromiseClient, messageOf, Semaphore, unary } from "@creel/shared";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -18,11 +18,9 @@ const MAX_CONCURRENT = 16;
 /** Lets managers read this node's audit log. */
 export function serveAudit(server: NodeServer, log: AuditLog): void {
   const service: NodeAuditServer = {
-    read: ({ request }, done) =>
-      log.read(request).then(
-        (entries) => done(null, { entries: entries.map((entry) => JSON.stringify(entry)) }),
-        (error: unknown) => done(toGrpc(error)),
-      ),
+    read: unary(async (request) => ({
+      entries: (await log.read(request)).map((entry) => JSON.stringify(entry)),
+    })),
   };
   server.add(NodeAuditService, service, { read: [NodeRole.NODE_ROLE_MANAGER] });
 }

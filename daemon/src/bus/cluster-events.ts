@@ -1,7 +1,7 @@
 import { ClusterObjectEvent, toEvent } from "@creel/api";
 import { subjects, token } from "@creel/bus";
 import type { ClusterEvent } from "@creel/manager";
-import type { Clock, Timer } from "@creel/shared";
+import { type Clock, dropOldest, type Timer } from "@creel/shared";
 import type { NatsConnection, Subscription } from "nats";
 import type { Names } from "./names.ts";
 import type { Publisher } from "./publisher.ts";
@@ -51,7 +51,7 @@ export class ClusterEvents {
     if (this.#dependencies.isLeading()) this.#publish(id, event);
     else {
       this.#waiting.set(id, event);
-      evictOldest(this.#waiting);
+      dropOldest(this.#waiting, MAX_WAITING);
     }
   }
 
@@ -80,7 +80,7 @@ export class ClusterEvents {
       const id = message.headers?.get("Nats-Msg-Id").replace(/\/\d+$/, "") ?? "";
       if (this.#waiting.delete(id)) return;
       this.#early.add(id);
-      evictOldest(this.#early);
+      dropOldest(this.#early, MAX_WAITING);
     };
     const { cluster } = names();
     this.#subscriptions = TYPES.map((type) =>
@@ -100,14 +100,5 @@ export class ClusterEvents {
       id,
       body: `${JSON.stringify(toEvent(new ClusterObjectEvent(event)))}\n`,
     });
-  }
-}
-
-/** Removes the oldest entry if there are too many. */
-function evictOldest(entries: Map<string, unknown> | Set<string>): void {
-  if (entries.size <= MAX_WAITING) return;
-  for (const id of entries.keys()) {
-    entries.delete(id);
-    return;
   }
 }

@@ -1,5 +1,5 @@
 import type { Manager } from "@creel/manager";
-import { isCreelError, messageOf, type Timer } from "@creel/shared";
+import { isCreelError, messageOf, unless, withTimeout } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 
@@ -8,16 +8,11 @@ const LEAVE_TIMEOUT_MS = 30_000;
 
 /** Removes this manager from the Raft group. Errors are only logged, since the user has forced the node to leave. */
 export async function leaveGroup(manager: Manager, { clock, logger }: NodeDependencies): Promise<void> {
-  let timer: Timer | undefined;
-  const timeout = new Promise<void>((resolve) => {
-    timer = clock.after(LEAVE_TIMEOUT_MS, resolve);
-  });
   const left = manager.leave().catch((error: unknown) => {
     if (!isCreelError(error, "stopped"))
       logger.warn({ error: messageOf(error) }, "could not remove this manager from the cluster's Raft group");
   });
-  await Promise.race([left, timeout]);
-  timer?.cancel();
+  await withTimeout(clock, LEAVE_TIMEOUT_MS, "the other managers", left).catch(unless("timeout"));
 }
 
 /** Docker's warning about the consequences of a manager leaving. */

@@ -1,4 +1,4 @@
-import { toGrpc } from "@creel/shared";
+import { unary } from "@creel/shared";
 import { forwardingProblem, inspectFirewall } from "@creel/shared/firewall";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -26,16 +26,8 @@ export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
     publicAddress: [...machineAddresses(), dataPath].find(isPublic),
   });
   const service: NodeFirewallServer = {
-    inspect: ({ request }, done) =>
-      inspect(request.ports).then(
-        (reply) => done(null, reply),
-        (error: unknown) => done(toGrpc(error)),
-      ),
-    probe: ({ request }, done) =>
-      reachable(request.addrs, String).then(
-        (open) => done(null, { open }),
-        (error: unknown) => done(toGrpc(error)),
-      ),
+    inspect: unary((request) => inspect(request.ports)),
+    probe: unary(async (request) => ({ open: await reachable(request.addrs, String) })),
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(NodeFirewallService, service, { inspect: managers, probe: managers });

@@ -1,4 +1,4 @@
-import { type Clock, messageOf, toGrpc } from "@creel/shared";
+import { type Clock, messageOf, unary } from "@creel/shared";
 import {
   type NodePathsServer,
   NodePathsService,
@@ -44,11 +44,7 @@ export function serveConnectivityChecks(
   const service: NodePathsServer = {
     clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
     session: (_, done) => done(null, { connected: isConnected() }),
-    try: ({ request }, done) =>
-      probeConnectivity(request.addrs).then(
-        (reply) => done(null, reply),
-        (error: unknown) => done(toGrpc(error)),
-      ),
+    try: unary((request) => probeConnectivity(request.addrs)),
   };
   server.add(NodePathsService, service, {
     clock: [NodeRole.NODE_ROLE_MANAGER],

@@ -1,5 +1,5 @@
 import type { StoreView } from "@creel/manager";
-import { CreelError, createPromiseClient, isCreelError, toGrpc } from "@creel/shared";
+import { CreelError, createPromiseClient, isCreelError, unary } from "@creel/shared";
 import { NodeRole, type Secret, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type DriverSecretRequest,
@@ -25,16 +25,10 @@ export function serveSecretDrivers(
   view: () => Promise<StoreView>,
 ): void {
   const service: SecretDriversServer = {
-    get: (call, done) => {
-      const get = async () => {
-        const { nodeId } = server.identityOf(call);
-        return await fetchFromPlugin(engine, await view(), nodeId, call.request);
-      };
-      get().then(
-        (value) => done(null, { value }),
-        (error: unknown) => done(toGrpc(error)),
-      );
-    },
+    get: unary(async (request, call) => {
+      const { nodeId } = server.identityOf(call);
+      return { value: await fetchFromPlugin(engine, await view(), nodeId, request) };
+    }),
   };
   server.add(SecretDriversService, service, { get: [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER] });
 }
@@ -47,7 +41,7 @@ export async function fetchDriverSecret(
 ): Promise<Buffer> {
   const errors: unknown[] = [];
   for (const addr of managers) {
-    const client = connect(SecretDriversClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
+    using client = connect(SecretDriversClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
     try {
       const calls = createPromiseClient<SecretDriversServer>(
         client,
@@ -58,8 +52,6 @@ export async function fetchDriverSecret(
       return (await calls.get(request)).value;
     } catch (error) {
       errors.push(error);
-    } finally {
-      client.close();
     }
   }
   // prefer a plugin's own error to "plugin not found" from another manager

@@ -24,19 +24,19 @@ export function isSameKey(a = "", b = ""): boolean {
 /** Throws unless the repository's settings are valid and safe to pass to restic. */
 export function checkRepository(repository: Repository): void {
   const { location, password, env, sshKey, sshKnownHosts } = repository;
-  const refuse = (message: string) => invalid(message);
   const texts = [location, password, sshKey, sshKnownHosts, ...Object.entries(env).flat()].join("");
   if (texts.length > MAX_BYTES || texts.includes("\0"))
-    throw refuse("the repository's location and credentials must be text of at most 64 KiB");
+    throw invalid("the repository's location and credentials must be text of at most 64 KiB");
   if (!LOCATION.test(location) || (location.startsWith("sftp:") && !SFTP.test(location)))
-    throw refuse(
+    throw invalid(
       `${shownRepository(location)} is not a valid repository: use /FOLDER, sftp:USER@HOST:/FOLDER or s3:HOST/BUCKET`,
     );
-  if (password === "") throw refuse("the repository needs a password");
-  if ((sshKey || sshKnownHosts) && !location.startsWith("sftp:")) throw refuse("SSH keys are only for sftp:");
+  if (password === "") throw invalid("the repository needs a password");
+  if ((sshKey || sshKnownHosts) && !location.startsWith("sftp:"))
+    throw invalid("SSH keys are only for sftp:");
   const unknown = Object.keys(env).find((name) => !VARIABLES.test(name));
   if (unknown)
-    throw refuse(`${unknown} is not one of restic's variables for credentials, such as AWS_ACCESS_KEY_ID`);
+    throw invalid(`${unknown} is not one of restic's variables for credentials, such as AWS_ACCESS_KEY_ID`);
 }
 
 /**

@@ -1,4 +1,5 @@
 import { connect } from "node:net";
+import { splitHostPort } from "./host-port.ts";
 
 /**
  * Whether `addr` (host:port) accepts a TCP connection within `ms`. The timeout can be short, because the kernel accepts
@@ -11,10 +12,8 @@ export async function isReachable(addr: string, ms: number): Promise<boolean> {
 
 /** Probes a TCP port: `closed` if the connection is refused, `blocked` on a timeout or any other error. */
 export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "blocked"> {
-  const at = addr.lastIndexOf(":");
-  const host = addr.slice(0, at).replace(/^\[(.*)\]$/, "$1");
   return new Promise((resolve) => {
-    const socket = connect({ host, port: Number(addr.slice(at + 1)) });
+    const socket = connect(splitHostPort(addr));
     const finish = (state: "open" | "closed" | "blocked") => {
       clearTimeout(timer);
       // Reset, because after a graceful close both kernels would track the connection for two minutes, and all nodes probe each

@@ -15,6 +15,7 @@ import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
 import type { Clock } from "../time/clock.ts";
 import { contextOptions } from "./credentials.ts";
 import { Guests } from "./guests.ts";
+import { splitHostPort } from "./host-port.ts";
 import { type IdentitySource, identityOfCertificate, type PeerIdentity, roleName } from "./identity.ts";
 import { TRANSFER_PROTOCOL } from "./transfer.ts";
 
@@ -147,9 +148,7 @@ export class ClusterServer {
     listener.on("connection", (socket: Socket) => this.#handshakes.add(socket));
     listener.on("tlsClientError", (_, socket) => socket.destroy());
     try {
-      const at = address.lastIndexOf(":");
-      const host = address.slice(0, at).replace(/^\[(.*)\]$/, "$1");
-      await once(listener.listen({ host, port: Number(address.slice(at + 1)) }), "listening");
+      await once(listener.listen(splitHostPort(address)), "listening");
     } catch (error) {
       throw new CreelError("listen_failed", { addr: address, message: messageOf(error) }, { cause: error });
     }
@@ -215,7 +214,7 @@ export class ClusterServer {
       if (error === undefined) return new ServerInterceptingCall(call);
       const { code, details, metadata } = toGrpc(error);
       return new ServerInterceptingCall(call, {
-        start: () => call.sendStatus({ code: code, details: details, metadata: metadata }),
+        start: () => call.sendStatus({ code, details, metadata }),
       });
     };
   }

@@ -2,6 +2,7 @@ import type { OnReadOpts } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import { CreelError } from "../errors/mod.ts";
 import { contextOptions, SERVER_NAME, verifyServer } from "./credentials.ts";
+import { splitHostPort } from "./host-port.ts";
 import type { IdentitySource } from "./identity.ts";
 
 /** The ALPN protocol for raw byte streams on a node's TLS port, which avoid the overhead of gRPC. */
@@ -34,14 +35,12 @@ export function connectForTransfer(
   nodeId: string,
   options: { onread?: OnReadOpts } = {},
 ): Promise<TLSSocket> {
-  const at = addr.lastIndexOf(":");
   return new Promise((resolve, reject) => {
     const socket = connect({
       ...options,
       ...contextOptions(identity),
       checkServerIdentity: verifyServer(identity.current().clusterId, { nodeId }).checkServerIdentity,
-      host: addr.slice(0, at).replace(/^\[(.*)\]$/, "$1"),
-      port: Number(addr.slice(at + 1)),
+      ...splitHostPort(addr),
       servername: SERVER_NAME,
       ALPNProtocols: [TRANSFER_PROTOCOL],
       timeout: CONNECT_TIMEOUT_MS,

@@ -1,5 +1,5 @@
 // Removes a preview's logs, volumes and images from this node, once the managers have removed its services.
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, isCreelError, unless } from "@creel/shared";
 import type { PreviewRemains } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { type Image, ListImagesRequest, type Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { repositoryOf } from "@creel/shared/image-reference";
@@ -63,11 +63,8 @@ const namesOf = ({ repoTags, repoDigests }: Image): string[] => [...repoTags, ..
 async function refsById({ images }: EngineClient, refs: string[]): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const ref of refs) {
-    try {
-      found.set((await images.inspect({ ref })).id, ref);
-    } catch (error) {
-      if (!isCreelError(error, "no_such_image")) throw error;
-    }
+    const image = await images.inspect({ ref }).catch(unless("no_such_image"));
+    if (image) found.set(image.id, ref);
   }
   return found;
 }

@@ -3,12 +3,7 @@ import type { AssignedData, Assignments, DataKey } from "@creel/shared/gen/clust
 /** The values of the secrets and configs that this node's tasks use. They are kept in memory only. */
 export class SecretsAndConfigs {
   readonly #values = new Map<string, AssignedData>();
-  #resolveUpdate = () => {};
-  #nextUpdate = Promise.resolve();
-
-  constructor() {
-    this.#waitForUpdate();
-  }
+  #update = Promise.withResolvers<void>();
 
   /** Applies the changes of an assignment. */
   apply({ full, setData, removeData }: Assignments): void {
@@ -16,8 +11,8 @@ export class SecretsAndConfigs {
     for (const key of removeData) this.#values.delete(mapKey(key));
     for (const value of setData) if (value.key) this.#values.set(mapKey(value.key), value);
     if (setData.length === 0) return;
-    this.#resolveUpdate();
-    this.#waitForUpdate();
+    this.#update.resolve();
+    this.#update = Promise.withResolvers();
   }
 
   get(key: DataKey): AssignedData | undefined {
@@ -26,13 +21,7 @@ export class SecretsAndConfigs {
 
   /** Resolves when new values have arrived. */
   get nextUpdate(): Promise<void> {
-    return this.#nextUpdate;
-  }
-
-  #waitForUpdate(): void {
-    this.#nextUpdate = new Promise((resolve) => {
-      this.#resolveUpdate = resolve;
-    });
+    return this.#update.promise;
   }
 }
 

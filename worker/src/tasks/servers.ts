@@ -1,3 +1,5 @@
+import { dropOldest } from "@creel/shared";
+
 const MAX_REMEMBERED = 1_000;
 
 /** Remembers which services' tasks have listened on a port on this node, to predict whether the next task will. */
@@ -8,8 +10,7 @@ export class Servers {
   remember(serviceId: string, listens: boolean): void {
     this.#listened.delete(serviceId);
     this.#listened.set(serviceId, listens);
-    const [oldest = ""] = this.#listened.keys();
-    if (this.#listened.size > MAX_REMEMBERED) this.#listened.delete(oldest);
+    dropOldest(this.#listened, MAX_REMEMBERED);
   }
 
   /** Undefined if this node has seen none of its tasks. */

@@ -1,6 +1,6 @@
 import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
 import {
@@ -93,16 +93,14 @@ export class Supervision {
     }
     this.#healthReportTimer?.cancel();
     await this.#stopping;
-    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    const container = await this.#inspect();
     return this.#outcomeOf(exit, container?.state);
   }
 
   /** Stops the task when a container whose namespaces it shares exits. The replacement task joins the new container. */
   async #stopWhenNeighbourExits(): Promise<void> {
     const { engine, calls } = this.#env;
-    const own = await calls.insist("inspect", this.#containerId, () =>
-      engine.inspectContainer(this.#containerId),
-    );
+    const own = await this.#inspect();
     if (!own) return;
     await Promise.race(
       joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
@@ -112,9 +110,7 @@ export class Supervision {
 
   /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
   async #checkContainer(): Promise<void> {
-    const { engine, calls } = this.#env;
-    const id = this.#containerId;
-    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    const container = await this.#inspect();
     if (container?.state?.status !== "running") return;
     const { state } = container;
     this.#runner.onPid(state.pid);
@@ -154,14 +150,10 @@ export class Supervision {
     if (hooks.length === 0 || this.#postStart === "done") return true;
     if (this.#postStart === "running") return false;
     this.#postStart = "running";
-    const { engine, calls } = this.#env;
-    const id = this.#containerId;
-    void runHooks(this.#env, id, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
+    void runHooks(this.#env, this.#containerId, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
       if (failure === "") this.#postStart = "done";
       // a hook that died with its container does not count as failed
-      else if (
-        (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
-      )
+      else if ((await this.#inspect())?.state?.status === "running")
         this.#stopping ??= this.#stop({
           code: TaskError.TASK_ERROR_HOOK_FAILED,
           text: `post_start ${failure}`,
@@ -202,13 +194,17 @@ export class Supervision {
 
   /** A hook that shuts the server down is killed with the container, and has not failed. */
   async #notePreStopFailure(text: string): Promise<void> {
-    const { engine, calls, clock } = this.#env;
-    const id = this.#containerId;
     this.#runner.log("warn", {}, text);
-    await sleep(clock, HOOK_EXIT_MS);
-    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    await sleep(this.#env.clock, HOOK_EXIT_MS);
+    const container = await this.#inspect();
     if (container?.state?.status === "running")
       this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
+  }
+
+  /** Undefined if the container no longer exists. */
+  #inspect(): Promise<Container | undefined> {
+    const { engine, calls } = this.#env;
+    return calls.insist("inspect", this.#containerId, () => engine.inspectContainer(this.#containerId));
   }
 
   #outOfMemory(): TaskFailure {

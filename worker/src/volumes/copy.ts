@@ -12,7 +12,7 @@ import type { StepContext } from "./environment.ts";
 import { resolveDataPlace, stagingDirOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
 import { patchFile } from "./patch.ts";
-import { flush, outputOf, requireProgram } from "./programs.ts";
+import { flush, outputOf, requireProgram, splitAtNul } from "./programs.ts";
 import { rsync, rsyncLocally } from "./rsync.ts";
 import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
@@ -52,7 +52,7 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
   requireDiskSpace(target, changes.bytes);
   const pass = async (context: StepContext): Promise<void> => {
     let rest = "";
-    for (const name of changes.changed.toString("latin1").split("\0").slice(0, -1))
+    for (const name of splitAtNul(changes.changed))
       if (!/^[ -~]+$/.test(name) || !(await patchFile(context, source.mountpoint, target, name)))
         rest += `${name}\0`;
     await applyChanges(context, { ...changes, changed: Buffer.from(rest, "latin1") }, target, (options) =>

@@ -75,3 +75,13 @@ export async function withPeriodicCheck<T>(
     timer.cancel();
   }
 }
+
+/** Runs `work` with a signal that also aborts after `ms`, with a permanent error. */
+export function withTimeLimit<T>(
+  context: StepContext,
+  ms: number,
+  message: string,
+  work: (context: StepContext) => Promise<T>,
+): Promise<T> {
+  return withPeriodicCheck(context, ms, () => Promise.reject(permanentError(message)), work);
+}

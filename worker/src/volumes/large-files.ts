@@ -6,7 +6,7 @@ import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext } from "./environment.ts";
 import { isOwnEntry } from "./mount-points.ts";
 import { LARGE_BYTES, patchFile } from "./patch.ts";
-import { runProgram } from "./programs.ts";
+import { runProgram, splitAtNul } from "./programs.ts";
 
 /** File system magic numbers of btrfs and XFS. */
 const REFLINK_FILE_SYSTEMS = [0x9123683e, 0x58465342];
@@ -39,7 +39,7 @@ export function selectLargeFiles(files: SizedFile[]): string[] {
 export async function findLarge(context: Context, root: string): Promise<SizedFile[]> {
   const tests = ["-type", "f", "-links", "1", "-size", `+${LARGE_BYTES - 1}c`];
   const { output } = await runProgram(context, ["find", root, ...tests, "-printf", "%s %P\\0"]);
-  return (output?.toString("latin1").split("\0").slice(0, -1) ?? [])
+  return (output ? splitAtNul(output) : [])
     .map((line) => ({ path: line.slice(line.indexOf(" ") + 1), bytes: Number.parseInt(line, 10) }))
     .filter(({ path }) => !isOwnEntry(path));
 }

@@ -13,7 +13,15 @@ import { permanentError, type StepContext } from "./environment.ts";
 import { cloneLarge, copyLarge, decodeRawPath, type SizedFile, selectLargeFiles } from "./large-files.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { LARGE_BYTES } from "./patch.ts";
-import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
+import {
+  changedAfter,
+  FILE_TIME_LAG_MS,
+  flush,
+  lastLines,
+  outputOf,
+  runProgram,
+  splitAtNul,
+} from "./programs.ts";
 import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 
 /** The name of the stored folder in every snapshot of files. */
@@ -308,7 +316,7 @@ async function find(context: Context, root: string, expression: string[]): Promi
   if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))
     throw permanentError(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
   if (!output) throw permanentError(`${root} has too many folders and changed files`);
-  return output.toString("latin1").split("\0").slice(0, -1);
+  return splitAtNul(output);
 }
 
 /** The folder with a node's mirrors. */

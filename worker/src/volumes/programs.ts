@@ -180,3 +180,8 @@ export const FILE_TIME_LAG_MS = 1_000;
 export async function flush(context: Pick<StepContext, "signal" | "clock">, path: string): Promise<void> {
   await outputOf(context, ["sync", "-f", path]);
 }
+
+/** Splits NUL-terminated output. Latin-1 preserves file names that are not valid UTF-8. */
+export function splitAtNul(output: Buffer): string[] {
+  return output.toString("latin1").split("\0").slice(0, -1);
+}

@@ -44,7 +44,6 @@ const MAX_QUEUED = 100;
 export async function recoverVolumes(
   environment: Pick<VolumeEnvironment, "engine" | "dir" | "runDir" | "clock" | "logger">,
 ): Promise<void> {
-  const remove = (path: string) => removeTree(path);
   const steps = [
     () => resumePaused(environment),
     () => completeInstalls(environment),
@@ -54,8 +53,8 @@ export async function recoverVolumes(
       (temp) => () => removeSnapshots({ ...environment, dir: join(environment.dir, temp) }),
     ),
     () => removePrograms(environment),
-    () => remove(join(environment.dir, "temp")),
-    () => remove(environment.runDir),
+    () => removeTree(join(environment.dir, "temp")),
+    () => removeTree(environment.runDir),
   ];
   for (const step of steps)
     await step().catch((error: unknown) =>

@@ -1,9 +1,10 @@
 // Helpers for a node's volumes and the containers that use them.
-import { closeSync, fsyncSync, openSync, renameSync } from "node:fs";
+import { renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { unless } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
+import { syncDirectory } from "@creel/shared/durable-file";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
@@ -73,12 +74,5 @@ export async function requireUnused(context: WithEngine, volume: Place): Promise
 /** Renames durably, by syncing both parent directories. */
 export function move(from: string, to: string): void {
   renameSync(from, to);
-  for (const path of [to, from]) {
-    const folder = openSync(dirname(path), "r");
-    try {
-      fsyncSync(folder);
-    } finally {
-      closeSync(folder);
-    }
-  }
+  for (const path of [to, from]) syncDirectory(dirname(path));
 }

@@ -14,7 +14,7 @@ import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts
 import { removeTree } from "@creel/shared/remove-tree";
 import type { ConsistencyGroupWriter } from "../consistency-group.ts";
 import { withDiskReserve } from "../disk-space.ts";
-import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
+import { permanentError, type StepContext, withTimeLimit } from "../environment.ts";
 import { DATA } from "../mirror.ts";
 import { OWN_ENTRIES } from "../mount-points.ts";
 import { lastLines, runProgram } from "../programs.ts";
@@ -67,9 +67,7 @@ export async function copyBase(
     folders: { [PATHS.volume]: data },
     beside: container.id,
   };
-  const timeout = () => {
-    throw permanentError("the base backup has timed out after 24 hours");
-  };
+  const timedOut = "the base backup has timed out after 24 hours";
   const copy = async (context: StepContext) => {
     context.progress("making a base backup");
     mkdirSync(data);
@@ -93,7 +91,7 @@ export async function copyBase(
     return { base, time };
   };
   try {
-    const { base, time } = await withPeriodicCheck(outer, TIMEOUT_MS, timeout, (inner) =>
+    const { base, time } = await withTimeLimit(outer, TIMEOUT_MS, timedOut, (inner) =>
       withDiskReserve(inner, copy),
     );
     return {

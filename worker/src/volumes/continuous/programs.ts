@@ -1,6 +1,6 @@
 // Runs a database's own programs: in its container, or in a new one of its image.
 
-import { isCreelError } from "@creel/shared";
+import { unless } from "@creel/shared";
 import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import {
   ContainerSpec,
@@ -9,12 +9,7 @@ import {
   type Mount,
 } from "@creel/shared/gen/engine/v1/container.ts";
 import { framesOf } from "../../engine/frames.ts";
-import {
-  permanentError,
-  type StepContext,
-  type VolumeEnvironment,
-  withPeriodicCheck,
-} from "../environment.ts";
+import { permanentError, type StepContext, type VolumeEnvironment, withTimeLimit } from "../environment.ts";
 import { throwIfOomKilled } from "../out-of-memory.ts";
 import { lastLines } from "../programs.ts";
 
@@ -63,10 +58,8 @@ export async function execute(
   program: Program,
   user = "",
 ): Promise<string> {
-  const timeout = () => {
-    throw permanentError(`${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`);
-  };
-  return await withPeriodicCheck(outer, EXEC_TIMEOUT_MS, timeout, async ({ engine, signal }) => {
+  const timedOut = `${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`;
+  return await withTimeLimit(outer, EXEC_TIMEOUT_MS, timedOut, async ({ engine, signal }) => {
     const { id } = await engine.containers.execCreate(
       ExecCreateRequest.fromPartial({
         containerId,
@@ -161,7 +154,5 @@ async function readOutput(
 }
 
 async function remove({ engine }: Pick<VolumeEnvironment, "engine">, id: string): Promise<void> {
-  await engine.containers.remove({ id, force: true, volumes: true }).catch((error: unknown) => {
-    if (!isCreelError(error, "no_such_container")) throw error;
-  });
+  await engine.containers.remove({ id, force: true, volumes: true }).catch(unless("no_such_container"));
 }

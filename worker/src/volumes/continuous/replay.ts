@@ -4,7 +4,7 @@ import { join, posix } from "node:path";
 import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { LogTail, Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { covers, mergeWalRanges } from "@creel/shared/log-spans";
-import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
+import { permanentError, type StepContext, withTimeLimit } from "../environment.ts";
 import { listWalRanges, type StoredWalRange } from "../log-pieces.ts";
 import { restic } from "../restic.ts";
 import { rsync } from "../rsync.ts";
@@ -78,10 +78,8 @@ export async function replayWal(
   if (!layout) throw permanentError("the base backup belongs to no stream");
   const log = join(outer.tempDir, "log");
   const requiredPosition = assembleWal(database, layout, { base, time: replay.time, pieces }, log);
-  const timeout = () => {
-    throw permanentError("the WAL replay timed out after 24 hours");
-  };
-  await withPeriodicCheck(outer, TIMEOUT_MS, timeout, async (context) => {
+  const timedOut = "the WAL replay timed out after 24 hours";
+  await withTimeLimit(outer, TIMEOUT_MS, timedOut, async (context) => {
     context.progress("replaying the WAL");
     const sandbox = await sandboxFor(context, database, metadata, request);
     const folders = { [PATHS.volume]: data, [PATHS.log]: log };

@@ -16,7 +16,7 @@ import type { MirrorKeeper } from "../mirror-keeper.ts";
 import { isOwnEntry } from "../mount-points.ts";
 import type { Offers } from "../offers.ts";
 import { whilePaused } from "../pause.ts";
-import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram } from "../programs.ts";
+import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram, splitAtNul } from "../programs.ts";
 import { isActive, type Place, usersOf } from "../volume.ts";
 
 const MAX_PAUSE_MS = 60_000;
@@ -129,11 +129,7 @@ async function changesAsMirror(context: StepContext, path: string, changedSince:
   if (changedSince !== 0 && !statSync(path).isDirectory())
     return Offered.fromPartial({ at: context.clock.now(), allChanged: true });
   const changes = await changesOf(context, path, { changedSince, last: true });
-  const names = changes.changed
-    .toString("latin1")
-    .split("\0")
-    .slice(0, -1)
-    .map((name) => name.slice("./".length));
+  const names = splitAtNul(changes.changed).map((name) => name.slice("./".length));
   const list = names.filter((name) => !isOwnEntry(name)).map((name) => `./${DATA}/${name}\0`);
   return { ...changes, changed: Buffer.from(list.join(""), "latin1") };
 }

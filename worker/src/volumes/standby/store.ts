@@ -25,7 +25,7 @@ import { permanentError, type StepContext } from "../environment.ts";
 import { stagingDirOf } from "../folders.ts";
 import { decodeRawPath, findLarge, selectLargeFiles } from "../large-files.ts";
 import { DATA } from "../mirror.ts";
-import { flush, outputOf, runProgram } from "../programs.ts";
+import { flush, outputOf, runProgram, splitAtNul } from "../programs.ts";
 import { rsync } from "../rsync.ts";
 import { requireExchangeable, scratchFor } from "../scratch.ts";
 import { move } from "../volume.ts";
@@ -97,7 +97,7 @@ function requestOf({ copy, fromAddr, offers }: StandbyStep, index: number): Copy
 }
 
 /** The paths in `Offered.changed`, as Latin-1 byte strings. */
-const entriesOf = ({ changed }: Offered): string[] => changed.toString("latin1").split("\0").slice(0, -1);
+const entriesOf = ({ changed }: Offered): string[] => splitAtNul(changed);
 const entryFor = (name: string): string => `./${join(DATA, name)}`;
 
 /** The large files of a tree that have changed. An older source serves no blocks. */
