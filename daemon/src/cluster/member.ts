@@ -1,4 +1,4 @@
-import { ClusterPluginSync } from "@creel/api";
+import type { ClusterPluginSync } from "@creel/api";
 import {
   announce,
   type Manager,
@@ -19,35 +19,21 @@ import {
 } from "@creel/shared";
 import { type LostAddress, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
-import {
-  type AddressLease,
-  changeRole,
-  dispatcherConnector,
-  leaseRenewal,
-  MigratedLayers,
-  Reconciler,
-  Shutdown,
-  sentFileWriter,
-  startWorker,
-  type Worker,
-  workerEngine,
-} from "@creel/worker";
+import { type AddressLease, changeRole, Reconciler, Shutdown, type Worker } from "@creel/worker";
 import { HighMemory } from "../usage/high-memory.ts";
-import { canStartManagerHere, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
+import { canStartManagerHere, lostAddress, managerMoved } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import { assignmentFile } from "./assignment-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
-import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
+import type { ImageExchange } from "./image-exchange.ts";
+import { startMemberWorker } from "./member-worker.ts";
 import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
 import { serveNodeServices } from "./node-services.ts";
-import { publicAddresses } from "./public-addresses.ts";
 import { CertificateRenewal } from "./renewal.ts";
-import { fetchDriverSecret } from "./secret-drivers.ts";
 import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
 const MANAGER_RESTART_MS = 3_000;
-const LEASE_CALL_MS = 10_000;
 const POLL_MS = 50;
 /** Disk space reserved for the Raft log, so that a user can still remove whatever filled the disk. */
 const RESERVE_BYTES = 32 << 20;
@@ -266,70 +252,20 @@ export class Member {
   }
 
   #startWorker(port: number): void {
-    const { engine, proxy, facts, clock, random, logger } = this.#dependencies;
-    const { addresses, managers } = this.state;
-    const images = startImageExchange(this.#dependencies, this.identity, () => this.state.managers);
-    const plugins = new ClusterPluginSync(this.#dependencies.plugins, clock, logger, () =>
-      worker.refreshDescription(),
-    );
-    this.#plugins = plugins;
-    const workerPort = workerEngine(
-      engine,
-      images.ensure,
-      {
-        hostname: this.#dependencies.hostname,
-        id: facts.id,
-        version: facts.version,
-        // both can change when the configuration is reloaded
-        get labels() {
-          return Object.fromEntries(facts.labels.map((label) => label.split(/=(.*)/s).slice(0, 2)));
-        },
-        get genericResources() {
-          return facts.genericResources;
-        },
-        identity: () => this.identity.current(),
-        clusterPlugins: () => plugins.states(),
-        lostAddress: () => this.#lostAddress(),
-        publicAddresses,
-        highMemoryTasks: () => this.#highMemory.list(),
-        disks: () => this.#dependencies.places.describe(),
-        port,
-        proxyKey: proxy.join(this.identity.current().nodeId, port),
-      },
-      clock,
-      logger,
-    );
-    const worker = startWorker({
-      nodeId: this.identity.current().nodeId,
-      managers,
-      connect: withOwnManager(dispatcherConnector(this.identity), addresses, (addr) =>
-        this.#isOwnManager(addr),
-      ),
-      engine: MigratedLayers.of({ engine, clock, dir: this.#dependencies.volumes.dir }).attach(workerPort),
-      files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
+    const { worker, images, plugins } = startMemberWorker(this.#dependencies, {
+      identity: this.identity,
+      state: this.state,
+      files: this.#files,
       storage: assignmentFile(this.#files.dir, this.#raftKey, () => this.#isManager()),
-      places: this.#dependencies.places,
-      hostPaths: this.#dependencies.hostPaths,
-      proxy,
-      leases: {
-        time: async () => (await engine.containers.leaseTime({}, { timeoutMs: LEASE_CALL_MS })).now,
-        set: (request) => engine.containers.setLease(request, { timeoutMs: LEASE_CALL_MS }),
-        renew: leaseRenewal(tlsNodeConnector(this.identity), () => this.state.managers),
-      },
-      driverSecret: (request) => fetchDriverSecret(this.identity, this.state.managers, request),
-      dataPathAddr: addresses.dataPath,
-      clock,
-      random,
-      logger: logger.child({ part: "worker" }),
+      highMemory: this.#highMemory,
+      port,
+      lostAddress: () => this.#lostAddress(),
+      isOwnManager: (addr) => this.#isOwnManager(addr),
       onManagers: (addrs) => this.#setManagers(addrs),
       onRole: (role) => this.#setRole(role),
       onTrustedRoots: (roots) => this.#setTrustedRoots(roots),
-      onPlugins: (wanted) => plugins.want(wanted),
-      onNeeds: (needs) =>
-        void this.#files.writeNeeds(needs).catch((error: unknown) => {
-          logger.warn({ error: messageOf(error) }, "could not save what the services need on this node");
-        }),
     });
+    this.#plugins = plugins;
     this.#worker = worker;
     this.#images = images;
     images.serve(this.#server);
@@ -343,7 +279,7 @@ export class Member {
     serveNodeServices(this.#dependencies, {
       server: this.#server,
       nodeId: this.identity.current().nodeId,
-      dataPathAddr: addresses.dataPath,
+      dataPathAddr: this.state.addresses.dataPath,
       worker,
       highMemory: this.#highMemory,
       manager: () => this.#manager,
