@@ -67,8 +67,8 @@ export class TaskChecks {
         const probes = local ? await probePorts(local, checks, timeoutMs) : [];
         const failed = probes.filter(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
         const waited = elapsed(clock) - startedAt;
-        if (local && (failed.length === 0 || (failed.length < probes.length && waited >= OTHER_PORTS_MS)))
-          return true;
+        const isPartlyReady = failed.length < probes.length && waited >= OTHER_PORTS_MS;
+        if (local && (failed.length === 0 || isPartlyReady)) return true;
         if (failed.some(({ answer }) => answer?.outcome === Outcome.OUTCOME_TIMEOUT))
           timeoutMs = Math.min(2 * timeoutMs, PROBE_TIMEOUT_MS.longest);
         if (local && failed[0] && waited >= QUIET_MS) {

@@ -56,7 +56,8 @@ export function placeOn(node: Node | undefined, name: string | undefined): Place
 
 /** Describes a place's condition, with advice on fixing it. */
 export function placeText({ name, condition, mountPoint }: Place, hostname: string): string {
-  const subject = `${name === DATA_ROOT ? "the data root" : isFolder(name) ? name : `volume ${name}`} on ${hostname}`;
+  const place = isFolder(name) ? name : `volume ${name}`;
+  const subject = `${name === DATA_ROOT ? "the data root" : place} on ${hostname}`;
   const accept =
     name === DATA_ROOT ? "" : `, or accept the change with creel volume adopt ${name} ${hostname}`;
   const repair = `check dmesg and repair the disk at ${mountPoint}`;

@@ -55,7 +55,8 @@ export function isFolder(name: string): boolean {
 /** The host path behind a bind mount, or behind a local volume with `o: bind`. */
 export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount): string | undefined {
   const isBound = ["", "local"].includes(volumeDriver) && /(^|,)r?bind(,|$)/.test(volumeOptions.o ?? "");
-  const path = type === "bind" ? source : type === "volume" && isBound ? volumeOptions.device : undefined;
+  const device = type === "volume" && isBound ? volumeOptions.device : undefined;
+  const path = type === "bind" ? source : device;
   return path !== undefined && isFolder(path) ? posix.resolve(path) : undefined;
 }
 

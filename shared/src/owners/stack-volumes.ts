@@ -40,16 +40,18 @@ export function removableVolumes(
   const others = otherUsers(view, stack);
   const volumes: { name: string; node: Node }[] = [];
   const warnings = new Set<string>();
+  const reasonToKeep = (name: string, owner: string = stack): string | undefined => {
+    if (owner !== stack) return `it belongs to stack ${owner}`;
+    if (others.has(name)) return others.get(name);
+    if (kept.includes(name)) return "it is external, or another environment's files name it";
+    return limited && !allowed.includes(name) ? "only an admin may remove it" : undefined;
+  };
   for (const node of view.nodes())
     for (const name of node.description?.volumes ?? []) {
       const owner = volumeOwnerOn(node, name);
       // an operation's scratch volume has the labels of the volume that it is for
       if ((owner !== stack && !declared.includes(name)) || name.startsWith(SCRATCH_PREFIX)) continue;
-      const reason =
-        ((owner ?? stack) !== stack && `it belongs to stack ${owner}`) ||
-        others.get(name) ||
-        (kept.includes(name) && "it is external, or another environment's files name it") ||
-        (limited && !allowed.includes(name) && "only an admin may remove it");
+      const reason = reasonToKeep(name, owner);
       if (reason) warnings.add(`volume ${name} stays: ${reason}`);
       else volumes.push({ name, node });
     }

@@ -39,11 +39,8 @@ export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackCo
   const { awaitedAs = [], looksOneOff = false } = stack ?? {};
   const canBeJob = !spec.mode || hasJobMode(spec);
   const declared = settings.get("creel.role");
-  const ingressReason = settings.uses("routes")
-    ? "has a route"
-    : spec.endpoint?.ports.length
-      ? "publishes a port"
-      : undefined;
+  const portReason = spec.endpoint?.ports.length ? "publishes a port" : undefined;
+  const ingressReason = settings.uses("routes") ? "has a route" : portReason;
 
   if (canBeJob && settings.has("creel.schedule")) return certain("job", "has a schedule");
   if (awaitedAs.includes("completed")) return certain("job", "another service waits for it to complete");
@@ -77,7 +74,8 @@ function guessRole(settings: Settings, spec: PolicySpec, hasDependents: boolean,
   });
   const isScaled = settings.uses("scaling") || settings.uses("sleep");
 
-  if (hasJobMode(spec) || (looksOneOff && mayEnd && !hasDependents && !isScaled))
+  const looksLikeJob = looksOneOff && mayEnd && !hasDependents && !isScaled;
+  if (hasJobMode(spec) || looksLikeJob)
     return guess("job", 'has restart: "no", and nothing connects to it', Infinity);
   if (hasDependents)
     return { ...guess("server", "another service depends on it", ONE_OFF_MS), clients: "services" };

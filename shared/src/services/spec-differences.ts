@@ -117,7 +117,8 @@ function normalizeUpdateConfig(config: ServiceSpec["update"]): Plain | undefined
 function canonical(value: unknown, key = ""): unknown {
   if (Array.isArray(value)) {
     const items = value.map((item) => JSON.stringify(canonical(item)) ?? "");
-    return items.length === 0 ? undefined : SETS.has(key) ? items.sort() : items;
+    if (items.length === 0) return undefined;
+    return SETS.has(key) ? items.sort() : items;
   }
   if (!isObject(value)) return value || undefined;
   const entries = Object.keys(value)

@@ -55,11 +55,8 @@ function formatVerb(verb: string, value: unknown, flags: string, precision: stri
     precision === undefined ? text : [...text].slice(0, Number(precision)).join("");
   switch (verb) {
     case "v":
-      return Number.isSafeInteger(value)
-        ? formatVerb("d", value, "", precision)
-        : typeof value === "string"
-          ? truncate(value)
-          : show(value);
+      if (Number.isSafeInteger(value)) return formatVerb("d", value, "", precision);
+      return typeof value === "string" ? truncate(value) : show(value);
     case "s":
       return typeof value === "number" || typeof value === "boolean" ? wrong() : truncate(show(value));
     case "q":

@@ -251,8 +251,9 @@ function locate(term: Fields, dot: unknown, scope: Scope): { owner: unknown; val
 }
 
 function formatTerm(term: Term, fieldsShown = Number.POSITIVE_INFINITY): string {
-  if (term.kind !== "fields")
-    return term.kind === "variable" ? term.name : term.kind === "dot" ? "." : term.kind;
+  if (term.kind === "variable") return term.name;
+  if (term.kind === "dot") return ".";
+  if (term.kind !== "fields") return term.kind;
   const of = term.of.kind === "variable" ? term.of.name : "";
   return `${of}.${term.path.slice(0, fieldsShown).join(".")}`;
 }

@@ -9,16 +9,16 @@ export function decodeText(data: Uint8Array | string): { text: string; valid: bo
 
 function decode(data: Uint8Array | string): { text: string; valid: boolean } {
   if (typeof data === "string") return { text: data.replace(/^\uFEFF/, ""), valid: true };
-  const encoding =
-    data[0] === 0xff && data[1] === 0xfe
-      ? "utf-16le"
-      : data[0] === 0xfe && data[1] === 0xff
-        ? "utf-16be"
-        : "utf-8";
+  const encoding = encodingOf(data);
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(data), valid: true };
   } catch {
     // reported to the caller through `valid`
     return { text: new TextDecoder(encoding).decode(data), valid: false };
   }
+}
+
+function encodingOf([first, second]: Uint8Array): string {
+  if (first === 0xff && second === 0xfe) return "utf-16le";
+  return first === 0xfe && second === 0xff ? "utf-16be" : "utf-8";
 }

@@ -41,6 +41,9 @@ export const EVENT_FILTERS = [
   "volume",
 ];
 
+/** The filters that select objects of one type by id or name. */
+const OBJECT_FILTERS = EVENT_FILTERS.filter((key) => !["event", "label", "scope", "type"].includes(key));
+
 /** The fields of an event that filters use. */
 export interface FilteredEvent {
   scope: string;
@@ -52,51 +55,26 @@ export interface FilteredEvent {
 
 /** Whether an event passes the filters of `docker events`. */
 export function eventMatches(filters: Filters, event: FilteredEvent): boolean {
-  const { id, attributes } = event;
-  const isObject = (key: string) => {
-    if (!filters.has(key)) return true;
-    if (event.type !== key) return false;
-    return anyOf(
-      filters,
-      key,
-      (value) =>
-        id === value ||
-        id.startsWith(value) ||
-        attributes.name === value ||
-        (key === "image" && matchesImage(value, event)),
-    );
-  };
-  const objects = [
-    "config",
-    "container",
-    "daemon",
-    "image",
-    "network",
-    "node",
-    "plugin",
-    "secret",
-    "service",
-    "task",
-    "volume",
-  ].filter((key) => filters.has(key));
+  const objectTypes = OBJECT_FILTERS.filter((key) => filters.has(key));
+  const matchesAnyObject = objectTypes.some((type) =>
+    anyOf(filters, type, (value) => matchesObject(type, value, event)),
+  );
   return (
     anyOf(filters, "type", (type) => event.type === type) &&
     anyOf(filters, "scope", (scope) => event.scope === scope) &&
     anyOf(filters, "event", (action) => event.action === action || event.action.startsWith(`${action}:`)) &&
-    labelsMatch(filters, "label", attributes) &&
-    (objects.length === 0 ||
-      objects.some(
-        (key) =>
-          isObject(key) ||
-          (key === "image" &&
-            event.type === "container" &&
-            anyOf(filters, key, (value) => isImageName(value, attributes.image))),
-      ))
+    labelsMatch(filters, "label", event.attributes) &&
+    (objectTypes.length === 0 || matchesAnyObject)
   );
 }
 
-function matchesImage(value: string, event: FilteredEvent): boolean {
-  return isImageName(value, event.attributes.name) || event.id === `sha256:${value}`;
+/** The filter `image` also matches the events of that image's containers. */
+function matchesObject(type: string, value: string, event: FilteredEvent): boolean {
+  const { id, attributes } = event;
+  if (type === "image" && event.type === "container") return isImageName(value, attributes.image);
+  if (event.type !== type) return false;
+  if (id.startsWith(value) || attributes.name === value) return true;
+  return type === "image" && (isImageName(value, attributes.name) || id === `sha256:${value}`);
 }
 
 /** A name without a tag stands for all tags. */

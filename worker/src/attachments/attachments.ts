@@ -216,11 +216,11 @@ function usesAddress(
 ): boolean {
   // A task that is stopping may have the same address on a network that was removed; tasks name networks by id.
   const isTask = spec?.labels[TASK_LABEL] !== undefined;
-  return (
-    address !== "" &&
-    (networks.some((own) => own.address === address && (!isTask || own.network === networkId)) ||
-      endpoints.some((endpoint) => endpoint.networkId === networkId && endpoint.address === address))
+  const isConfigured = networks.some(
+    (own) => own.address === address && (!isTask || own.network === networkId),
   );
+  const isConnected = endpoints.some((each) => each.networkId === networkId && each.address === address);
+  return address !== "" && (isConfigured || isConnected);
 }
 
 function dnsNames({ id, name, hostname, endpoints }: Container, networkId: string): string[] {

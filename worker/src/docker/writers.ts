@@ -67,7 +67,8 @@ export async function databaseWriters(
     for (const { container, theirs } of pairs) {
       const isNested =
         projectOf(container) === query.project && (isWithin(theirs, ours) || isWithin(ours, theirs));
-      if (ours !== theirs && !isNested && !(query.allWriters && isWithin(ours, theirs))) continue;
+      const overlaps = ours === theirs || isNested || (query.allWriters && isWithin(ours, theirs));
+      if (!overlaps) continue;
       const running = isRunning(container.State);
       if (!running && (await docker.container(container.Id))?.HostConfig.RestartPolicy.Name !== "always")
         continue;

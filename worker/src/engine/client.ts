@@ -89,8 +89,8 @@ export function connectEngine(socket: string): EngineClient {
       pause: retryingAfterInternalPause(containers.pause),
       start: retryingAfterInternalPause(containers.start),
       list: (request, options) => {
-        const whole = Object.keys(request.labels).length === 0;
-        return (whole ? (request.all ? all : running) : containers.list)(request, options);
+        if (Object.keys(request.labels).length > 0) return containers.list(request, options);
+        return (request.all ? all : running)(request, options);
       },
     },
     networks: calls<NetworksServer>(NetworksService),

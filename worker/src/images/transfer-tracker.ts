@@ -51,8 +51,8 @@ export class TransferTracker {
     const small = size < SMALL_BLOB_BYTES;
     const count = this.#count(digest);
     const isTaken = count.sending > 0 || count.sent > knownSent;
-    if (small ? this.#small >= MAX_SMALL_TRANSFERS : this.#large >= MAX_TRANSFERS || isTaken)
-      return undefined;
+    const isBusy = small ? this.#small >= MAX_SMALL_TRANSFERS : this.#large >= MAX_TRANSFERS || isTaken;
+    if (isBusy) return undefined;
     if (small) this.#small++;
     else this.#large++;
     count.sending++;

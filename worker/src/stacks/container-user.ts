@@ -10,6 +10,7 @@ const TIMEOUT_MS = 30_000;
 export async function containerUser(client: EngineClient, image: string, user: string): Promise<Owner> {
   const named = user || ((await client.images.inspect({ ref: image })).config?.user ?? "");
   const [name = "", group = ""] = named.split(":");
+  // the group of root is not looked up: root can use any file, so `writeTree` ignores it
   if (name === "" || name === "root") return { uid: 0, gid: 0 };
   if (isNumber(name) && isNumber(group)) return { uid: Number(name), gid: Number(group) };
   // an image's files can be read only through a container

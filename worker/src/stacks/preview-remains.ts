@@ -49,8 +49,11 @@ async function removeImages(engine: EngineClient, remains: PreviewRemains): Prom
     if (neededAs && names.every(isOwn))
       await engine.images.tag({ source: image.id, target: historyTag(neededAs) });
     const hasUsersTag = image.repoTags.some((tag) => !isOwn(tag) && repositoryOf(tag) !== HISTORY_REPOSITORY);
-    const isUnwanted = (name: string) =>
-      isOwn(name) || (!neededAs && (!hasUsersTag || repositoryOf(name) === HISTORY_REPOSITORY));
+    const isUnwanted = (name: string): boolean => {
+      if (isOwn(name)) return true;
+      if (neededAs) return false;
+      return !hasUsersTag || repositoryOf(name) === HISTORY_REPOSITORY;
+    };
     for (const ref of names.length === 0 && !neededAs ? [image.id] : names.filter(isUnwanted))
       if (await removeName(engine, ref)) hasRemoved = true;
   }

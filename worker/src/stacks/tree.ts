@@ -70,7 +70,8 @@ export async function writeTree(
   for (const entry of tree.entries) {
     const [next, previous] = [wanted.get(entry.path)!, record.entries.get(entry.path)];
     const isUnchanged = next.digest === previous?.digest;
-    if ((last && isData(entry.path)) || (isUnchanged && next.mode === previous.mode && isSameOwner)) continue;
+    const isUpToDate = isUnchanged && next.mode === previous.mode && isSameOwner;
+    if (isUpToDate || (last && isData(entry.path))) continue;
     const found = await digestAt(root, entry.path);
     if (found === next.digest || (found === undefined && !isUnchanged)) toWrite.push(entry);
     else if (isUnchanged || isData(entry.path)) continue;
@@ -148,11 +149,7 @@ export async function makeMountPoint(
 
 async function digestAt(root: Folder, path: string): Promise<string | undefined> {
   const found = await root.at(path, (parent, name) => parent.read(name, MAX_SENT_BYTES));
-  return (
-    found &&
-    entryDigest(
-      found.stats.isDirectory() ? "folder" : found.stats.isSymbolicLink() ? "link" : "file",
-      found.data,
-    )
-  );
+  if (!found) return undefined;
+  if (found.stats.isDirectory()) return entryDigest("folder", undefined);
+  return entryDigest(found.stats.isSymbolicLink() ? "link" : "file", found.data);
 }

@@ -23,7 +23,7 @@ export async function awaitRequests(
   limit: Millis,
 ): Promise<void> {
   const start = elapsed(clock);
-  // counting the polls bounds the wait even if the clock is set back
+  // each poll counts in full, even if its timer fires early
   for (
     let waited = 0;
     waited < Math.min(limit, MAX_RESPONSE_WAIT_MS);

@@ -177,11 +177,9 @@ export class Supervision {
     this.#runner.readiness.end();
     this.#runner.listeners.end();
     const drained = this.#env.proxy?.drain(this.#runner.task().id, taskFailure ? 0 : grace() * 1000);
-    if (
-      isLoadBalanced(this.#runner.task()) &&
-      this.#runner.state() === TaskState.TASK_STATE_RUNNING &&
-      !taskFailure
-    ) {
+    const getsTraffic =
+      isLoadBalanced(this.#runner.task()) && this.#runner.state() === TaskState.TASK_STATE_RUNNING;
+    if (getsTraffic && !taskFailure) {
       await sleep(this.#env.clock, DRAIN_MS);
       await awaitRequests(this.#env, this.#containerId, grace() * 1000);
     }

@@ -215,8 +215,9 @@ export class TaskRunner {
       return await this.#start();
     };
     // secrets are only in memory, so a container that was prepared before a reboot has lost them
-    const isPrepared =
-      existing && !(needsStart && !this.#task.spec.container.runOptions?.startedByClient && this.#hasSecrets);
+    const mayLackSecrets =
+      needsStart && this.#hasSecrets && !this.#task.spec.container.runOptions?.startedByClient;
+    const isPrepared = existing && !mayLackSecrets;
     if (existing && !isPrepared) await this.#discardUnused();
     let outcome = isPrepared ? undefined : await throttled(prepare);
     if (!outcome && needsStart) {
@@ -363,11 +364,9 @@ export class TaskRunner {
   async #waitForLease(): Promise<void> {
     const { admit, calls, clock } = this.#env;
     const id = this.#containerId;
-    for (
-      let polls = 0;
-      admit && !this.#isUnwanted && (await calls.insist("lease", id, () => admit(id))) === false;
-      polls++
-    ) {
+    for (let polls = 0; admit && !this.#isUnwanted; polls++) {
+      const mustWait = (await calls.insist("lease", id, () => admit(id))) === false;
+      if (!mustWait) return;
       if (polls === QUIET_LEASE_POLLS)
         this.#report(this.#state, "waiting for a lease", {
           code: TaskError.TASK_ERROR_VOLUME_IN_USE,

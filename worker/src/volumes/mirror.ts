@@ -126,7 +126,9 @@ export class Mirror {
         folders: await this.#copiedFolders(context, changes),
       };
       const took = context.clock.now() - startedAt;
-      if (took < SHORT_MS.pass || copying < SHORT_MS.copying || took > 0.7 * before) return;
+      const isShort = took < SHORT_MS.pass || copying < SHORT_MS.copying;
+      const hasStoppedShrinking = took > 0.7 * before;
+      if (isShort || hasStoppedShrinking) return;
       before = took;
     }
     if (!isFilled) throw permanentError(`rsync could not copy all files of ${this.#source} on ${hostname()}`);

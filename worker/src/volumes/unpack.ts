@@ -62,7 +62,8 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     // a directory stored without a mirror has its own name, or that of its symlink's target
     const [only = DATA, ...others] = readdirSync(target);
     const stored = others.length === 0 && isFolder(snapshot.volume) ? only : DATA;
-    const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
+    const singleFile = method === "dump" ? DUMP_FILE : STATE_FILE;
+    const expected = isFiles ? stored : singleFile;
     const path = join(target, expected);
     if (!existsSync(path) || lstatSync(path).isSymbolicLink())
       throw permanentError(`snapshot ${id.slice(0, 8)} has no ${expected}`);
