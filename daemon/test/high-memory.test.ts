@@ -7,7 +7,7 @@ describe("a task near its memory limit", () => {
   it("is reported after two minutes above 90%, until it is below 85%", () => {
     const memory = new HighMemory();
     const minutes = [95, 95, 88, 95, 95, 95, 88, 80, 95].flatMap((unreclaimable, minute) => {
-      memory.note([{ labels: { [TASK_LABEL]: "t" }, unreclaimable, memoryLimit: 100 }], minute * 60_000);
+      memory.record([{ labels: { [TASK_LABEL]: "t" }, unreclaimable, memoryLimit: 100 }], minute * 60_000);
       return memory.list() ? minute : [];
     });
     assert.deepEqual(minutes, [5, 6]);

@@ -64,7 +64,7 @@ export class SimulatedProxy implements HttpProxy {
     return this.backendsOf(serviceId) !== undefined;
   }
 
-  async awaitAnswer(
+  async waitForResponse(
     task: Task,
     signal: AbortSignal,
     tell: (failure: ProbeFailure) => void,

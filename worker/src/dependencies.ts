@@ -122,7 +122,11 @@ export interface HttpProxy {
    * Probes a task until it responds, reporting failures meanwhile. Resolves with false if its service has no route, or when
    * `signal` aborts; never rejects.
    */
-  awaitAnswer(task: Task, signal: AbortSignal, onFailure: (failure: ProbeFailure) => void): Promise<boolean>;
+  waitForResponse(
+    task: Task,
+    signal: AbortSignal,
+    onFailure: (failure: ProbeFailure) => void,
+  ): Promise<boolean>;
   /** Stops routing to the task. Resolves when its requests in flight have finished, or after `ms`; never rejects. */
   drain(taskId: string, ms: number): Promise<void>;
 }

@@ -132,7 +132,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const recorder = storage && new AssignmentRecorder({ storage, balancers, clock, logger });
   let adopted: Promise<void> | undefined;
   let engineInstance = "";
-  let hasHeardFromLeader = false;
+  let hasLeaderResponded = false;
   let resuming: Promise<void> | undefined;
 
   const session: Session = new Session({
@@ -163,7 +163,7 @@ export function startWorker(options: WorkerOptions): Worker {
       },
       taskStates: () => tasks.states(),
       async assign(assignments) {
-        hasHeardFromLeader = true;
+        hasLeaderResponded = true;
         if (resuming) await resuming;
         balancers.complete(assignments);
         recorder?.record(assignments, engineInstance);
@@ -178,7 +178,7 @@ export function startWorker(options: WorkerOptions): Worker {
       onNeeds: (needs) => options.onNeeds?.(needs),
       onOpened: () => attachments.onSessionOpened(),
       onRemoved() {
-        hasHeardFromLeader = true;
+        hasLeaderResponded = true;
         recorder?.record(Assignments.fromPartial({ full: true }), engineInstance);
         proxy?.update(NO_ROUTES);
         tasks.retain(new Set());
@@ -215,7 +215,7 @@ export function startWorker(options: WorkerOptions): Worker {
   }
 
   async function resume(): Promise<void> {
-    const isNeeded = (): boolean => !hasHeardFromLeader && !session.connected && !stop.signal.aborted;
+    const isNeeded = (): boolean => !hasLeaderResponded && !session.connected && !stop.signal.aborted;
     const saved = isNeeded() && (await storage?.read());
     const last = saved && LastAssignments.decode(saved);
     if (!last || last.engineInstance === engineInstance || !isNeeded()) return;

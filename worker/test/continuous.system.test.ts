@@ -100,15 +100,15 @@ describe("continuous backups on a node", () => {
     folder.beginSession();
     const [first = "", second = ""] = [1024, 2048].map((at) => postgres.fileAt(layout, at));
     assert.deepEqual(readdirSync(folder.log), [`${first}.partial`]);
-    const note = (seconds: number, committed: number, received: number) =>
-      folder.note({ time: T + seconds * 1000, committed, written: committed, received });
-    note(1, 1500, 1200);
+    const record = (seconds: number, committed: number, received: number) =>
+      folder.record({ time: T + seconds * 1000, committed, written: committed, received });
+    record(1, 1500, 1200);
     assert.equal(folder.state.piece.until, 0);
-    note(2, 1500, 1500);
-    note(3, 2100, 1600);
-    note(9, 2200, 1600);
+    record(2, 1500, 1500);
+    record(3, 2100, 1600);
+    record(9, 2200, 1600);
     assert.deepEqual([folder.state.piece.until, folder.lag], [T + 2000, 6000]);
-    note(10, 2200, 2100);
+    record(10, 2200, 2100);
     assert.throws(() => folder.stage(), /ENOENT/);
     writeFileSync(join(folder.log, `${first}.partial`), Buffer.alloc(1024, 1));
     renameSync(join(folder.log, `${first}.partial`), join(folder.log, first));

@@ -18,9 +18,9 @@ describe("a node's OOM kills", () => {
   it("are reported for an hour: the last of each service, and none of other containers", () => {
     let now = 10;
     const kills = new RecentOomKills({ now: () => now }, () => [record("oom_memcg=/creel/c1-1")]);
-    kills.note("c0", {}, "1000000");
-    kills.note("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t1" }, "2000000");
-    kills.note("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t2" }, "3000000");
+    kills.record("c0", {}, "1000000");
+    kills.record("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t1" }, "2000000");
+    kills.record("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t2" }, "3000000");
     assert.deepEqual(kills.list(), { kills: [{ serviceId: "db", taskId: "t2", time: 3, atLimit: true }] });
     now += 3_600_000;
     assert.equal(kills.list(), undefined);

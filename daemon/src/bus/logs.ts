@@ -177,11 +177,11 @@ export class Logs {
       for await (const chunk of socket as Socket) {
         const entries = [...reader.push(chunk as Buffer, raw)];
         if (entries.length === 0) continue;
-        if (!isFull && !publisher.hasRoom) {
+        if (!isFull && !publisher.hasCapacity) {
           const waiting = new AbortController();
-          const capacity = publisher.room().finally(() => waiting.abort());
+          const capacity = publisher.waitForCapacity().finally(() => waiting.abort());
           await sleep(clock, MAX_WAIT_MS, waiting.signal);
-          isFull = !publisher.hasRoom;
+          isFull = !publisher.hasCapacity;
           if (isFull) void capacity.then(destroy);
         }
         if (isFull) countMissed(log, entries);
@@ -193,7 +193,7 @@ export class Logs {
       signal.removeEventListener("abort", destroy);
       destroy();
     }
-    if (isFull) await publisher.room();
+    if (isFull) await publisher.waitForCapacity();
     return !isFull;
   }
 

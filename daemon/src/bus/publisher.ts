@@ -84,13 +84,13 @@ export class Publisher {
   }
 
   /** Whether the queue has capacity for logs. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#queued < MAX_QUEUED_LOGS;
   }
 
   /** Resolves when the queue has capacity for logs, or when the publisher stops. */
-  async room(): Promise<void> {
-    while (!this.hasRoom && !this.#stopping.signal.aborted)
+  async waitForCapacity(): Promise<void> {
+    while (!this.hasCapacity && !this.#stopping.signal.aborted)
       await new Promise<void>((resolve) => this.#capacityWaiters.push(resolve));
   }
 
@@ -201,7 +201,7 @@ export class Publisher {
       this.#queued -= body.length;
       onSent?.();
     }
-    if (this.hasRoom) for (const resolve of this.#capacityWaiters.splice(0)) resolve();
+    if (this.hasCapacity) for (const resolve of this.#capacityWaiters.splice(0)) resolve();
   }
 
   /** Resolves when the server has received the messages and, with a stream, stored them. */

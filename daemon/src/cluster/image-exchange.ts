@@ -88,7 +88,7 @@ export function startImageExchange(
   return {
     async ensure(ref, auth, signal) {
       await fetcher.ensure({ ref, auth, onlyNodes: false }, signal);
-      void usedTags.note(ref);
+      void usedTags.record(ref);
     },
     serve(server) {
       const authorize = async (call: AuthenticatedCall) => {
@@ -154,7 +154,7 @@ export function startImageExchange(
         .map((node) => ({
           id: node.id,
           hostname: hostnameOf(node),
-          unable: node.status?.state === NodeState.NODE_STATE_READY ? "" : "the node is down",
+          unavailableReason: node.status?.state === NodeState.NODE_STATE_READY ? "" : "the node is down",
           fetch: (...args: Parameters<ReturnType<ClusterPeers["calls"]>["fetch"]>) =>
             peers.calls(node.id, nodeAddress(node)).fetch(...args),
         }));

@@ -71,7 +71,7 @@ export class Member {
   #saveRetry: Timer | undefined;
   readonly #reconciler: Reconciler;
   #error = "";
-  #wasHeldBack = false;
+  #wasManagerBlocked = false;
   #lastLostAddress: LostAddress | undefined;
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
@@ -125,7 +125,7 @@ export class Member {
 
   /** The latest error; empty if there is none. */
   get error(): string {
-    if (this.isHeldBack) return messageWithHint(managerMoved(this.state.addresses));
+    if (this.isManagerBlocked) return messageWithHint(managerMoved(this.state.addresses));
     return this.managerFailure || this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
   }
 
@@ -140,13 +140,13 @@ export class Member {
   }
 
   /** Whether this manager node runs only its worker, because the machine's address has changed. */
-  get isHeldBack(): boolean {
+  get isManagerBlocked(): boolean {
     return this.#isManager() && !this.#manager && !canStartManagerHere(this.state);
   }
 
   /** Whether an address that was absent at the start has appeared, so that the member has to start again. */
   get hasGainedAddress(): boolean {
-    if (this.#wasHeldBack) return !this.isHeldBack;
+    if (this.#wasManagerBlocked) return !this.isManagerBlocked;
     return !this.startedAtItsAddress && lostAddress(this.state.addresses) === undefined;
   }
 
@@ -175,8 +175,8 @@ export class Member {
     this.#startWorker(port);
     // a manager without a log needs a valid certificate to start
     if (this.#renewal.expired) void this.#renewal.check();
-    this.#wasHeldBack = this.isHeldBack;
-    if (this.#isManager() && !this.#wasHeldBack) await this.#startAsManager(mode);
+    this.#wasManagerBlocked = this.isManagerBlocked;
+    if (this.#isManager() && !this.#wasManagerBlocked) await this.#startAsManager(mode);
     const { clock } = this.#dependencies;
     void announce(() => this.#manager, tlsNodeConnector(this.identity), clock, this.#stopping.signal);
     const checked = this.#renewal.check();
@@ -295,7 +295,8 @@ export class Member {
 
   #lostAddress(): LostAddress | undefined {
     const { addresses } = this.state;
-    const address = lostAddress(addresses) ?? (this.isHeldBack ? hostOf(addresses.advertise) : undefined);
+    const address =
+      lostAddress(addresses) ?? (this.isManagerBlocked ? hostOf(addresses.advertise) : undefined);
     if (address === undefined) this.#lastLostAddress = undefined;
     else {
       const uplink = uplinkAddress();

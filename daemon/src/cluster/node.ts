@@ -242,7 +242,7 @@ export class ClusterNode implements ClusterBackend {
     const manager = this.#member?.manager;
     if (manager) return manager;
     if (this.#state === "locked") throw new CreelError("swarm_locked");
-    if (this.#member?.isHeldBack) throw managerMoved(this.#member.state.addresses);
+    if (this.#member?.isManagerBlocked) throw managerMoved(this.#member.state.addresses);
     if (this.#state === "error") throw new CreelError("membership_failed", { message: this.#error });
     if (this.#member?.managerFailure)
       throw new CreelError("membership_failed", { message: this.#member.managerFailure });

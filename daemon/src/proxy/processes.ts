@@ -13,7 +13,7 @@ const STABLE_MS = 30_000;
 const PORT_POLL_MS = 4_000;
 const REQUIRED_FREE_POLLS = 3;
 /** Poll faster for a port that a service has just released, since visitors are waiting. */
-const HANDOVER = { forMs: 60_000, lookMs: 200 };
+const HANDOVER = { forMs: 60_000, pollMs: 200 };
 
 /**
  * Keeps one creel-proxy accepting connections. It is replaced when it exits or receives SIGTERM, after an upgrade, and when its
@@ -131,7 +131,7 @@ export class ProxyProcesses {
     else if (!current || this.#needsReplacement(current, ports)) void this.#replace(ports, current);
     else if (current.ports.some(({ error }) => error !== ""))
       this.#timer ??= this.#clock.after(
-        elapsed(this.#clock) < this.#handoverUntil ? HANDOVER.lookMs : PORT_POLL_MS,
+        elapsed(this.#clock) < this.#handoverUntil ? HANDOVER.pollMs : PORT_POLL_MS,
         () => void this.#pollPorts(current),
       );
   }

@@ -17,8 +17,8 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(NodeProxyService, service, { report: managers, log: managers });
   const checks: NodeChecksServer = {
-    ask: unary(async (request) => ({ answers: await proxy.checks.ask(request) })),
-    reach: unary(async (request) => ({ obstacle: await proxy.checks.reach(request) })),
+    ask: unary(async (request) => ({ answers: await proxy.checks.probeSeries(request) })),
+    reach: unary(async (request) => ({ obstacle: await proxy.checks.unreachableReason(request) })),
     whichRun: unary(async (request) => ({ ids: await filterRunningTasks(request.ids, engine) })),
     listeningPorts: unary(async (request) => ({ ports: await listeningPorts(request.taskId, engine) })),
     countVisits: unary(async () => ({ tasks: await proxy.visits() })),

@@ -200,13 +200,13 @@ export class ProxySupervisor implements HttpProxy {
     return this.#routesOf(serviceId).length > 0;
   }
 
-  async awaitAnswer(
+  async waitForResponse(
     task: Task,
     signal: AbortSignal,
     onFailure: (failure: ProbeFailure) => void,
   ): Promise<boolean> {
     await this.#adopted;
-    return await this.checks.awaitAnswer(task, signal, onFailure);
+    return await this.checks.waitForResponse(task, signal, onFailure);
   }
 
   #problemOf(task: LocalTask): string {

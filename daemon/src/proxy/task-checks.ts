@@ -37,8 +37,8 @@ export class TaskChecks {
   readonly #routesOf: (serviceId: string) => ProxyRoute[];
   readonly #unready = new Map<string, ProxyProblem>();
 
-  constructor(tools: TaskCheckDependencies, routesOf: (serviceId: string) => ProxyRoute[]) {
-    this.#dependencies = tools;
+  constructor(dependencies: TaskCheckDependencies, routesOf: (serviceId: string) => ProxyRoute[]) {
+    this.#dependencies = dependencies;
     this.#routesOf = routesOf;
   }
 
@@ -47,8 +47,8 @@ export class TaskChecks {
     return [...this.#unready.values()];
   }
 
-  /** See `awaitAnswer` of the worker's `HttpProxy`. */
-  async awaitAnswer(
+  /** See `waitForResponse` of the worker's `HttpProxy`. */
+  async waitForResponse(
     task: Task,
     signal: AbortSignal,
     onFailure: (failure: ProbeFailure) => void,
@@ -65,15 +65,15 @@ export class TaskChecks {
         if (checks.length === 0) return false;
         local ??= await findTask(id, () => !signal.aborted, this.#dependencies);
         const probes = local ? await probePorts(local, checks, timeoutMs) : [];
-        const failed = probes.filter(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
+        const failed = probes.filter(({ result }) => result?.outcome !== Outcome.OUTCOME_ANSWERED);
         const waited = elapsed(clock) - startedAt;
         const isPartlyReady = failed.length < probes.length && waited >= OTHER_PORTS_MS;
         if (local && (failed.length === 0 || isPartlyReady)) return true;
-        if (failed.some(({ answer }) => answer?.outcome === Outcome.OUTCOME_TIMEOUT))
+        if (failed.some(({ result }) => result?.outcome === Outcome.OUTCOME_TIMEOUT))
           timeoutMs = Math.min(2 * timeoutMs, PROBE_TIMEOUT_MS.longest);
         if (local && failed[0] && waited >= QUIET_MS) {
           const failure = await describeFailure(local, failed[0], this.#dependencies);
-          const text = failed[0].answer ? `task ${id} is not ready: ${failure.text}` : failure.text;
+          const text = failed[0].result ? `task ${id} is not ready: ${failure.text}` : failure.text;
           this.#unready.set(id, { text, serviceId, taskId: id });
           onFailure(failure);
         }
@@ -86,31 +86,31 @@ export class TaskChecks {
   }
 
   /** Explains why a running task fails one of the checks. Empty if it passes or has exited. */
-  async reach({ taskId, checks }: ReachRequest): Promise<string> {
+  async unreachableReason({ taskId, checks }: ReachRequest): Promise<string> {
     const local = await this.#find(taskId);
     if (!local) return "";
     const probes = await probePorts(local, checks, PROBE_TIMEOUT_MS.only);
-    const failed = probes.find(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
+    const failed = probes.find(({ result }) => result?.outcome !== Outcome.OUTCOME_ANSWERED);
     return failed ? (await describeFailure(local, failed, this.#dependencies)).text : "";
   }
 
   /** Sends a series of probes sequentially. Returns no results if the task is not running or not routable. */
-  async ask({ taskId, check, count, stopsAtError }: AskRequest): Promise<Answer[]> {
+  async probeSeries({ taskId, check, count, stopsAtError }: AskRequest): Promise<Answer[]> {
     const { clock } = this.#dependencies;
     const local = await this.#find(taskId);
     if (!local || !check || unroutableReason(local, check.port) !== "") return [];
-    const answers: Answer[] = [];
+    const results: Answer[] = [];
     const end = elapsed(clock) + SERIES_MS;
     do {
-      const answer = await sendHttpProbe(
+      const result = await sendHttpProbe(
         local.address,
         { ...check, port: check.port || local.port },
         PROBE_TIMEOUT_MS.first,
       );
-      answers.push({ ...answer, isHealthy: local.isHealthy });
-      if (stopsAtError && (answer.status === 0 || answer.status === 429 || answer.status >= 500)) break;
-    } while (answers.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
-    return answers;
+      results.push({ ...result, isHealthy: local.isHealthy });
+      if (stopsAtError && (result.status === 0 || result.status === 429 || result.status >= 500)) break;
+    } while (results.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
+    return results;
   }
 
   #find(taskId: string): Promise<LocalTask | undefined> {
@@ -122,7 +122,7 @@ export class TaskChecks {
 /** A check, and its result if the probe could be sent. */
 interface ProbeAttempt {
   check: Check;
-  answer?: Answer;
+  result?: Answer;
 }
 
 function probePorts(local: LocalTask, checks: Check[], timeoutMs: number): Promise<ProbeAttempt[]> {
@@ -131,21 +131,21 @@ function probePorts(local: LocalTask, checks: Check[], timeoutMs: number): Promi
     firstPerPort.map(async (each) => {
       if (unroutableReason(local, each.port) !== "") return { check: each };
       const check = { ...each, port: each.port || local.port };
-      return { check, answer: await sendHttpProbe(local.address, check, timeoutMs) };
+      return { check, result: await sendHttpProbe(local.address, check, timeoutMs) };
     }),
   );
 }
 
 async function describeFailure(
   local: LocalTask,
-  { check, answer }: ProbeAttempt,
+  { check, result }: ProbeAttempt,
   { engine }: TaskCheckDependencies,
 ): Promise<ProbeFailure> {
   const { TASK_ERROR_LISTENS_ELSEWHERE: ELSEWHERE, TASK_ERROR_UNREACHABLE: UNREACHABLE } = TaskError;
-  if (!answer) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: unroutableReason(local, check.port) };
+  if (!result) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: unroutableReason(local, check.port) };
   // on the host network, the listeners would include those of all other programs
-  if (answer.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
-    return { code: UNREACHABLE, text: `it ${describeCheckResponse(check, answer)}` };
+  if (result.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
+    return { code: UNREACHABLE, text: `it ${describeCheckResponse(check, result)}` };
   const { port } = check;
   const reading = engine.containers.listeners(
     { id: local.containerId ?? "" },

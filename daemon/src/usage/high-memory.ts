@@ -16,7 +16,7 @@ export class HighMemory {
   #taskIds: string[] = [];
 
   /** Records one sample of all running tasks. */
-  note(containers: Reading[], now: Millis): void {
+  record(containers: Reading[], now: Millis): void {
     const since = new Map<string, Millis>();
     for (const { labels, unreclaimable, memoryLimit } of containers) {
       const id = labels[TASK_LABEL];

@@ -125,7 +125,7 @@ export class UsageMeter {
     const all = wantsAll || clock.now() < this.#allUntil;
     const [containers, routes] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
     const [at, machine, before] = [clock.now(), readMachine(dataRoot), this.#last];
-    this.#options.highMemory.note(containers, at);
+    this.#options.highMemory.record(containers, at);
     let usage: CurrentUsage | undefined;
     if (before) {
       usage = {

@@ -82,10 +82,10 @@ describe("logs for the bus", () => {
   it("stay on disk while NATS is unavailable, and report how many lines were lost to rotation", async () => {
     const sent: Message[] = [];
     let open = () => {};
-    let room = Promise.resolve();
+    let capacity = Promise.resolve();
     const publisher = {
-      hasRoom: true,
-      room: () => room,
+      hasCapacity: true,
+      waitForCapacity: () => capacity,
       add: (message: Message) => sent.push(message),
     };
     const containers = {
@@ -120,8 +120,8 @@ describe("logs for the bus", () => {
     log.write(100);
     await until(() => lines().length === 100);
 
-    publisher.hasRoom = false;
-    room = new Promise((resolve) => {
+    publisher.hasCapacity = false;
+    capacity = new Promise((resolve) => {
       open = resolve;
     });
     // the lines are in the socket: some turns of the event loop read them, however busy the machine is
@@ -134,7 +134,7 @@ describe("logs for the bus", () => {
     await delay(2_200);
     await writeAndBeRead(500);
     log.first = 411;
-    publisher.hasRoom = true;
+    publisher.hasCapacity = true;
     open();
     await until(() => lines().length === 100 + 200 + 1);
     log.write(5);

@@ -125,9 +125,9 @@ describe("the publisher", () => {
     const bus = publisher(address, "max-size=100m");
     const body = `{"text":"${"x".repeat(100_000)}"}\n`;
     for (let n = 0; n < 1000; n++) bus.add(message("creel.c.events.container.start", body));
-    assert.equal(bus.hasRoom, false);
+    assert.equal(bus.hasCapacity, false);
     await server.start(config);
-    await bus.room();
+    await bus.waitForCapacity();
     await new Promise<void>((onSent) => bus.add({ ...message("creel.c.end", "end\n"), onSent }));
     const received = (await history()).slice(0, -1);
     const { dropped } = JSON.parse(received.at(-1)!) as { dropped: number };

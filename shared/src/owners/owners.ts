@@ -20,14 +20,14 @@ export interface Owner extends Pick<Ownership, "id" | "stack" | "presumed"> {
   name: string;
 }
 
-type Verdict = Pick<Owner, "stack" | "presumed">;
+type Attribution = Pick<Owner, "stack" | "presumed">;
 
 /** The id of a record. `key` is the id of a service, network, secret or config, and the name of anything else. */
 export function ownershipId(kind: OwnedKind, key: string): string {
   return `${kind}/${key}`;
 }
 
-const definite = (stack: string): Verdict => ({ stack, presumed: false });
+const definite = (stack: string): Attribution => ({ stack, presumed: false });
 
 /**
  * Resolves ownership for one view of the cluster. A definite stored record wins. Otherwise the owner is inferred from labels
@@ -82,7 +82,7 @@ export class Owners {
   }
 
   /** Undefined for an unknown resource. */
-  get(kind: OwnedKind, key: string): Verdict | undefined {
+  get(kind: OwnedKind, key: string): Attribution | undefined {
     const id = ownershipId(kind, key);
     return this.#all.get(id) ?? this.#view.of(OWNERSHIPS).get(id);
   }
@@ -129,12 +129,13 @@ export class Owners {
   }
 
   /** The first owner added for a key wins. A definite record is never overridden. */
-  #add(kind: OwnedKind, key: string, name: string, decide: () => Verdict | undefined): void {
+  #add(kind: OwnedKind, key: string, name: string, decide: () => Attribution | undefined): void {
     const id = ownershipId(kind, key);
     if (this.#all.has(id)) return;
     const record = this.#view.of(OWNERSHIPS).get(id);
-    const verdict = record && !record.presumed ? record : decide();
-    if (verdict) this.#all.set(id, { id, kind, name, stack: verdict.stack, presumed: verdict.presumed });
+    const attribution = record && !record.presumed ? record : decide();
+    if (attribution)
+      this.#all.set(id, { id, kind, name, stack: attribution.stack, presumed: attribution.presumed });
   }
 
   #isDeployerService({ spec }: Service): boolean {
@@ -160,7 +161,7 @@ export class Owners {
 
   /** A stack owns only volumes with its name prefix. A volume that it created under another name belongs to the admins. */
   #addVolumes(): void {
-    const add = (name: string, decide: () => Verdict) => {
+    const add = (name: string, decide: () => Attribution) => {
       if (name.includes("_") && !name.includes("{{")) this.#add("volume", name, name, decide);
     };
     const createdBy = (stack: string, name: string) => definite(name.startsWith(`${stack}_`) ? stack : "");

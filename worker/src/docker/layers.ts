@@ -5,7 +5,7 @@
 // - `stage` copies them from Docker.
 // - The next container to start receives them, and is recorded as the `heir`.
 // - `hold` marks the current container, so that its files are staged again before it is removed.
-// - `giveBack` replaces Docker's layer with the staged files.
+// - `returnToDocker` replaces Docker's layer with the staged files.
 // - `release` deletes them.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -123,7 +123,7 @@ export class MigratedLayers {
   }
 
   /** Copies the held container's files into Docker's stopped container, whose previous layer is retained under `suffix`. */
-  giveBack({ replica, path }: MigratedLayer, suffix: string, signal: AbortSignal): Promise<void> {
+  returnToDocker({ replica, path }: MigratedLayer, suffix: string, signal: AbortSignal): Promise<void> {
     return this.#withLock(replica, async () => {
       const { held, heir } = this.#handovers.get(replica) ?? {};
       const [files, next, former] = [this.#path(replica, "files"), `${path}.creel`, `${path}.${suffix}`];

@@ -99,7 +99,7 @@ async function runLayerStep(
   if (needsStop && isRunning((await docker?.container(id))?.State.Status ?? ""))
     throw permanentError(`Docker's container ${name} has been started again`);
   if (action === "give-back") {
-    await layers.giveBack(layer, suffix, context.signal);
+    await layers.returnToDocker(layer, suffix, context.signal);
     return (
       await Promise.all(layer.uploads.map((file) => returnFile(context, file, suffix, isRollback)))
     ).flat();

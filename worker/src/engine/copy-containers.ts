@@ -37,11 +37,11 @@ export class CopyContainers {
     const refCount = (this.#refCounts.get(volume) ?? 1) - 1;
     if (refCount > 0) this.#refCounts.set(volume, refCount);
     else this.#refCounts.delete(volume);
-    return this.tidy();
+    return this.cleanUp();
   }
 
   /** Removes unused helper containers, including those left by a crashed creeld. Never rejects. */
-  async tidy(): Promise<void> {
+  async cleanUp(): Promise<void> {
     await this.#semaphore
       .run(() => this.#removeUnused())
       .catch((error: unknown) =>

@@ -244,7 +244,7 @@ async function watch(
       first = false;
       for await (const event of events) {
         if (event.missed) await reportAll(client, oomKills, onChange);
-        if (event.action === "oom") oomKills.note(event.id, event.attributes, event.timeNanos);
+        if (event.action === "oom") oomKills.record(event.id, event.attributes, event.timeNanos);
         if (event.type === "container") onChange(event.id);
         else if (event.type === "network" && event.attributes.container) onChange(event.attributes.container);
       }
@@ -285,6 +285,6 @@ async function reportAll(
     state?.oomKilledNanos ? { id, spec, nanos: state.oomKilledNanos } : [],
   );
   for (const { id, spec, nanos } of killed.sort((a, b) => Number(a.nanos) - Number(b.nanos)))
-    oomKills.note(id, spec.labels, nanos);
+    oomKills.record(id, spec.labels, nanos);
   for (const { id } of containers) onChange(id);
 }

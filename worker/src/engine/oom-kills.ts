@@ -21,7 +21,7 @@ export class RecentOomKills {
   }
 
   /** Records a kill in the container with these labels, if that is a task's. */
-  note(containerId: string, labels: Record<string, string>, timeNanos: string): void {
+  record(containerId: string, labels: Record<string, string>, timeNanos: string): void {
     const [serviceId, taskId] = [labels[SERVICE_LABEL], labels[TASK_LABEL]];
     if (!serviceId || !taskId) return;
     this.#byService.delete(serviceId);

@@ -30,7 +30,7 @@ export function nodeStreams(
   openApi: (container: string) => Promise<Duplex>,
 ): NodeStreamsServer {
   const copies = new CopyContainers(client, logger);
-  void copies.tidy();
+  void copies.cleanUp();
   async function openVolume(volume: string): Promise<Duplex> {
     const container = await copies.acquire(volume);
     try {

@@ -4,11 +4,11 @@ import type { FetchImageProgress } from "@creel/shared/gen/cluster/v1/images.ts"
 /** Nodes that fetch an image at the same time. */
 const MAX_CONCURRENT = 32;
 
-/** A node that should fetch an image. `unable` is the reason why it cannot, or empty. */
+/** A node that should fetch an image. `unavailableReason` is empty if it can. */
 export interface DistributionTarget {
   id: string;
   hostname: string;
-  unable: string;
+  unavailableReason: string;
   fetch(request: { ref: string }, limits: CallOptions): AsyncIterable<FetchImageProgress>;
 }
 
@@ -49,9 +49,9 @@ async function* fetchOn(
   ref: string,
   signal: AbortSignal,
 ): AsyncGenerator<DistributionProgress> {
-  const { id: nodeId, hostname, unable } = node;
+  const { id: nodeId, hostname, unavailableReason } = node;
   const base = { nodeId, hostname, current: 0, total: 0, error: "" };
-  if (unable !== "") return yield { ...base, state: "failed", error: unable };
+  if (unavailableReason !== "") return yield { ...base, state: "failed", error: unavailableReason };
   try {
     for await (const { current, total, done, present } of node.fetch({ ref }, { signal })) {
       yield { ...base, current, total, state: done ? (present ? "present" : "fetched") : "fetching" };

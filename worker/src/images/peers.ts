@@ -85,9 +85,9 @@ export class ClusterPeers implements PeerDirectory {
   }
 
   async list(image: string): Promise<ImagePeer[]> {
-    const { nodes, answered } = await this.#fetchNodes(image);
+    const { nodes, hasResponse } = await this.#fetchNodes(image);
     const self = this.#options.identity.current().nodeId;
-    if (answered) this.#closeAllBut(new Set(nodes.map(({ id }) => id)));
+    if (hasResponse) this.#closeAllBut(new Set(nodes.map(({ id }) => id)));
     return nodes
       .filter(({ id }) => id !== self)
       .sort((a, b) => Number(b.likely) - Number(a.likely))
@@ -146,22 +146,20 @@ export class ClusterPeers implements PeerDirectory {
     const { identity, managers, logger } = this.#options;
     const search = image !== "";
     for (const addr of managers()) {
-      const client = connect(ImageNodesClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
+      using client = connect(ImageNodesClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
       try {
         const calls = createPromiseClient<ImageNodesServer>(client, ImageNodesService, addr, LIST_TIMEOUT_MS);
         const { nodes } = await calls.list({ image, search }, search ? { timeoutMs: SEARCH_TIMEOUT_MS } : {});
         this.#members = { ids: new Set(nodes.map(({ id }) => id)), at: elapsed(this.#options.clock) };
-        return { nodes, answered: true };
+        return { nodes, hasResponse: true };
       } catch (error) {
         logger.debug(
           { addr, error: messageOf(error) },
           "could not get the nodes that may have an image from a manager",
         );
-      } finally {
-        client.close();
       }
     }
-    return { nodes: [], answered: false };
+    return { nodes: [], hasResponse: false };
   }
 
   #connect(id: string, addr: string): Connection {

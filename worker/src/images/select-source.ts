@@ -28,17 +28,14 @@ export function selectSource<Node>(
   const holders = candidates.filter(({ stat }) => stat.size >= 0);
   if (holders.length === 0) return "absent";
   const free = holders.filter(({ stat }) => stat.size < SMALL_BLOB_BYTES || stat.sending === 0);
-  const shares = candidates.filter(
-    ({ stat, suspect: doubtful }) => !doubtful && (stat.size >= 0 || stat.receiving),
-  );
+  const shares = candidates.filter(({ stat, suspect }) => !suspect && (stat.size >= 0 || stat.receiving));
   // an active transfer implies a receiver that has sent nothing, even if it was not queried or does not report it yet
   const leastSent = minOf(shares.map(({ stat }) => (stat.sending > 0 ? 0 : stat.sent)));
   const isOverused = ({ stat }: SourceCandidate<Node>) =>
     stat.size >= SMALL_BLOB_BYTES && stat.sent >= leastSent + MAX_EXTRA_COPIES * stat.size;
   const eligible = fair ? free.filter((candidate) => !isOverused(candidate)) : free;
   if (eligible.length === 0) return "busy";
-  const rank = ({ suspect: doubtful, stat }: SourceCandidate<Node>) =>
-    doubtful ? Number.MAX_SAFE_INTEGER : stat.sent;
+  const rank = ({ suspect, stat }: SourceCandidate<Node>) => (suspect ? Number.MAX_SAFE_INTEGER : stat.sent);
   const lowest = minOf(eligible.map(rank));
   const best = eligible.filter((candidate) => rank(candidate) === lowest);
   return best[Math.floor(random.next() * best.length)] ?? "busy";

@@ -34,7 +34,7 @@ export class UsedTags {
   }
 
   /** Records that a task runs `name:tag@digest`; references without a digest are ignored. Never rejects. */
-  async note(ref: string): Promise<void> {
+  async record(ref: string): Promise<void> {
     const digest = digestOf(ref);
     const tag = fullName(withoutDigest(ref));
     if (digest === undefined || this.#tags.get(tag)?.digest === digest) return;

@@ -5,7 +5,7 @@ import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 
 export interface Exit {
   exitCode: number;
-  trouble: TaskFailure;
+  failure: TaskFailure;
 }
 
 /** An error code for the managers, and a message for users. */
@@ -24,7 +24,7 @@ export const CONTAINER_GONE: TaskFailure = {
 export interface TaskOutcome {
   state: TaskState;
   message: string;
-  trouble?: TaskFailure;
+  failure?: TaskFailure;
   exitCode?: number;
 }
 
@@ -38,7 +38,7 @@ export function interrupted({ spec }: Task, cause = ""): TaskOutcome {
     : {
         state: TaskState.TASK_STATE_SHUTDOWN,
         message: text,
-        ...(cause && { trouble: { code: TaskError.TASK_ERROR_EXITED, text } }),
+        ...(cause && { failure: { code: TaskError.TASK_ERROR_EXITED, text } }),
       };
 }
 
@@ -47,10 +47,10 @@ export const shutdownBefore = (step: string): TaskOutcome => ({
   state: TaskState.TASK_STATE_SHUTDOWN,
   message: `shutdown before it was ${step}`,
 });
-export const failed = (message: string, trouble: TaskFailure): TaskOutcome => ({
+export const failed = (message: string, failure: TaskFailure): TaskOutcome => ({
   state: TaskState.TASK_STATE_FAILED,
   message,
-  trouble,
+  failure,
 });
 
 /** The outcome of a task whose process failed. The error text matches Docker's. */

@@ -42,7 +42,7 @@ export class EngineCalls {
    * Retries a container call indefinitely, because an engine error says nothing about the container's process. Returns
    * undefined if the container does not exist, or is already in the requested state.
    */
-  async insist<T>(what: string, container: string, call: () => Promise<T>): Promise<T | undefined> {
+  async retryForever<T>(what: string, container: string, call: () => Promise<T>): Promise<T | undefined> {
     for (let failures = 1; ; ) {
       try {
         return await this.#call(call);

@@ -9,7 +9,7 @@ import type { RunnerEnvironment } from "./environment.ts";
 const INTERVAL_MS = 500;
 const TIMEOUT_MS = 5_000;
 /** A hung check cannot be killed. The next one is delayed with backoff, so that they do not pile up. */
-const HANG_MS = { first: 2 * TIMEOUT_MS, most: 3_600_000 };
+const HANG_MS = { first: 2 * TIMEOUT_MS, longest: 3_600_000 };
 
 /** Runs the check in a loop until `ended` aborts, and reports each exit code. Never rejects. */
 export async function watchMember(
@@ -27,32 +27,35 @@ export async function watchMember(
 ): Promise<void> {
   const stopped = AbortSignal.any([signal, ended]);
   const hook = Hook.fromPartial({ command });
-  const hangs = new Backoff(HANG_MS.first, HANG_MS.most);
+  const hangs = new Backoff(HANG_MS.first, HANG_MS.longest);
   const reportUnlessStopped = (exit: number) => stopped.aborted || onResult(exit);
 
   async function run(): Promise<number> {
-    const givenUp = new AbortController();
+    const abandoned = new AbortController();
     const timers = [
       clock.after(TIMEOUT_MS, () => {
         reportUnlessStopped(CHECK_FAILURES.timeout);
-        timers.push(clock.after(hangs.next(), () => givenUp.abort()));
+        timers.push(clock.after(hangs.next(), () => abandoned.abort()));
       }),
     ];
     try {
-      const { exitCode } = await engine.exec(containerId, hook, givenUp.signal);
+      const { exitCode } = await engine.exec(containerId, hook, abandoned.signal);
       hangs.reset();
       return exitCode;
     } catch (error) {
-      if (givenUp.signal.aborted) return CHECK_FAILURES.timeout;
+      if (abandoned.signal.aborted) return CHECK_FAILURES.timeout;
       throw error;
     } finally {
       for (const timer of timers) timer.cancel();
     }
   }
 
-  const isPaused = async (): Promise<boolean> =>
-    (await calls.insist("inspect", containerId, () => engine.inspectContainer(containerId)))?.state.status ===
-    "paused";
+  const isPaused = async (): Promise<boolean> => {
+    const container = await calls.retryForever("inspect", containerId, () =>
+      engine.inspectContainer(containerId),
+    );
+    return container?.state.status === "paused";
+  };
 
   while (!stopped.aborted) {
     // wait out an internal pause first, or it would count as a timeout

@@ -5,7 +5,7 @@ import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/conta
 import { joinedServices } from "@creel/shared/stack";
 import type { Intent } from "./volumes.ts";
 
-const SERVICE_LABEL = "com.docker.swarm.service.name";
+const SERVICE_NAME_LABEL = "com.docker.swarm.service.name";
 const JOINED = "container:";
 
 /** The containers whose namespaces a task shares, by service. A service without a running task on this node is missing. */
@@ -17,7 +17,7 @@ export function neighboursOf(
   const running = containers
     .filter((each) => each.state?.status === "running" && intentOf(each) === "wanted")
     .sort((a, b) => Number(BigInt(a.createdNanos) - BigInt(b.createdNanos)));
-  const newest = new Map(running.map(({ id, spec }) => [spec.labels[SERVICE_LABEL]!, id]));
+  const newest = new Map(running.map(({ id, spec }) => [spec.labels[SERVICE_NAME_LABEL]!, id]));
   return new Map([...newest].filter(([service]) => joinedServices(task).includes(service)));
 }
 

@@ -32,7 +32,7 @@ export class Readiness {
   readonly #env: RunnerEnvironment;
   readonly #runner: Runner;
   readonly #ended = new AbortController();
-  #probeState: "asked" | "answered" | "none" | undefined;
+  #probeState: "pending" | "responded" | "none" | undefined;
   #startedAt: number | undefined;
   #isServer: boolean | undefined;
   readonly #reportedFailures: string[] = [];
@@ -45,11 +45,11 @@ export class Readiness {
   async isReady(task: Task, container: Container): Promise<boolean> {
     this.#probeState ??= this.#startProbe(task);
     // read the probe state first, so that the listeners reported with a success are not older than it
-    const isProbing = this.#probeState === "asked";
+    const isProbing = this.#probeState === "pending";
     const open = await this.#runner.listeners.read(container);
     if (isProbing) return false;
     return (
-      this.#probeState === "answered" ||
+      this.#probeState === "responded" ||
       container.state?.health === "healthy" ||
       this.#hasStarted(task, container, open)
     );
@@ -60,7 +60,7 @@ export class Readiness {
     this.#ended.abort();
   }
 
-  #startProbe(task: Task): "asked" | "none" {
+  #startProbe(task: Task): "pending" | "none" {
     const { proxy, signal } = this.#env;
     // a proxy that is being adopted does not know its routes yet
     if (!proxy || !(policyOfTask(task).wantsRoutes || proxy.hasRoutes(task.serviceId))) return "none";
@@ -71,12 +71,12 @@ export class Readiness {
       reported.push(failure.text);
       this.#runner.onProbeFailure(failure);
     };
-    void proxy.awaitAnswer(task, ended, onFailure).then((hasResponded) => {
+    void proxy.waitForResponse(task, ended, onFailure).then((hasResponded) => {
       if (ended.aborted) return;
-      this.#probeState = hasResponded ? "answered" : "none";
+      this.#probeState = hasResponded ? "responded" : "none";
       this.#runner.onChange();
     });
-    return "asked";
+    return "pending";
   }
 
   #hasStarted(task: Task, container: Container, open: number[]): boolean {

@@ -75,12 +75,12 @@ export class Supervision {
     const id = this.#containerId;
     let exit: Exit | undefined;
     const wait = calls
-      .insist("wait for", id, () => engine.waitContainer(id))
+      .retryForever("wait for", id, () => engine.waitContainer(id))
       .then((result) => {
         const code = result?.error ? TaskError.TASK_ERROR_INTERNAL : TaskError.TASK_ERROR_EXITED;
         exit = result
-          ? { exitCode: result.exitCode, trouble: { code, text: result.error } }
-          : { exitCode: -1, trouble: CONTAINER_GONE };
+          ? { exitCode: result.exitCode, failure: { code, text: result.error } }
+          : { exitCode: -1, failure: CONTAINER_GONE };
       });
     // it only fails when the task or the worker stops
     if (joinedServices(this.#runner.task().spec?.container).length > 0)
@@ -103,7 +103,7 @@ export class Supervision {
     const own = await this.#inspect();
     if (!own) return;
     await Promise.race(
-      joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
+      joinedContainers(own).map((id) => calls.retryForever("wait for", id, () => engine.waitContainer(id))),
     );
     if (!this.#runner.isEnding()) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
   }
@@ -186,12 +186,12 @@ export class Supervision {
     if (drained) await drained;
     const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];
     const failure = hooks.length > 0 && (await runHooks(this.#env, this.#containerId, hooks, grace() * 1000));
-    if (failure) await this.#notePreStopFailure(`pre_stop ${failure}`);
+    if (failure) await this.#recordPreStopFailure(`pre_stop ${failure}`);
     await this.#runner.stopContainer(grace());
   }
 
   /** A hook that shuts the server down is killed with the container, and has not failed. */
-  async #notePreStopFailure(text: string): Promise<void> {
+  async #recordPreStopFailure(text: string): Promise<void> {
     this.#runner.log("warn", {}, text);
     await sleep(this.#env.clock, HOOK_EXIT_MS);
     const container = await this.#inspect();
@@ -202,7 +202,7 @@ export class Supervision {
   /** Undefined if the container no longer exists. */
   #inspect(): Promise<Container | undefined> {
     const { engine, calls } = this.#env;
-    return calls.insist("inspect", this.#containerId, () => engine.inspectContainer(this.#containerId));
+    return calls.retryForever("inspect", this.#containerId, () => engine.inspectContainer(this.#containerId));
   }
 
   #outOfMemory(): TaskFailure {
@@ -213,7 +213,7 @@ export class Supervision {
     return { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: `out of memory${reason}` };
   }
 
-  #outcomeOf({ exitCode, trouble: taskFailure }: Exit, state: ContainerState | undefined): TaskOutcome {
+  #outcomeOf({ exitCode, failure: taskFailure }: Exit, state: ContainerState | undefined): TaskOutcome {
     if (state?.interrupted) return { ...interrupted(this.#runner.task(), state.error), exitCode };
     if (this.#stopCause) return failedExit(exitCode, this.#stopCause);
     // even if managers restored from a backup want it to run again
@@ -222,7 +222,7 @@ export class Supervision {
         state: TaskState.TASK_STATE_SHUTDOWN,
         message: "shutdown",
         exitCode,
-        trouble: this.#preStopFailure,
+        failure: this.#preStopFailure,
       };
     if (taskFailure.text === "" && state && isOomExit(this.#runner.task(), exitCode, state))
       return failedExit(exitCode, this.#outOfMemory());

@@ -171,7 +171,7 @@ export class TaskRunner {
     if (outcome && !hasExited && neverStarted(existing) && this.#hasSecrets) await this.#discardUnused();
     if (hasExited && outcome.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
     this.#ended = true;
-    if (outcome) this.#report(outcome.state, outcome.message, outcome.trouble, outcome.exitCode);
+    if (outcome) this.#report(outcome.state, outcome.message, outcome.failure, outcome.exitCode);
   }
 
   /** Checks whether the failed task left its data unmodified, in which case the managers can safely roll back its image. */
@@ -294,7 +294,7 @@ export class TaskRunner {
         await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
     } catch (error) {
       const failure = { code: TaskError.TASK_ERROR_REJECTED, text: messageOf(error) };
-      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", trouble: failure };
+      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", failure };
     } finally {
       // The managers have to know of a new or missing volume before they learn the task's state.
       if (this.#hasPlaces || this.#task.spec?.container?.mounts.some(isNamedVolume))
@@ -365,7 +365,7 @@ export class TaskRunner {
     const { admit, calls, clock } = this.#env;
     const id = this.#containerId;
     for (let polls = 0; admit && !this.#isUnwanted; polls++) {
-      const mustWait = (await calls.insist("lease", id, () => admit(id))) === false;
+      const mustWait = (await calls.retryForever("lease", id, () => admit(id))) === false;
       if (!mustWait) return;
       if (polls === QUIET_LEASE_POLLS)
         this.#report(this.#state, "waiting for a lease", {
@@ -393,7 +393,7 @@ export class TaskRunner {
   async #stopContainer(grace: number): Promise<void> {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
-    await calls.insist("stop", id, () => engine.stopContainer(id, grace));
+    await calls.retryForever("stop", id, () => engine.stopContainer(id, grace));
   }
 
   #report(state: TaskState, message: string, failure?: TaskFailure, exitCode = 0): void {

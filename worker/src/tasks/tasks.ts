@@ -119,8 +119,8 @@ export class Tasks {
   async #removeOrphan({ id, spec }: Container): Promise<void> {
     const { calls } = this.#env;
     const grace = spec?.stopTimeoutSeconds ?? DEFAULT_GRACE_SECONDS;
-    await calls.insist("stop", id, () => this.#engine.stopContainer(id, grace));
-    await calls.insist("remove", id, () => this.#engine.removeContainer(id));
+    await calls.retryForever("stop", id, () => this.#engine.stopContainer(id, grace));
+    await calls.retryForever("remove", id, () => this.#engine.removeContainer(id));
     // leftovers are removed at the next start
     await this.#env.files?.remove(spec.labels[TASK_LABEL]!).catch(() => {});
   }

@@ -65,7 +65,7 @@ export async function backUpVolumes(
     const message = [result?.message, ...notes].filter(Boolean).join("; ");
     return { ...result, message, snapshots: await group.confirm() };
   } catch (error) {
-    if (!keepAll) await group.withdraw();
+    if (!keepAll) await group.rollBack();
     throw error;
   }
 }

@@ -26,11 +26,11 @@ export class ConsistencyGroupWriter {
 
   async store(context: StepContext, options: StoreOptions): Promise<void> {
     const as = { ...options.as, moment: this.#id };
-    const onWork = () => {
+    const onRepositoryOpened = () => {
       this.#mayHaveSnapshots = true;
     };
-    if (options.urgent) onWork();
-    const snapshot = await store(context, this.#repository, { ...options, as, onWork });
+    if (options.urgent) onRepositoryOpened();
+    const snapshot = await store(context, this.#repository, { ...options, as, onRepositoryOpened });
     // only a volume's last snapshot is confirmed
     this.#stored = [...this.#stored.filter(({ volume }) => volume !== as.volume), snapshot];
   }
@@ -53,7 +53,7 @@ export class ConsistencyGroupWriter {
   }
 
   /** Tries to remove the snapshots, even if the step was cancelled, since plain restic would treat them as the latest backup. */
-  async withdraw(): Promise<void> {
+  async rollBack(): Promise<void> {
     if (!this.#mayHaveSnapshots) return;
     const uncancellable = { ...this.#context, signal: new AbortController().signal };
     try {

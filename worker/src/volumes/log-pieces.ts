@@ -86,15 +86,15 @@ function walRangeOf(listed: ResticSnapshot): StoredWalRange {
  * Keeps each recovery window intact for `keep.daily` days, and back to the oldest of the last `keep.last` backups. Returns the
  * base backups that must be retained regardless of the retention policy, and the WAL ranges that are no longer needed.
  */
-export function retainRecoveryWindows<Piece extends LogPiece>(
+export function retainRecoveryWindows<Range extends LogPiece>(
   snapshots: RepositorySnapshot[],
-  pieces: Piece[],
+  ranges: Range[],
   { keep, spared, now }: { keep: Retention; spared: string[]; now: number },
-): { bases: Set<string>; expired: Piece[] } {
+): { bases: Set<string>; expired: Range[] } {
   const bySeries = Map.groupBy(snapshots, ({ series }) => series);
   const bases = new Set<string>();
   const neededFrom = new Map<string, number>();
-  const windows = recoveryWindowsOf(snapshots, pieces);
+  const windows = recoveryWindowsOf(snapshots, ranges);
   for (const recoveryWindow of windows) {
     const series = recoveryWindow.bases[0]?.series ?? "";
     const oldestOfLast = bySeries.get(series)?.slice(-keep.last)[0]?.time ?? 0;
@@ -107,7 +107,7 @@ export function retainRecoveryWindows<Piece extends LogPiece>(
     neededFrom.set(chainId, Math.min(start, neededFrom.get(chainId) ?? start));
   }
   const chainsWithWindow = new Set(windows.map(({ log }) => log.chainId));
-  const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
+  const byChain = Map.groupBy(ranges, ({ chainId }) => chainId);
   const expired = [...byChain].flatMap(([chainId, all]) => {
     const from = neededFrom.get(chainId);
     if (from !== undefined) return all.filter(({ to }) => to < from);

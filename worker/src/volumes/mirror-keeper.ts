@@ -11,8 +11,8 @@ import { FREE_FOR_STANDBY, Mirror, mirrorsIn, STANDBY } from "./mirror.ts";
 /** The share of the disk that must be free for mirrors to be retained until the next backup. */
 const FREE_TO_KEEP = 0.2;
 const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
-/** Poll intervals for free disk space (`room`) and for obsolete mirrors (`use`). */
-const POLL_MS = { room: 1_000, use: 60_000 };
+/** Poll intervals for free disk space and for obsolete mirrors. */
+const POLL_MS = { diskSpace: 1_000, obsolete: 60_000 };
 
 type Environment = Pick<VolumeEnvironment, "dir" | "clock" | "logger">;
 
@@ -91,8 +91,8 @@ export class MirrorKeeper {
     const { clock, dir } = this.#environment;
     this.#timer?.cancel();
     if (this.#isStopped || this.#all().length === 0) return;
-    this.#timer = clock.after(POLL_MS.room, async () => {
-      const isDue = Math.abs(clock.now() - this.#trimmedAt) >= POLL_MS.use;
+    this.#timer = clock.after(POLL_MS.diskSpace, async () => {
+      const isDue = Math.abs(clock.now() - this.#trimmedAt) >= POLL_MS.obsolete;
       if (isDue || (existsSync(dir) && freeShare(dir) < FREE_TO_KEEP)) await this.trim();
       this.#schedulePoll();
     });

@@ -46,7 +46,7 @@ export interface StoreOptions {
   /** Replaces the default backup tags. */
   tags?: string[];
   /** Called once restic has opened the repository: from then on it may leave a snapshot. */
-  onWork?(): void;
+  onRepositoryOpened?(): void;
   /** A separate marker file for {@link withLockRecovery}, for work that runs concurrently with the node's backups. */
   lockMarker?: string;
 }
@@ -172,7 +172,7 @@ export async function store(
   ];
   let lines = "";
   const onOutput = (text: string) => {
-    options.onWork?.();
+    options.onRepositoryOpened?.();
     lines = (lines + text).slice(-65_536);
     const done = /"percent_done":([\d.]+)/.exec(text)?.[1];
     if (done && !urgent) context.progress(`uploading: ${Math.floor(100 * Number(done))} %`);

@@ -63,11 +63,8 @@ export async function runRestic(
   if (result.code === 0 || !/already locked/.test(result.errors)) return result;
   await attempt(context, repository, ["unlock"], {});
   const { clock, signal, waitsForLocks } = context;
-  for (
-    const end = elapsed(clock) + (waitsForLocks ? LOCK_WAIT_MS : 0);
-    ;
-    await sleep(clock, POLL_MS, signal)
-  ) {
+  const end = elapsed(clock) + (waitsForLocks ? LOCK_WAIT_MS : 0);
+  for (; ; await sleep(clock, POLL_MS, signal)) {
     const again = await attempt(context, repository, args, options);
     if (again.code === 0 || !/already locked/.test(again.errors) || elapsed(clock) >= end) return again;
   }

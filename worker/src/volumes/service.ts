@@ -200,7 +200,7 @@ class StepRunner {
         return { logOffered: await this.sources.offer(context, kind.value) };
       case "receiveLog": {
         const { chain, offerTo } = kind.value;
-        const logReceived = await this.#receivers.do(context, repository(), kind.value);
+        const logReceived = await this.#receivers.handle(context, repository(), kind.value);
         const path = offerTo && this.#receivers.stage(chain.id);
         return {
           logReceived,

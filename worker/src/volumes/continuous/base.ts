@@ -65,7 +65,7 @@ export async function copyBase(
     image: container.imageId,
     owner: { uid, gid },
     folders: { [PATHS.volume]: data },
-    beside: container.id,
+    networkOf: container.id,
   };
   const timedOut = "the base backup has timed out after 24 hours";
   const copy = async (context: StepContext) => {

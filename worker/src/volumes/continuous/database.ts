@@ -41,7 +41,12 @@ export interface Database {
   /** Throws unless the container runs such a database. */
   find(context: StepContext, container: Container): Promise<DatabaseServer>;
   /** Makes the server retain WAL for the chain, with a limit that keeps it from using up the `free` bytes of its disk. */
-  keepLog(context: StepContext, server: DatabaseServer, request: OfferLog, free: number): Promise<LogOffered>;
+  retainWal(
+    context: StepContext,
+    server: DatabaseServer,
+    request: OfferLog,
+    free: number,
+  ): Promise<LogOffered>;
   /** The program that writes a base backup to `dataDir`. It runs in the server's network namespace. */
   backUp(server: DatabaseServer, dataDir: string, chainId: string): Program;
   /** Parses the output of `backUp`. */

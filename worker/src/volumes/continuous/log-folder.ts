@@ -44,7 +44,7 @@ export class WalDirectory {
   readonly database: Database;
   /** This session's marks whose WAL has not fully arrived yet. */
   #pendingMarks: WalMark[] = [];
-  #last: { mark: WalMark; isPause: boolean } | undefined;
+  #last: { mark: WalMark; isIdle: boolean } | undefined;
 
   private constructor(path: string, state: State) {
     this.path = path;
@@ -107,13 +107,13 @@ export class WalDirectory {
     }
   }
 
-  note(mark: WalMark): void {
+  record(mark: WalMark): void {
     const { piece } = this.state;
     const before = this.#last;
-    const isPause = before?.mark.committed === mark.committed;
-    if (before?.isPause && !isPause && before.mark.written <= mark.committed)
+    const isIdle = before?.mark.committed === mark.committed;
+    if (before?.isIdle && !isIdle && before.mark.written <= mark.committed)
       fs.appendFileSync(join(this.outgoing, IDLE_MARKS_FILE), `${before.mark.time} ${before.mark.written}\n`);
-    this.#last = { mark, isPause };
+    this.#last = { mark, isIdle };
     piece.to = Math.max(piece.to, mark.received ?? 0);
     if (this.#pendingMarks.length < MAX_WAITING_MARKS) this.#pendingMarks.push(mark);
     for (const { time, committed, written } of this.#pendingMarks) {
@@ -128,7 +128,7 @@ export class WalDirectory {
   /** Discards pending marks: after a crash, the database reuses the positions of unflushed records. */
   endSession(): void {
     const last = this.#last;
-    if (last?.isPause && last.mark.written <= this.state.piece.to)
+    if (last?.isIdle && last.mark.written <= this.state.piece.to)
       fs.appendFileSync(join(this.outgoing, IDLE_MARKS_FILE), `${last.mark.time} ${last.mark.written}\n`);
     this.#pendingMarks = [];
     this.#last = undefined;
@@ -152,7 +152,7 @@ export class WalDirectory {
   }
 
   /** Records an upload. If the range is full or disk space is low, starts a new range and deletes the uploaded segments. */
-  stored({ from, to, until }: LogPiece, isLowOnSpace = false): void {
+  recordUpload({ from, to, until }: LogPiece, isLowOnSpace = false): void {
     const { state } = this;
     const next = to - (to % state.owner.chain.layout.segmentBytes);
     const isFull = next - from >= (isLowOnSpace ? 1 : MAX_RANGE_BYTES);

@@ -20,7 +20,7 @@ import { execute } from "./programs.ts";
 const MIN_VERSION = 130_000;
 const MB = 1 << 20;
 /** How much WAL a replication slot may retain: this share of the free disk space, within these bounds. */
-const SLOT_RETENTION = { share: 0.25, least: 64 * MB, most: 16_384 * MB };
+const SLOT_RETENTION = { share: 0.25, min: 64 * MB, max: 16_384 * MB };
 const PAGE_BYTES = 8192;
 /** Header sizes of a segment's first page and of its other pages. No record ends inside a header. */
 const PAGE_HEADERS = [40, 24];
@@ -117,7 +117,7 @@ export function reconcileStatements(state: State, request: OfferLog, free: numbe
         : "alter system reset synchronous_standby_names",
     );
   if (!request.end && state.limit.value === "-1") {
-    const bytes = Math.min(SLOT_RETENTION.most, Math.max(SLOT_RETENTION.least, free * SLOT_RETENTION.share));
+    const bytes = Math.min(SLOT_RETENTION.max, Math.max(SLOT_RETENTION.min, free * SLOT_RETENTION.share));
     settings.push(`alter system set max_slot_wal_keep_size = '${Math.floor(bytes / MB)}MB'`);
   }
   const statements = [
@@ -130,7 +130,7 @@ export function reconcileStatements(state: State, request: OfferLog, free: numbe
   if (!kept) return [...statements, ...(kept === null ? [drop(slot)] : []), create];
   const [from, position] = [positionOf(kept), positionOf(state.position)];
   // other files may have used up the disk space since the limit was set
-  const isLowOnSpace = position - from > Math.max(SLOT_RETENTION.least, free);
+  const isLowOnSpace = position - from > Math.max(SLOT_RETENTION.min, free);
   const to = isLowOnSpace ? position : Math.min(request.stored, position);
   return to > from
     ? [...statements, `select pg_replication_slot_advance('${slot}', '${lsnOf(to)}')`]
@@ -149,7 +149,7 @@ export const postgres: Database = {
     return { container, dataDir, port: Number(port), user, password: password.join("\n") };
   },
 
-  async keepLog(context, server, request, free) {
+  async retainWal(context, server, request, free) {
     const read = async (before: string[]): Promise<State> =>
       JSON.parse((await sql(context, server, [...before, STATE])).trim().split("\n").at(-1) ?? "");
     let state = await read([]).catch(async (error: unknown) => {

@@ -44,7 +44,7 @@ export interface Sandbox {
   /** Folders of the node, by their paths in the container. */
   folders: Record<string, string>;
   /** The id of a container whose network namespace to join; default: no network. */
-  beside?: string;
+  networkOf?: string;
   /** Gives the program as much CPU as a task, because its delay means downtime or lost writes. */
   isUrgent?: boolean;
   /** Called for each output line. If it throws, the program is killed. */
@@ -81,7 +81,7 @@ export async function runInSandbox(
   program: Program,
 ): Promise<string> {
   const { engine, signal } = context;
-  const { name, image, owner, folders, beside } = sandbox;
+  const { name, image, owner, folders, networkOf } = sandbox;
   const binds = Object.entries(folders).map(
     ([target, source]): Partial<Mount> => ({ type: "bind", source, target }),
   );
@@ -96,7 +96,7 @@ export async function runInSandbox(
     readOnly: true,
     resources: { ...BACKGROUND_RESOURCES, ...(sandbox.isUrgent && { cpuShares: 0 }) },
     security: { capDrop: ["ALL"], noNewPrivileges: true },
-    networkMode: beside ? `container:${beside}` : "none",
+    networkMode: networkOf ? `container:${networkOf}` : "none",
     healthcheck: { test: ["NONE"] },
     log: { driver: "json-file", options: { "max-size": "1m", "max-file": "2" } },
     mounts: [...binds, { type: "tmpfs", target: "/tmp", tmpfsMode: 0o1777 }],

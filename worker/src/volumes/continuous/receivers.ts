@@ -16,7 +16,7 @@ import { runSession } from "./session.ts";
 import { SPOOL_FULL, spoolUse } from "./spool.ts";
 
 /** Interval between the starts of uploads, and the retry delay after a failure. */
-const UPLOAD_MS = { every: 30_000, again: 5_000 };
+const UPLOAD_MS = { every: 30_000, retry: 5_000 };
 const RETRY_MS = { first: 1_000, longest: 15_000 };
 /** The `receive` action is a long poll, which waits this long for the streaming state to change. */
 const WATCH_MS = { streaming: 10_000, otherwise: 2_000 };
@@ -34,7 +34,7 @@ export class WalReceivers {
     this.#environment = environment;
   }
 
-  async do(context: StepContext, repository: Repository, request: ReceiveLog): Promise<LogReceived> {
+  async handle(context: StepContext, repository: Repository, request: ReceiveLog): Promise<LogReceived> {
     const { action, chain, until } = request;
     if (!/^[\da-f]{1,32}$/.test(chain.id)) throw invalid("the step names no chain");
     const lock = this.#locks.get(chain.id) ?? new Semaphore(1, MAX_QUEUED);
@@ -180,7 +180,7 @@ class Receiver {
             { ...state.owner, folderId: state.id, path, lockMarker },
             piece,
           );
-          this.folder.stored(piece, this.#isLowOnSpace());
+          this.folder.recordUpload(piece, this.#isLowOnSpace());
         }
         this.#unstoredSince = this.#hasUnstored() ? began : undefined;
         this.#storeError = "";
@@ -245,12 +245,12 @@ class Receiver {
   async #uploadLoop(): Promise<void> {
     const { clock, signal, logger } = this.#context;
     for (let next = 0; ; ) {
-      await sleep(clock, UPLOAD_MS.again, signal);
+      await sleep(clock, UPLOAD_MS.retry, signal);
       if (signal.aborted) return;
       try {
         const isLowOnSpace = this.#isLowOnSpace();
         if (elapsed(clock) < next && !isLowOnSpace) continue;
-        next = elapsed(clock) + UPLOAD_MS.every - UPLOAD_MS.again / 2;
+        next = elapsed(clock) + UPLOAD_MS.every - UPLOAD_MS.retry / 2;
         if (this.#hasUnstored() || isLowOnSpace) await this.store();
         else this.folder.save();
       } catch (error) {

@@ -38,7 +38,7 @@ export async function runSession(
   const onLine = (line: string) => {
     const mark = database.markOf(line);
     if (!mark) return;
-    folder.note(mark);
+    folder.record(mark);
     if (mark.received === undefined) return;
     lastMarkAt = elapsed(outer.clock);
     onStream();

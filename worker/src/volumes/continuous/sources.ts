@@ -49,7 +49,7 @@ export class WalSources {
     if (!server || request.end) this.#withdraw(volume);
     if (!server) return undefined;
     const { bavail, bsize } = statfsSync(place.mountpoint);
-    const offered = await database.keepLog(context, server, request, bavail * bsize);
+    const offered = await database.retainWal(context, server, request, bavail * bsize);
     const { id: containerId, state } = server.container;
     const key = [chain.id, toNodeId, containerId, state.pid, synchronous].join();
     if (this.#sources.get(volume)?.key !== key) this.#withdraw(volume);
