@@ -74,13 +74,14 @@ export class Supervision {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
     let exit: Exit | undefined;
-    const wait = calls
+    void calls
       .retryForever("wait for", id, () => engine.waitContainer(id))
       .then((result) => {
         const code = result?.error ? TaskError.TASK_ERROR_INTERNAL : TaskError.TASK_ERROR_EXITED;
         exit = result
           ? { exitCode: result.exitCode, failure: { code, text: result.error } }
           : { exitCode: -1, failure: CONTAINER_GONE };
+        this.#runner.changed();
       });
     // it only fails when the task or the worker stops
     if (joinedServices(this.#runner.task().spec?.container).length > 0)
@@ -89,7 +90,7 @@ export class Supervision {
       const change = this.#runner.nextChange();
       if (this.#runner.isUnwanted()) this.#stopping ??= this.#stop();
       else await this.#checkContainer();
-      await Promise.race([change, wait]);
+      await change;
     }
     this.#healthReportTimer?.cancel();
     await this.#stopping;
