@@ -57,15 +57,15 @@ export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.v
 
 /** Each feature's interface to the REST API, by feature name. Private members are omitted so that the API can wrap it. */
 export type FeatureApis = {
-  [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T }
+  [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(context: never): infer T }
     ? Pick<T, keyof T>
     : undefined;
 };
 
 /** Starts the features on a manager. */
-export function serveFeatures(parts: ManagerContext & ManagerDependencies): FeatureApis {
+export function serveFeatures(context: ManagerContext & ManagerDependencies): FeatureApis {
   const all = Object.entries<ManagerFeature<ManagerDependencies>>(BY_NAME);
   return Object.fromEntries(
-    all.map(([name, feature]) => [name, feature.serve?.({ ...parts, explainers: FEATURES })]),
+    all.map(([name, feature]) => [name, feature.serve?.({ ...context, explainers: FEATURES })]),
   ) as FeatureApis;
 }

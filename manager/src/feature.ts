@@ -11,8 +11,8 @@ import type { Controller } from "./orchestration/controllers/controller.ts";
 import type { NamedLoop } from "./orchestration/loops/mod.ts";
 import type { Store, StoreView } from "./state/store/mod.ts";
 
-/** The hooks by which a feature extends the core. `Needs` is the subset of `ManagerDependencies` that it uses. */
-export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
+/** The hooks by which a feature extends the core. `Dependencies` is the subset of `ManagerDependencies` that it uses. */
+export interface ManagerFeature<Dependencies = unknown> extends RequestChecks, StatusSource {
   requests?: Handlers;
   /** Returns actions to append to a core request's actions, in the same log entry. */
   afterRequest?(request: ControlRequest, actions: Action[], view: StoreView): Action[];
@@ -22,13 +22,13 @@ export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSo
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];
   /** Creates the feature's controllers, by name. Called for each leadership term. */
-  controllers?(parts: ManagerContext & Needs): Record<string, Controller>;
+  controllers?(context: ManagerContext & Dependencies): Record<string, Controller>;
   /** For `creel why route`. */
   explainHost?(view: StoreView, host: string, now: Millis): HostExplanation | undefined;
   /** The route changes to show in a plan. */
   routeChanges?(before: StoreView, after: StoreView): Plan["routes"];
   /** Creates the object that serves the feature's REST API on each manager. */
-  serve?(parts: ManagerContext & Needs & HostExplainers): object;
+  serve?(context: ManagerContext & Dependencies & HostExplainers): object;
 }
 
 /** A feature's explanation of a host name's state. */

@@ -136,7 +136,7 @@ export class Manager {
     this.#dispatcher = new Dispatcher(context, new RoutingTable());
     this.#clockWatch = new ClockWatch({
       ...context,
-      setWorking: this.#setLeaderComponentsRunning.bind(this),
+      setRunning: this.#setLeaderComponentsRunning.bind(this),
     });
     this.#orchestrator = new Orchestrator({
       ...context,

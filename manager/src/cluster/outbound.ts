@@ -26,11 +26,8 @@ export function proxyFor(url: URL, { httpProxy, httpsProxy, noProxy }: Proxies):
   const [proxy, defaultPort] = url.protocol === "https:" ? [httpsProxy, "443"] : [httpProxy, "80"];
   const host = url.hostname.replace(/^\[|\]$/g, "");
   const entries = [...noProxy.toLowerCase().split(","), "localhost", "127.0.0.0/8", "::1"];
-  if (
-    proxy === "" ||
-    entries.some((entry) => matchesNoProxyEntry(entry.trim(), host, url.port || defaultPort))
-  )
-    return "";
+  const isExempt = entries.some((entry) => matchesNoProxyEntry(entry.trim(), host, url.port || defaultPort));
+  if (proxy === "" || isExempt) return "";
   return proxy.includes("://") ? proxy : `http://${proxy}`;
 }
 

@@ -1,15 +1,12 @@
 import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { findPortClash, isIngress, type StoreView, stackOf } from "../state/store/mod.ts";
+import type { AdjustedSpec } from "./proposal.ts";
 
 /**
  * Defers publishing a port that another service of the same stack still holds. `docker stack deploy` updates services one by
  * one, even if they swap ports. The `awaited ports` loop publishes the port once it is free.
  */
-export function withAwaitedPorts(
-  id: string,
-  spec: ServiceSpec,
-  view: StoreView,
-): { spec: ServiceSpec; warnings: string[] } {
+export function withAwaitedPorts(id: string, spec: ServiceSpec, view: StoreView): AdjustedSpec {
   const stack = stackOf({ spec });
   if (!stack || !spec.endpoint) return { spec, warnings: [] };
   const { endpoint } = spec;

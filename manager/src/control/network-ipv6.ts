@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, conflict, invalid } from "@creel/shared";
 import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { formatAddress, ipv4Of, ipv6Of, parseRange, withoutHostBits } from "@creel/shared/overlay-addresses";
 import {
@@ -54,9 +54,9 @@ function checkSubnet(text: string, view: StoreView): string {
   for (const { spec } of view.networks()) {
     const other = parseRange(spec?.subnet6 ?? "");
     if (other && first < other.first + other.count && other.first < first + count)
-      throw new CreelError("conflict", {
-        message: `Pool overlaps with other one on this address space: ${text} and network ${spec.name} (${spec.subnet6})`,
-      });
+      throw conflict(
+        `Pool overlaps with other one on this address space: ${text} and network ${spec.name} (${spec.subnet6})`,
+      );
   }
   return `${formatAddress(first, 16)}/${prefix}`;
 }

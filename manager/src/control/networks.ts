@@ -1,4 +1,4 @@
-import { CreelError, invalid, newId } from "@creel/shared";
+import { CreelError, conflict, invalid, newId } from "@creel/shared";
 import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
@@ -85,10 +85,9 @@ function checkAddresses(spec: NetworkSpec, view: StoreView): void {
     if (ipRange !== "") throw invalid(`the range ${ipRange} needs a subnet that contains it`);
     if (auxiliary.length > 0) throw invalid("auxiliary addresses need a subnet that contains them");
     if (!freeSubnet(view, takenSubnets(view)))
-      throw new CreelError("conflict", {
-        message:
-          "no subnet is left in the cluster's address pools: remove unused networks, or give a subnet with --subnet",
-      });
+      throw conflict(
+        "no subnet is left in the cluster's address pools: remove unused networks, or give a subnet with --subnet",
+      );
     return;
   }
   const range = parseSubnet("subnet", subnet);
@@ -107,9 +106,9 @@ function checkAddresses(spec: NetworkSpec, view: StoreView): void {
   for (const other of view.networks()) {
     const taken = rangesOf(other).find((each) => overlaps(range, each));
     if (taken) {
-      throw new CreelError("conflict", {
-        message: `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec.name} (${formatCidr(taken)})`,
-      });
+      throw conflict(
+        `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec.name} (${formatCidr(taken)})`,
+      );
     }
   }
 }

@@ -17,11 +17,8 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
   if (!Object.values(Availability).includes(spec.availability)) throw invalid("invalid availability");
   if (!Object.values(NodeRole).includes(spec.role)) throw invalid("invalid role");
   const addresses = spec.labels[PUBLIC_ADDRESS_LABEL];
-  if (
-    addresses &&
-    addresses !== existing.spec.labels[PUBLIC_ADDRESS_LABEL] &&
-    !parsePublicAddresses(addresses)
-  )
+  const hasChanged = addresses !== existing.spec.labels[PUBLIC_ADDRESS_LABEL];
+  if (addresses && hasChanged && !parsePublicAddresses(addresses))
     throw invalid(`${PUBLIC_ADDRESS_LABEL} must be a comma-separated list of IP addresses, or none`);
   if (isManager(existing) && spec.role === NodeRole.NODE_ROLE_WORKER) checkDemotion(existing, context);
   if (!isManager(existing) && spec.role === NodeRole.NODE_ROLE_MANAGER)

@@ -1,14 +1,12 @@
 import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, portName } from "../state/store/mod.ts";
+import type { AdjustedSpec } from "./proposal.ts";
 
 /**
  * A port cannot be published both in host mode and by the routing mesh. Clients request both when they mean to change the mode,
  * since docker's `--publish-rm 80` removes only a mesh port. The newly added mode wins.
  */
-export function withOneModePerPort(
-  spec: ServiceSpec,
-  existing?: ServiceSpec,
-): { spec: ServiceSpec; warnings: string[] } {
+export function withOneModePerPort(spec: ServiceSpec, existing?: ServiceSpec): AdjustedSpec {
   const { endpoint } = spec;
   if (!endpoint) return { spec, warnings: [] };
   const onAllAddresses = endpoint.ports.filter(({ publishedPort, hostIp }) => publishedPort && !hostIp);

@@ -205,7 +205,7 @@ function addTask(
 }
 
 /** Whether the task belongs to its node: from assignment until removal. */
-function isAssigned(task: TaskRecord): boolean {
+export function isAssigned(task: TaskRecord): boolean {
   return task.state >= TaskState.TASK_STATE_ASSIGNED;
 }
 

@@ -30,12 +30,14 @@ import {
   type ChangeSet,
   changesOf,
   fullChange,
+  hasChangesOf,
   isFinished,
   type StoreView,
   type TaskRecord,
 } from "../state/store/mod.ts";
+import { isAssigned } from "./assignments.ts";
 import { checkAttachments } from "./attachments.ts";
-import { DrainingTasks, isDrained } from "./draining.ts";
+import { DrainingTasks, startsDraining } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
 import { withRedactedErrors } from "./hidden-values.ts";
 import { heartbeatPeriodOf } from "./liveness.ts";
@@ -166,7 +168,7 @@ export class Dispatcher implements SessionHandler {
       this.#retained = undefined;
       affectsAllNodes = true;
     }
-    affectsAllNodes ||= changesOf(CLUSTER_PLUGINS, changes).length + changesOf(LEASES, changes).length > 0;
+    affectsAllNodes ||= hasChangesOf(changes, CLUSTER_PLUGINS, LEASES);
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);
@@ -200,7 +202,7 @@ export class Dispatcher implements SessionHandler {
   #onTasksChanged(tasks: ChangeSet["tasks"], view: StoreView): void {
     const drained = new Set<TaskRecord>();
     for (const { before, after } of tasks.values())
-      if (before && after && isDrained(before, after)) drained.add(after);
+      if (before && after && startsDraining(before, after)) drained.add(after);
     if (drained.size > 0) {
       this.#draining.add([...drained], view, this.#endpoints, this.#sessions.size);
       this.#schedule();
@@ -338,7 +340,7 @@ export class Dispatcher implements SessionHandler {
     const view = this.#replica.view();
     const managers = managerAddrs(view, this.#replica.leaderAddr());
     const welcome = { heartbeatPeriod: this.#heartbeatPeriod(), clusterId: view.cluster().id };
-    const plugins = view.of(CLUSTER_PLUGINS).list();
+    const plugins = view.list(CLUSTER_PLUGINS);
     const { rootCa } = view.cluster();
     const roots = rootCa && trustedRoots(rootCa);
     for (const session of due.splice(0, MAX_SESSIONS_PER_TURN)) {
@@ -375,7 +377,6 @@ function isAboutToStart({ state, desiredState }: TaskRecord): boolean {
 
 /** Whether the change of a task affects its node's assignments. */
 function affectsNode(before: TaskRecord, after: TaskRecord): boolean {
-  const isAssigned = ({ state }: TaskRecord) => state >= TaskState.TASK_STATE_ASSIGNED;
   return (
     before.nodeId !== after.nodeId ||
     before.desiredState !== after.desiredState ||

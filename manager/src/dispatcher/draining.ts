@@ -46,7 +46,7 @@ interface NodeSession {
 }
 
 /** Whether the change stops a task that was receiving connections. */
-export function isDrained(before: TaskRecord, after: TaskRecord): boolean {
+export function startsDraining(before: TaskRecord, after: TaskRecord): boolean {
   return before.desiredState === TaskState.TASK_STATE_RUNNING && isLeaving(after);
 }
 

@@ -9,7 +9,7 @@ import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { replicasIn } from "../state/feature-state/scaling-rule.ts";
 import { isActive, leavesOriginals, replacesData } from "../state/locations/mod.ts";
-import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
 
 /** Limit on the slots for which a templated volume name is expanded per node. */
 const MAX_SLOTS = 100;
@@ -56,7 +56,7 @@ export function affectsRetainedResources(changes: ChangeSet): boolean {
     changes.full ||
     changes.volumes.size > 0 ||
     changes.services.values().some(({ before, after }) => hasNeeds(before) || hasNeeds(after)) ||
-    changesOf(OPERATIONS, changes).length + changesOf(FAILOVERS, changes).length > 0
+    hasChangesOf(changes, OPERATIONS, FAILOVERS)
   );
 }
 
@@ -116,12 +116,12 @@ function volumesOfOperations(view: StoreView): VolumeNeed[] {
     sleeper: "",
     namesOn: ({ id }) => (id === nodeId ? volumes.map(({ name }) => name) : []),
   });
-  const operations = view.of(OPERATIONS).list();
+  const operations = view.list(OPERATIONS);
   const arriving = operations.filter((operation) => isActive(operation) && replacesData(operation));
   // Protects a moved volume on its target before the data arrives, and thus before the source node deletes its copy.
   const needs = arriving.map(({ toNodeId, volumes }) => onNode(toNodeId, volumes));
   // The volumes on the old node contain the writes that a failover lost.
-  for (const { fromNodeId, volumes } of view.of(FAILOVERS).list())
+  for (const { fromNodeId, volumes } of view.list(FAILOVERS))
     for (const { kept } of volumes) needs.push(onNode(fromNodeId, [{ name: kept }]));
   // After a restore on another node, the original volumes are not pruned until the record of the restore expires.
   for (const { fromNodeId, volumes } of operations.filter(leavesOriginals))

@@ -54,8 +54,8 @@ export class Orchestrator {
 
   /** Starts when this manager becomes the leader. The first round covers the whole state. */
   start(): void {
+    this.stop();
     this.#running = false;
-    this.#leadership?.abort();
     this.#leadership = new AbortController();
     const failures = new FailureTracker(this.#log, () => this.#requestRound());
     const context = this.#controllerContext(this.#leadership.signal);
@@ -64,7 +64,6 @@ export class Orchestrator {
       .createControllers()
       .map((controller) => new ControllerRunner(controller, context, failures));
     const { index, time } = this.#replica.view();
-    this.#pending = undefined;
     this.#addChanges(fullChange(index, time));
   }
 

@@ -52,7 +52,7 @@ function stagedUntil(
   object: Secret,
   { to, startedAt }: Rotation,
 ): Millis {
-  const stack = view.services().filter((service) => stackOf(service) === stackOf(object));
+  const stack = view.servicesOfStack(stackOf(object));
   if (stack.every(({ spec }) => pinnedRevisions(kind, spec, object.id).every((revision) => revision === to)))
     return 0;
   const lastChange = stack.reduce((last, { meta }) => Math.max(last, meta?.updatedAt ?? 0), startedAt);

@@ -141,11 +141,9 @@ async function sign(ca: RootKeys, content: CertificateFields, now: Millis, rando
 
 /** The public key in a request, after checking that the request is signed with the private key. */
 async function verifiedKey(csr: Uint8Array): Promise<CryptoKey> {
-  let verified = false;
   try {
     const request = new x509.Pkcs10CertificateRequest(Uint8Array.from(csr));
-    verified = await request.verify();
-    if (verified) return await request.publicKey.export(webcrypto as Crypto);
+    if (await request.verify()) return await request.publicKey.export(webcrypto as Crypto);
   } catch (error) {
     throw invalid(`cannot parse the certificate request: ${messageOf(error)}`, error);
   }

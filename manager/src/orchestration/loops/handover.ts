@@ -48,8 +48,9 @@ export function handoverOf(
 ): Handover | undefined {
   const service = view.service(task.serviceId);
   if (!service || !isReplicated(service)) return undefined;
+  const isOfThisAttempt = (t: TaskRecord) => (since === undefined ? !wasCancelled(t) : t.createdAt >= since);
   const replacements = tasksInSlot(view, service, task)
-    .filter((t) => isWanted(t) || (since === undefined ? !wasCancelled(t) : t.createdAt >= since))
+    .filter((t) => isWanted(t) || isOfThisAttempt(t))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
   if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };
   const until = replacements[0].createdAt + HANDOVER_TIMEOUT;

@@ -43,12 +43,9 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
     };
   }
   const lowerKey = key.toLowerCase();
-  if (
-    !KEYS.includes(lowerKey) &&
-    !PREFIXES.some((p) => lowerKey.startsWith(p) && lowerKey.length > p.length)
-  ) {
+  const isLabel = PREFIXES.some((prefix) => lowerKey.startsWith(prefix) && lowerKey.length > prefix.length);
+  if (!KEYS.includes(lowerKey) && !isLabel)
     return { message: `key '${key}' is unknown`, position: 0, hint: keysHint() };
-  }
   if (lowerKey === "node.ip" && parseIp(value) === undefined && !parseCidr(value)) {
     return {
       message: `value '${value}' is not an IP address`,

@@ -106,8 +106,7 @@ export class DirectoryPlacement {
 function restoredNodes(view: StoreView, task: TaskRecord): DataNodes | undefined {
   const writer = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer;
   const homes = view
-    .of(BACKUP_RECORDS)
-    .list()
+    .list(BACKUP_RECORDS)
     .flatMap(({ home, last }) =>
       home && last && mountsFolder(task, last.volume) ? { home, last, ...findHome(view, home) } : [],
     );

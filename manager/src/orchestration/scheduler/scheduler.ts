@@ -12,6 +12,7 @@ import {
   type ChangeSet,
   changesOf,
   couldNotStart,
+  hasChangesOf,
   inBatches,
   isWanted,
   occupiesNode,
@@ -81,7 +82,7 @@ export function scheduler(containerSource: ContainerSource = () => undefined): S
 /** Whether a change may have freed resources, so that pending tasks fit. */
 function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
-  if (changesOf(STACK_RECORDS, changed).length > 0) return true;
+  if (hasChangesOf(changed, STACK_RECORDS)) return true;
   if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
   const holds = (operation: Operation | undefined) => operation !== undefined && locksVolumes(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;

@@ -1,4 +1,4 @@
-import { isNonEmpty, type Millis, minOf } from "@creel/shared";
+import { isNonEmpty, type Millis, maxOf, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
@@ -155,9 +155,7 @@ export class VolumePlacement {
     // no need to wait: the deployment lists the stack's remaining services
     if (currentDeployment(this.#view, stack)) return 0;
     const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
-    const last = this.#view
-      .services()
-      .reduce((time, each) => (stackOf(each) === stack ? Math.max(time, createdAt(each)) : time), 0);
+    const last = maxOf(this.#view.servicesOfStack(stack).map(createdAt), 0);
     return Math.min(last + STACK_PAUSE_MS, createdAt(service) + MAX_STACK_WAIT_MS);
   }
 
@@ -242,24 +240,22 @@ export class VolumePlacement {
 
   /** The service and all services that share volumes or namespaces with it, transitively. */
   #colocatedServices(service: Service): Service[] {
-    const known = this.#colocated.get(service.id);
-    if (known) return known;
-    // keyed by name, since a service may appear with both its current and its planned spec
-    const byName = new Map([[service.spec.name, service]]);
-    const planned = plannedServices(this.#view, service);
-    const sharing = ({ source }: { source: string }) => [
-      ...planned.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
-      ...Locations.of(this.#view).servicesOf(source),
-    ];
-    for (const each of byName.values())
-      for (const other of [
-        ...policyOf(each.spec).data.volumes.flatMap(sharing),
-        ...this.#namespacePeers(each),
-      ])
-        if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
-    const found = [...byName.values()];
-    this.#colocated.set(service.id, found);
-    return found;
+    return this.#colocated.getOrInsertComputed(service.id, () => {
+      // keyed by name, since a service may appear with both its current and its planned spec
+      const byName = new Map([[service.spec.name, service]]);
+      const planned = plannedServices(this.#view, service);
+      const sharing = ({ source }: { source: string }) => [
+        ...planned.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
+        ...Locations.of(this.#view).servicesOf(source),
+      ];
+      for (const each of byName.values())
+        for (const other of [
+          ...policyOf(each.spec).data.volumes.flatMap(sharing),
+          ...this.#namespacePeers(each),
+        ])
+          if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
+      return [...byName.values()];
+    });
   }
 }
 

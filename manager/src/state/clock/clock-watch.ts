@@ -9,7 +9,7 @@ export interface ClockWatchOptions {
   clock: Clock;
   logger: Logger;
   /** Starts and stops the leader's work. */
-  setWorking(isWorking: boolean): void;
+  setRunning(isRunning: boolean): void;
 }
 
 /**
@@ -32,7 +32,7 @@ export class ClockWatch {
 
   /** `signal` aborts when the leadership ends. */
   async run(signal: AbortSignal): Promise<void> {
-    const { replica, clock, logger, setWorking } = this.#options;
+    const { replica, clock, logger, setRunning } = this.#options;
     for (this.#offset += this.#step(); !signal.aborted; await sleep(clock, CHECK_MS, signal)) {
       const stepMs = this.#step();
       this.#offset += stepMs;
@@ -42,14 +42,14 @@ export class ClockWatch {
         { stepMs, lastChange: new Date(replica.view().time) },
         "the cluster's time has jumped; adjusting delays and schedules",
       );
-      setWorking(false);
+      setRunning(false);
       if (isBehind)
         await replica
           .propose(rewind(replica.view(), clock.now()))
           .catch((error: unknown) =>
             logger.warn({ error: messageOf(error) }, "cannot adjust the stored times; retrying"),
           );
-      if (!signal.aborted) setWorking(true);
+      if (!signal.aborted) setRunning(true);
     }
   }
 

@@ -60,20 +60,17 @@ export function rewind(view: StoreView, now: Millis): Action[] {
     return time;
   };
   mapCoreTimes(view, collect);
-  for (const [kind, events] of KINDS) mapTimes(view.of(kind).list(), new Set(events), collect);
+  for (const [kind, events] of KINDS) mapTimes(view.list(kind), new Set(events), collect);
   const table = rewound([...times], now, step);
   const writes = KINDS.flatMap(([kind, events, deadlines]) =>
-    view
-      .of(kind)
-      .list()
-      .flatMap((object) => {
-        const moved = mapTimes(object, new Set(events), (time) => table.get(time) ?? time);
-        const isAhead = object.meta.updatedAt > now;
-        const next = mapTimes(moved, new Set(deadlines), (time) =>
-          isAhead && time > now ? time - step : time,
-        );
-        return next === object ? [] : write([kind.put(next, object.meta.version)]);
-      }),
+    view.list(kind).flatMap((object) => {
+      const moved = mapTimes(object, new Set(events), (time) => table.get(time) ?? time);
+      const isAhead = object.meta.updatedAt > now;
+      const next = mapTimes(moved, new Set(deadlines), (time) =>
+        isAhead && time > now ? time - step : time,
+      );
+      return next === object ? [] : write([kind.put(next, object.meta.version)]);
+    }),
   );
   return [
     { kind: { $case: "rewindTime", value: { from: [...table.keys()], to: [...table.values()] } } },

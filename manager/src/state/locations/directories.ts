@@ -79,8 +79,7 @@ export function reassignNodePath(view: StoreView, nodePath: string, from: string
     users: Object.fromEntries(Object.entries(path.users).map(([user, id]) => [user, moved(id)])),
   });
   return view
-    .of(STACK_RECORDS)
-    .list()
+    .list(STACK_RECORDS)
     .filter(({ paths }) => paths.some(isAffected))
     .map((record) => ({
       ...record,
@@ -120,10 +119,7 @@ export function lastWrittenOn(view: StoreView, serviceId: string, path: string):
     .sort((a, b) => writtenAt(b) - writtenAt(a));
   if (!last) return undefined;
   // A restore replaces the old node's backup record, whereas running on another node only adds a record.
-  const records = view
-    .of(BACKUP_RECORDS)
-    .list()
-    .filter(({ id }) => id.startsWith(`${path}@`));
+  const records = view.list(BACKUP_RECORDS).filter(({ id }) => id.startsWith(`${path}@`));
   if (records.some(({ home }) => home?.nodeId === last.id)) return last;
   const restored = records.find(({ meta }) => meta.createdAt > writtenAt(last))?.home;
   return restored ? findHome(view, restored).node : last;

@@ -13,7 +13,7 @@ export function seriesOf(view: StoreView, name: string, hostname: string): strin
 
 /** Whether the copy's node is down and automatic failover is in charge. A failover that is blocked gives its own advice. */
 export function failsOver(view: StoreView, name: string, { nodeId }: Pick<VolumeCopy, "nodeId">): boolean {
-  const leases = isDown(view.node(nodeId)) ? view.of(LEASES).list() : [];
+  const leases = isDown(view.node(nodeId)) ? view.list(LEASES) : [];
   return leases.some(
     (lease) => lease.nodeId === nodeId && lease.state !== "pending" && lease.volumes.includes(name),
   );

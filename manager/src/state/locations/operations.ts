@@ -22,17 +22,13 @@ export function involvesVolume({ volumes }: Operation, name: string): boolean {
 
 /** All operations, oldest first. */
 export function operationsIn(view: StoreView): Operation[] {
-  return view
-    .of(OPERATIONS)
-    .list()
-    .sort((a, b) => Number(a.id) - Number(b.id));
+  return view.list(OPERATIONS).sort((a, b) => Number(a.id) - Number(b.id));
 }
 
 /** The volume's move or restore in progress. */
 export function replacementOf(view: StoreView, name: string): Operation | undefined {
   return view
-    .of(OPERATIONS)
-    .list()
+    .list(OPERATIONS)
     .find((operation) => isActive(operation) && replacesData(operation) && involvesVolume(operation, name));
 }
 

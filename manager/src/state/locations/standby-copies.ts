@@ -22,8 +22,7 @@ export function isCopyOf(
 /** The newest complete standby copy. Its node may be down. */
 export function standbyOf(view: StoreView, original: Original): StandbyCopy | undefined {
   return view
-    .of(STANDBY_COPIES)
-    .list()
+    .list(STANDBY_COPIES)
     .filter((copy) => copy.generation !== "" && view.node(copy.nodeId) && isCopyOf(copy, original))
     .sort((a, b) => b.time - a.time)[0];
 }

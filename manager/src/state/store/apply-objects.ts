@@ -53,7 +53,7 @@ export function putNode(tx: Transaction, { node, ifVersion }: PutNode): Outcome 
   if (!node?.id || !node.spec) return deny("invalid_parameter", { message: "a node needs an id and a spec" });
   const existing = tx.tables.nodes.get(node.id);
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
-  tx.nodes.put(existing ? { ...existing, spec: node.spec, manager: node.manager } : { ...node });
+  tx.nodes.put(existing ? { ...existing, spec: node.spec, manager: node.manager } : node);
 }
 
 /** Removes the node and orphans its tasks, as nobody will report their state any more. */
@@ -190,7 +190,7 @@ export function putNetwork(tx: Transaction, { network }: PutNetwork): Outcome {
     return deny("network_name_taken", { name });
   }
   const existing = tx.tables.networks.get(network.id);
-  tx.networks.put(existing ? { ...existing, spec: network.spec } : { ...network });
+  tx.networks.put(existing ? { ...existing, spec: network.spec } : network);
 }
 
 export function removeNetwork(tx: Transaction, id: string): Outcome {
@@ -216,6 +216,6 @@ export function putVolume(tx: Transaction, { volume, ifVersion }: PutVolume): Ou
   if (!volume?.id) return deny("invalid_parameter", { message: "a volume needs a name" });
   const existing = tx.tables.volumes.get(volume.id);
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
-  if (volume.copies.length > 0) tx.volumes.put({ ...volume });
+  if (volume.copies.length > 0) tx.volumes.put(volume);
   else if (existing) tx.volumes.remove(volume.id);
 }

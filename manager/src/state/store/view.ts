@@ -19,7 +19,7 @@ import { stackOf } from "./service-state.ts";
 import type { TaskRecord, TaskRow } from "./task-row.ts";
 
 /** The views that {@link StoreView} combines. */
-export interface ViewParts {
+export interface TableViews {
   index: number;
   time: Millis;
   cluster: Cluster | undefined;
@@ -47,98 +47,98 @@ export class StoreView {
   readonly index: number;
   /** Time of the last entry. */
   readonly time: Millis;
-  private readonly parts: ViewParts;
+  private readonly tables: TableViews;
 
-  constructor(parts: ViewParts) {
-    this.parts = parts;
-    this.index = parts.index;
-    this.time = parts.time;
+  constructor(tables: TableViews) {
+    this.tables = tables;
+    this.index = tables.index;
+    this.time = tables.time;
   }
 
   /** The cluster object; its id is empty before the cluster is created. */
   cluster(): Cluster {
-    return this.parts.cluster ?? NO_CLUSTER;
+    return this.tables.cluster ?? NO_CLUSTER;
   }
 
   nodes(): Node[] {
-    return this.parts.nodes.list();
+    return this.tables.nodes.list();
   }
   node(id: string): Node | undefined {
-    return this.parts.nodes.get(id);
+    return this.tables.nodes.get(id);
   }
   nodeOfMember(raftId: number): Node | undefined {
     return this.nodes().find(({ manager }) => manager?.raftId === raftId);
   }
 
   services(): Service[] {
-    return this.parts.services.list();
+    return this.tables.services.list();
   }
   service(id: string): Service | undefined {
-    return this.parts.services.get(id);
+    return this.tables.services.get(id);
   }
   serviceByName(name: string): Service | undefined {
-    return this.parts.services.named(name);
+    return this.tables.services.named(name);
   }
   servicesOfStack(stack: string | undefined): Service[] {
     return this.services().filter((service) => stackOf(service) === stack);
   }
 
   networks(): Network[] {
-    return this.parts.networks.list();
+    return this.tables.networks.list();
   }
   network(id: string): Network | undefined {
-    return this.parts.networks.get(id);
+    return this.tables.networks.get(id);
   }
   networkByName(name: string): Network | undefined {
-    return this.parts.networks.named(name);
+    return this.tables.networks.named(name);
   }
   /** The network of the routing mesh. */
   ingressNetwork(): Network | undefined {
-    return this.parts.networks.find((n) => n.spec?.ingress === true);
+    return this.tables.networks.find((n) => n.spec?.ingress === true);
   }
 
   secrets(): Secret[] {
-    return this.parts.secrets.list();
+    return this.tables.secrets.list();
   }
   secret(id: string): Secret | undefined {
-    return this.parts.secrets.get(id);
+    return this.tables.secrets.get(id);
   }
   secretByName(name: string): Secret | undefined {
-    return this.parts.secrets.named(name);
+    return this.tables.secrets.named(name);
   }
 
   configs(): Config[] {
-    return this.parts.configs.list();
+    return this.tables.configs.list();
   }
   config(id: string): Config | undefined {
-    return this.parts.configs.get(id);
+    return this.tables.configs.get(id);
   }
   configByName(name: string): Config | undefined {
-    return this.parts.configs.named(name);
+    return this.tables.configs.named(name);
   }
 
   volumes(): VolumeRecord[] {
-    return this.parts.volumes.list();
+    return this.tables.volumes.list();
   }
   volume(name: string): VolumeRecord | undefined {
-    return this.parts.volumes.get(name);
+    return this.tables.volumes.get(name);
   }
 
   /** The objects of a kind that `defineKind` has made. */
   of<T extends Stored>(kind: Kind<T>): Objects<T> {
-    return objectsIn(kind, this.parts.kinds.get(kind.name));
+    return objectsIn(kind, this.tables.kinds.get(kind.name));
   }
   list<T extends Stored>(kind: Kind<T>): WithMeta<T>[] {
     return this.of(kind).list();
   }
   /** The objects of all those kinds, as they are stored. */
   storedObjects(): StoredObject[] {
-    return [...this.parts.kinds.values()].flatMap((table) => [...table]);
+    return [...this.tables.kinds.values()].flatMap((table) => [...table]);
   }
 
   /** The number of objects of each kind. */
   counts(): Record<"nodes" | "services" | "networks" | "secrets" | "configs" | "tasks", number> {
-    const { nodes, services, networks, secrets, configs, tasks } = this.parts;
+    const { nodes, services, networks, secrets, configs, tasks } = this.tables;
     return {
       nodes: nodes.size,
       services: services.size,
@@ -150,7 +150,7 @@ export class StoreView {
   }
 
   task(id: string): Task | undefined {
-    return this.parts.tasks.get(id)?.toTask();
+    return this.tables.tasks.get(id)?.toTask();
   }
   tasks(): Task[] {
     return [...this.records()].map((t) => t.toTask());
@@ -164,36 +164,36 @@ export class StoreView {
 
   /** The stored task; cheaper than {@link task}. */
   record(id: string): TaskRecord | undefined {
-    return this.parts.tasks.get(id);
+    return this.tables.tasks.get(id);
   }
   records(): Iterable<TaskRecord> {
-    return this.parts.tasks;
+    return this.tables.tasks;
   }
   recordsOfService(serviceId: string): TaskRecord[] {
-    return this.resolve(this.parts.byService, serviceId);
+    return this.resolve(this.tables.byService, serviceId);
   }
   recordsOnNode(nodeId: string): TaskRecord[] {
-    return this.resolve(this.parts.byNode, nodeId);
+    return this.resolve(this.tables.byNode, nodeId);
   }
   recordsInState(state: TaskState): TaskRecord[] {
-    return this.resolve(this.parts.byState, String(state));
+    return this.resolve(this.tables.byState, String(state));
   }
   /** Tasks that wait to be started: desired state READY. */
   recordsWaiting(): TaskRecord[] {
-    return this.resolve(this.parts.waiting, WAITING);
+    return this.resolve(this.tables.waiting, WAITING);
   }
   /** The number of the service's tasks, including finished ones. */
   countOfService(serviceId: string): number {
-    return this.parts.byService(serviceId).length;
+    return this.tables.byService(serviceId).length;
   }
   countInState(state: TaskState): number {
-    return this.parts.byState(String(state)).length;
+    return this.tables.byState(String(state)).length;
   }
 
   private resolve(index: HandleIndexView, key: string): TaskRecord[] {
     const handles = index(key);
     const found = new Array<TaskRecord>(handles.length);
-    for (let i = 0; i < found.length; i++) found[i] = this.parts.tasks.at(handles.at(i)!)!;
+    for (let i = 0; i < found.length; i++) found[i] = this.tables.tasks.at(handles.at(i)!)!;
     return found;
   }
 }

@@ -8,7 +8,7 @@ import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { HOST_NAMES, keptHostname } from "@creel/shared/kinds/host-names";
 import { hostnameSource } from "@creel/shared/policy";
-import { changesOf, isLive, occupiesNode, type StoreView } from "../../../state/store/mod.ts";
+import { hasChangesOf, isLive, occupiesNode, type StoreView } from "../../../state/store/mod.ts";
 import { changedServices } from "../changed-services.ts";
 import type { Loop } from "../loop.ts";
 import { slotsOf } from "../slots.ts";
@@ -37,7 +37,7 @@ export function specWithHostname(
 export const hostNames: Loop = (view, changed) => {
   const records = view.of(HOST_NAMES);
   const services =
-    changed.nodes.size > 0 || changesOf(DEPLOYMENTS, changed).length > 0
+    changed.nodes.size > 0 || hasChangesOf(changed, DEPLOYMENTS)
       ? view.services()
       : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
   const added = services

@@ -11,8 +11,7 @@ const deployedStacks = new WeakMap<StoreView, Set<string>>();
  */
 export function isComposeService(view: StoreView, service: Service | undefined): boolean {
   const stack = stackOf(service);
-  const deployments = view.of(DEPLOYMENTS);
-  const list = (): Set<string> => new Set(deployments.list().map((each) => each.stack));
+  const list = (): Set<string> => new Set(view.list(DEPLOYMENTS).map((each) => each.stack));
   return !!stack && deployedStacks.getOrInsertComputed(view, list).has(stack);
 }
 

@@ -4,7 +4,7 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { awaitedByJob, hasSleepers, sleepChanges } from "../../../state/feature-state/mod.ts";
 import {
-  changesOf,
+  hasChangesOf,
   isJob,
   isLive,
   isOfCurrentRun,
@@ -27,7 +27,7 @@ export const jobs: Loop = (view, changed, context) => {
     changed.full ||
     changed.nodes.size > 0 ||
     sleepChanges(changed).length > 0 ||
-    (hasSleepers(view) && changesOf(DEPLOYMENTS, changed).length > 0);
+    (hasSleepers(view) && hasChangesOf(changed, DEPLOYMENTS));
   const services = concernsAll
     ? view.services()
     : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);

@@ -61,10 +61,7 @@ function hasNodeChurn(changed: ChangeSet): boolean {
 }
 
 function hasPartiallyReachableNode(view: StoreView): boolean {
-  return view
-    .of(NODE_TROUBLES)
-    .list()
-    .some(({ id, confirmed }) => confirmed && isReady(view.node(id)));
+  return view.list(NODE_TROUBLES).some(({ id, confirmed }) => confirmed && isReady(view.node(id)));
 }
 
 /** Whether all replicas run, some were displaced since the last update, and each can move without downtime. */
