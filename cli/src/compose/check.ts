@@ -78,16 +78,16 @@ export function checkModel(
       if (referencedService(service[key], model.services) !== undefined && !joined.includes(key))
         warn(
           `services.${name}.${key}`,
-          `is ignored, so the task has a namespace of its own: ${service[key]} has to be an active service of this stack that does not join ${name}`,
+          `is ignored, so the task gets its own namespace: ${service[key]} has to be an active service of this stack that does not join ${name}`,
         );
     for (const other of cyclicDependencies(service, model.services))
-      warn(`services.${name}.depends_on.${other}`, `is not waited for: ${other} in turn depends on ${name}`);
+      warn(`services.${name}.depends_on.${other}`, `is ignored: ${other} in turn depends on ${name}`);
     for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
       if (Object.hasOwn(model.services, other) || required === false) continue;
       const cause = declared.includes(other)
         ? "no profile of that service is active"
         : "there is no such service";
-      warn(`services.${name}.depends_on.${other}`, `is not waited for: ${cause}`);
+      warn(`services.${name}.depends_on.${other}`, `is ignored: ${cause}`);
     }
   }
   for (const [name, { driver = "bridge", external }] of Object.entries(model.networks)) {
@@ -105,7 +105,7 @@ function checkVolumesFrom(path: string, service: Service, { services }: Model, f
   for (const [i, entry] of (service.volumes_from ?? []).entries()) {
     const { service: other = "" } = volumesSource(entry, services);
     if (Object.hasOwn(services, other)) continue;
-    const hint = didYouMean(other, Object.keys(services)) || "make it one";
+    const hint = didYouMean(other, Object.keys(services)) || "add it to the stack, or enable its profile";
     fail(`${path}.volumes_from[${i}]`, `"${entry}" is not an active service of this stack`, hint);
   }
 }
@@ -147,7 +147,7 @@ function checkService(path: string, service: Service, fail: Fail): void {
       `can only be used with mode replicated or replicated-job, not ${deploy.mode}`,
     );
   if (deploy?.replicas !== undefined && scale !== undefined && deploy.replicas !== scale)
-    fail(`${path}.scale`, `is ${scale}, and deploy.replicas ${deploy.replicas}: give one of them`);
+    fail(`${path}.scale`, `is ${scale}, and deploy.replicas ${deploy.replicas}: set only one`);
   const specs = Object.entries(service.credential_spec ?? {}).map(([kind]) => kind);
   if (specs.length > 1) fail(`${path}.credential_spec`, `only one of ${specs.join(" and ")} can be given`);
   if (

@@ -101,7 +101,7 @@ describe("bind-mounted paths across deployments", () => {
     assert.deepEqual(once.sort(), ["./kept", "./odd", "./pg", "./said"]);
     assert.equal(places["./src"]!.record.Kind, "mixed");
     assert.throws(() => deploy(dir, long("./src", "x-creel-kind: code")), /must be data or configuration/);
-    assert.throws(() => deploy(dir, "./pg:/p", { overwrite: ["pg"] }), /no deployment overwrites/);
+    assert.throws(() => deploy(dir, "./pg:/p", { overwrite: ["pg"] }), /deployments never overwrite data/);
   });
 
   it("are not read if their upload is disabled, or they belong to another service", () => {
@@ -109,7 +109,7 @@ describe("bind-mounted paths across deployments", () => {
     assert.throws(() => deploy(dir, "./pg:/p"), /too large.*x-creel-send: false/);
     assert.deepEqual(deploy(dir, "./pg:/p", { keys: ["b"] }), {});
     assert.deepEqual(deploy(dir, long("./pg", "x-creel-send: false"))["./pg"]!.files, []);
-    assert.match(deploy(dir, "./pg:/p")["./pg"]!.notices[0]!.Text, /files of this machine are not sent/);
+    assert.match(deploy(dir, "./pg:/p")["./pg"]!.notices[0]!.Text, /local files are not uploaded/);
   });
 
   it("delete only git-tracked files, and retain a database among source files", () => {
@@ -132,8 +132,8 @@ describe("bind-mounted paths across deployments", () => {
     const dir = folder("q", { "app/a": "2" });
     const { tree, notices } = deploy(dir, "./app:/a")["./app"]!;
     assert.deepEqual(tree!.remove, []);
-    assert.match(notices[0]!.Text, /keeps lib\/old.* to delete it, use --overwrite \.\/app/);
-    assert.throws(() => deploy(folder("r", { "app/lib": "" }), "./app:/a"), /lib is a file here/);
+    assert.match(notices[0]!.Text, /keeping lib\/old.* to delete it, use --overwrite \.\/app/);
+    assert.throws(() => deploy(folder("r", { "app/lib": "" }), "./app:/a"), /lib is a file locally/);
     assert.deepEqual(deploy(dir, "./app:/a", { overwrite: ["./app"] })["./app"]!.tree!.remove, ["lib/old"]);
     assert.deepEqual(deploy(dir, "./app:/a")["./app"]!.notices, []);
   });
@@ -190,7 +190,7 @@ describe("bind-mounted paths across deployments", () => {
     assert.equal(deploy(dir, mount)["./dist"]!.record.Volume, undefined);
     assert.match(
       deploy(folder("q"), "./dist:/d:ro")["./dist"]!.note,
-      /is not on this machine, and stays as it was sent/,
+      /missing locally; keeping the last upload/,
     );
   });
 
@@ -206,7 +206,7 @@ describe("bind-mounted paths across deployments", () => {
     assert.equal(`${file("2")?.tree?.entries[0]?.data}`, "2");
     assert.throws(
       () => deploy(folder("q", { "users.yml/a": "" }), "./users.yml:/u"),
-      /a folder here, but a file/,
+      /a folder locally, but a file/,
     );
   });
 
@@ -222,7 +222,7 @@ describe("bind-mounted paths across deployments", () => {
     cluster.isSentWritable = () => true;
     assert.match(
       deploy(dir, "./a.conf:/t")["./a.conf"]?.note ?? "",
-      /is lost when the task is replaced .*--reset-path/,
+      /changes are lost when it is replaced .*--reset-path/,
     );
     assert.equal(deploy(dir, "./a.conf:/t", { resetPath: ["a.conf"] })["./a.conf"]?.record.Kind, "mixed");
   });

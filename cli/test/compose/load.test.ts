@@ -48,10 +48,7 @@ describe("a compose file", () => {
 
   it("may have cyclic service_started dependencies", () => {
     const { warnings } = loadOne("services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}");
-    assert.match(
-      warnings.join("\n"),
-      /:2: services\.a\.depends_on\.b is not waited for: b in turn depends on a/,
-    );
+    assert.match(warnings.join("\n"), /:2: services\.a\.depends_on\.b is ignored: b in turn depends on a/);
   });
 
   it("keeps scalars as written, and takes file modes as octal", () => {
@@ -179,7 +176,7 @@ services:
     assert.deepEqual(warnings, [
       'The "NOT_SET" variable is not set. Defaulting to a blank string.',
       "a.yaml:2: services.web.storage_opt is ignored: Creel does not support it",
-      "a.yaml:2: services.web.depends_on.gone is not waited for: there is no such service",
+      "a.yaml:2: services.web.depends_on.gone is ignored: there is no such service",
     ]);
   });
 
@@ -201,9 +198,9 @@ services:
   c: {image: a, network_mode: "service:vpn", pid: "service:d"}
   d: {image: a, pid: "service:c"}`);
     assert.deepEqual(
-      warnings.map((text) => text.replace(/(ignored|waited for)[,:].*/, "$1")),
+      warnings.map((text) => text.replace(/(ignored)[,:].*/, "$1")),
       [
-        "a.yaml:2: services.a.depends_on.b is not waited for",
+        "a.yaml:2: services.a.depends_on.b is ignored",
         "a.yaml:4: services.c.network_mode is ignored",
         "a.yaml:4: services.c.pid is ignored",
         "a.yaml:5: services.d.pid is ignored",

@@ -25,7 +25,9 @@ describe("a path that several nodes have", function () {
       });
       assert.match(
         await project.ok("up"),
-        filled.length > 1 ? /each have their own files/ : new RegExp(`that have it: ${filled}$`, "m"),
+        filled.length > 1
+          ? /has different files on/
+          : new RegExp(`mounting the host path on ${filled}$`, "m"),
       );
       assert.equal(await project.sh("web", "ls /uploads"), "photo");
       await project.ok("down");

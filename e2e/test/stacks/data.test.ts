@@ -33,7 +33,7 @@ describe("the data of a stack", function () {
     const laptop = project("laptop/shop", { ...code, "uploads/photo": "photo ", "data/app.db": "seed " });
     assert.match(
       await laptop.ok("up"),
-      /^Stack shop on .*, from compose\.yaml\n[\s\S]*\.\/data is sent, with 1 file, once/m,
+      /^Stack shop on .*, from compose\.yaml\n[\s\S]*\.\/data: uploading 1 file to volume \S+ as initial data/m,
     );
     await laptop.sh("app", "echo rows >> /data/app.db; echo cache > /src/cache");
 
@@ -47,10 +47,10 @@ describe("the data of a stack", function () {
     rmSync(join(checkout.dir, "src/old"));
     assert.match(
       await checkout.ok("up"),
-      /last deployed from .*laptop\/shop, and this is[\s\S]*\.\/src keeps old.* use --overwrite \.\/src/,
+      /last deployed from .*laptop\/shop, and this is[\s\S]*\.\/src: keeping old.* use --overwrite \.\/src/,
     );
     assert.equal(await checkout.sh("app", "cat /src/a /src/old"), "21");
-    assert.match(await checkout.ok("up", "--overwrite", "./src"), /\.\/src loses old/);
+    assert.match(await checkout.ok("up", "--overwrite", "./src"), /\.\/src: deleting old/);
     assert.equal(
       await checkout.sh("app", "echo thumb > /data/thumbs/t; cat /uploads/* /data/app.db /src/*"),
       "photo seed rows\n2cache",
@@ -61,7 +61,7 @@ describe("the data of a stack", function () {
     rmSync(join(laptop.dir, "src/old"));
     assert.match(
       await laptop.ok("up", "app"),
-      /Nothing to change[\s\S]*\.\/data is data in volume .*: the files of this machine are not sent/,
+      /Nothing to change[\s\S]*\.\/data: using the data in volume .*; local files are not uploaded/,
     );
 
     const volume = /shop_data-\w+-sent/.exec(await laptop.ok("volume", "ls", "--cluster"))![0];
@@ -92,7 +92,7 @@ describe("the data of a stack", function () {
       "compose.yaml": `services: {db: ${service(`volumes: [${mount}]`, more)}}`,
     });
     const tied = project("tied", file(", placement: {constraints: [node.hostname==node2]}"));
-    assert.match(await tied.ok("up"), /srv\/db is created on its task's node/);
+    assert.match(await tied.ok("up"), /srv\/db: creating the directory on the task's node/);
     await tied.sh("db", "echo rows > /db/file");
     fixture.lab.exec("node1", ["mkdir", `${folder}/db`]);
     await tied.write(file()).ok("up", "-q");
@@ -106,7 +106,10 @@ describe("the data of a stack", function () {
 
     await tied.ok("node", "drain", "node2");
     await until("the task waits", async () => reason.test(await tied.ok("why", "tied_db")));
-    assert.match(await tied.ok("up", "--reset-path", `${folder}/db`), /is left behind/);
+    assert.match(
+      await tied.ok("up", "--reset-path", `${folder}/db`),
+      /the existing data stays on the previous node/,
+    );
     await until("it has the other folder", async () => (await tied.sh("db", "ls /db; echo .")) === ".");
     await tied.ok("node", "update", "--availability", "active", "node2");
     await tied.ok("down");
@@ -190,7 +193,7 @@ describe("the data of a stack", function () {
     const override = join(notes.dir, "compose.override.yaml");
     writeFileSync(override, 'services: {web: {ports: ["5432:5432"], volumes: ["./src:/app"]}}');
     const told =
-      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +port 5432\/tcp opens on every node.*\n +\.\/src is sent.* among them \.env\n/;
+      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +publishing port 5432\/tcp on every node.*\n +\.\/src: uploading .* the upload includes \.env\n/;
     assert.match(await notes.ok("plan", "up"), told);
     const terminal = new Terminal(300, {
       DOCKER_HOST: `unix://${fixture.lab.socket("node1")}`,
@@ -209,7 +212,7 @@ describe("the data of a stack", function () {
     }
     await until("it is sent", () => notes.sh("web", "cat /app/.env"));
     rmSync(override);
-    assert.match(await notes.ok("up", "-q"), /volume notes_src-\w+-sent \(\.\/src\) is left behind/);
+    assert.match(await notes.ok("up", "-q"), /volume notes_src-\w+-sent \(\.\/src\) is no longer mounted by/);
     await notes.ok("down", "--all-volumes", "--force");
   });
 });

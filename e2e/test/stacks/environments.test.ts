@@ -113,10 +113,10 @@ secrets: {key: {name: key, file: key}}`,
     pair.write(environments(""));
     assert.match(
       await pair.fails("up", "-e", "staging"),
-      /staging would use what production has: the volume pgdata, the network back, the secret key/,
+      /staging would share resources with production: the volume pgdata, the network back, the secret key/,
     );
     const run = await pair.fails("stack", "run", "--environment", "staging", "db", "touch", "/data/x");
-    assert.match(run, /staging would use what production has: the volume pgdata/);
+    assert.match(run, /staging would share resources with production: the volume pgdata/);
     await pair.ok("up", "-q", "-e", "production");
     await pair.ok("down", "-e", "production");
     assert.match(await pair.fails("up", "-e", "staging"), /production has: the volume pgdata\n/);

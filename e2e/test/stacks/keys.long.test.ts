@@ -60,7 +60,7 @@ describe("the rarer keys of compose files", () => {
       await hooks.write(file(3, "echo no schema; exit 5")).fails("up", "-q"),
       /compose\.yaml:3: service hooks_app-pre-start-2 failed on node\d: exit 5\n[\s\S]*no schema[\s\S]*Not deployed: hooks_app/,
     );
-    const kept = "\nNothing was changed, as the running stack relies on that";
+    const kept = "\nNothing was changed, because the running stack relies on this setting";
     for (const [right, wrong, error] of [
       ["{image: busybox, command", "{image: busybox, comand", "did you mean command\\? .*"],
       ["service_healthy", "service_helthy", "did you mean service_healthy\\? .*"],
@@ -94,7 +94,7 @@ networks:
         assert.match(await named.sh("client", script), /^fixed\nfixed\nfixed\n[\s\S]*06:00:aa:00:00:01/);
         assert.equal(await (await fetch(`http://${fixture.lab.nodes[0]!.address}:8090/`)).text(), "fixed\n");
       });
-    assert.doesNotMatch(await named.ok("up", "-q"), /ignored|does not have/);
+    assert.doesNotMatch(await named.ok("up", "-q"), /ignored|was not assigned/);
     assert.match(
       await named.sh("fixed", "busybox ip addr show lan0"),
       /06:00:aa:00:00:01[\s\S]*169\.254\.7\.7\/16/,

@@ -180,7 +180,7 @@ describe("production, beside environments with the same short names", function (
         assert.match(await shop.fails(...line.split(" ")), /stack shop is the environment production/);
       assert.match(
         await shop.fails("up", "-f", "compose.yaml", "-f", "production.yaml", "--project", "experiment"),
-        /stack experiment would use what production has: .*the volume uploads/,
+        /stack experiment would share resources with production: .*the volume uploads/,
       );
       assert.match(await shop.ok("stack", "services", "--project", "shop"), /shop_web/);
     } finally {

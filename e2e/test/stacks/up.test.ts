@@ -48,8 +48,8 @@ describe("creel up", () => {
     }
 
     const plan = await notes.ok("plan", "up");
-    assert.match(plan, /\.\/data is created on its task's node, in volume notes_data-/);
-    assert.match(plan, /\.\/initdb is sent, with 2 files/);
+    assert.match(plan, /\.\/data: creating volume notes_data-\w+ on the task's node/);
+    assert.match(plan, /\.\/initdb: uploading 2 files/);
     assert.equal(await creel(fixture.lab).ok("service", "ls", "-q"), "");
     await notes.ok("up");
     await until(
@@ -215,7 +215,7 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     bad.write({ ...file("", `${changed}, volumes: [./big:/big]`), "big/file": Buffer.alloc(17 << 20) });
     assert.match(
       await bad.fails("up"),
-      /compose\.yaml:2:\d+: services\.web\.volumes\[0\]: \.\/big: it is too large to send: .* 16 MiB/,
+      /compose\.yaml:2:\d+: services\.web\.volumes\[0\]: \.\/big: too large to upload: .* 16 MiB/,
     );
     bad.write({ ...file("", `${changed}, volumes: [./conf:/conf]`), "conf/a": "a" });
     symlinkSync("../big/file", join(bad.dir, "conf/b"));

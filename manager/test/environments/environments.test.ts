@@ -41,7 +41,7 @@ describe("environments on the leader", () => {
     cluster.request("removeStack", RemoveStack.fromPartial({ stack, target }));
     cluster.run(5_000);
   }
-  const TAKEN = /would use what production has: the volume uploads/;
+  const TAKEN = /would share resources with production: the volume uploads/;
   beforeEach(() => {
     cluster = new Cluster();
     up("s", PRODUCTION, "uploads");

@@ -132,7 +132,7 @@ describe("a deployment that removes services", () => {
     const sim = new Cluster();
     sim.up([service("old", "old:1", writing("s_data"))]);
     const { warnings } = sim.up([service("new", "broken:1", writing("s_data"))], { prune: true });
-    assert.match(warnings.join(), /s_old was not restored: s_new keeps its data in s_data/);
+    assert.match(warnings.join(), /s_old was not restored: s_new still uses its data in s_data/);
   });
 
   const reserving = (gib: number) => ({
@@ -146,10 +146,14 @@ describe("a deployment that removes services", () => {
       sim.up([service("new", image, reserving(gib))], { prune: true });
     assert.match(
       after("broken:1", 6).warnings.join(),
-      /s_old is removed first, as s_new takes over its room/,
+      /removing service s_old first, because s_new takes over its reserved resources/,
     );
     assert.deepEqual([names(sim), sim.images("old")], ["s_idle s_old", "old:1"]);
-    assert.doesNotMatch(after("new:1", 9).warnings.join(), /removed first/, "it fits on no node");
+    assert.doesNotMatch(
+      after("new:1", 9).warnings.join(),
+      /removing service \S+ first/,
+      "it fits on no node",
+    );
     assert.equal(after("new:1", 6).error, "");
     assert.deepEqual([names(sim), sim.images("new")], ["s_new", "new:1"]);
   });
@@ -286,7 +290,7 @@ describe("the networks of a deployment", () => {
     sim.request("createNetwork", { spec: NetworkSpec.fromPartial({ name: "found" }) });
     assert.match(
       deploy("found", { internal: true }).warnings.join(),
-      /not this stack's, and keeps its own internal/,
+      /does not belong to this stack, so its internal setting will not be changed/,
     );
   });
 });

@@ -355,7 +355,7 @@ export const ERRORS = {
   },
   environment_overlap: {
     ...PRECONDITION,
-    text: "{user} would use what {environment} has: {objects}. Give each its own; if both are meant to use one, {remedy}",
+    text: "{user} would share resources with {environment}: {objects}. Give each its own; if both are meant to use one, {remedy}",
   },
   no_such_preview: { ...NOT_FOUND, text: "stack {stack} is not a preview", hint: "see creel preview ls" },
   preview_limit: {

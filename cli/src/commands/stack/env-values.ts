@@ -29,7 +29,7 @@ export async function loadWithEnv(
     mayBeOffline || refuseUnnamedEnvironment(context, projectName, o),
   ]).catch((error: Error) => {
     if (!mayBeOffline) return explainNoManager(context, error);
-    context.warn(`WARNING: this is without the values of creel env: ${error.message}`);
+    context.warn(`WARNING: continuing without the variables of creel env: ${error.message}`);
     return [];
   });
   const variables = found.flat();
@@ -56,7 +56,7 @@ function warnOfShadowedVariables(
     });
     if (others.length > 0)
       warn(
-        `WARNING: ${name} of ${others.join(", ")} is from the files, not from the cluster: to take that value, write ${name}: \${${name}} under environment`,
+        `WARNING: ${name} of ${others.join(", ")} comes from the files, not from the cluster: to use the cluster's value, write ${name}: \${${name}} under environment`,
       );
   }
 }

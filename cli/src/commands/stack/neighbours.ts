@@ -72,9 +72,9 @@ export async function checkEnvironmentIsolation(
         );
     const [all = [], old = []] = [wanted, present].map((uses) => overlap(uses, theirs, shared));
     if (all.some((each) => !old.includes(each)))
-      conflicts.push(`${subject} would use what ${other.name} has: ${all.join(", ")}`);
+      conflicts.push(`${subject} would share resources with ${other.name}: ${all.join(", ")}`);
     else if (all.length > 0)
-      warn(`WARNING: ${subject} uses what ${other.name} has: ${all.join(", ")}. ${ADVICE}`);
+      warn(`WARNING: ${subject} shares resources with ${other.name}: ${all.join(", ")}. ${ADVICE}`);
   }
   if (conflicts.length > 0) throw invalid([...conflicts, ADVICE].join("\n"));
 }

@@ -75,7 +75,7 @@ async function awaitRemoval(context: Context, name: string): Promise<boolean> {
   if (latest?.State !== "removing") return true;
   for (const { Node, Down, Obstacle = "it has not finished" } of latest.Remains)
     context.warn(
-      Down ? `${Node} is down, and removes its part of ${name} when it is back` : `${Node}: ${Obstacle}`,
+      Down ? `${Node} is down, and will clean up ${name} when it returns` : `${Node}: ${Obstacle}`,
     );
   if (isStuck(latest)) return false;
   throw invalid(

@@ -57,7 +57,7 @@ export async function withMounts(
     const place = mount.type === "bind" ? places.get(mount.source ?? "") : undefined;
     if (!place) return mount;
     const isCopy = !place.record.Volume && !place.record.NodePath;
-    context.warn(`${place.shown} ${place.note}${isCopy && !mount.read_only ? READ_ONLY_NOTE : ""}`);
+    context.warn(`${place.shown}: ${place.note}${isCopy && !mount.read_only ? READ_ONLY_NOTE : ""}`);
     return isCopy ? { ...mount, read_only: true } : mount;
   });
   const added = {
@@ -96,7 +96,7 @@ export async function withMounts(
 }
 
 const READ_ONLY_NOTE =
-  ", and is read-only because changes are not copied back: for output use a pipe, or a volume and creel volume cp";
+  "; the mount is read-only because changes are not copied back: for output use a pipe, or a volume and creel volume cp";
 
 const trimTrailingSlash = (target: string): string => target.replace(/(?<=.)\/$/, "");
 
@@ -141,7 +141,7 @@ function placesOf(
     const { Volume } = place.record;
     if (!Volume) continue;
     if (cluster.Volumes.includes(Volume))
-      places.set(path, { ...place, files: [], note: `is the stack's data in volume ${Volume}` });
+      places.set(path, { ...place, files: [], note: `using the stack's data in volume ${Volume}` });
     else if (place.users.length === 0) places.delete(path);
     else
       throw invalid(

@@ -108,7 +108,7 @@ export function summaryOf(
   const Differences = [
     projectMismatchWarning(stack, last, source),
     isUnrelated &&
-      `stack ${stack} has none of these services, but ${current.map(({ Name }) => Name).join(", ")}: if this is another project, give it its own stack with --project NAME`,
+      `stack ${stack} currently runs different services (${current.map(({ Name }) => Name).join(", ")}): if this is another project, give it its own stack with --project NAME`,
     last &&
       last.Files.join() !== source.Files.join() &&
       `the last deployment was from ${last.Files.join(", ")}, and this one is from ${source.Files.join(", ")}`,
@@ -135,8 +135,8 @@ export function openedPorts(current: Spec[], desired: Spec[]): string[] {
       const port = PublishedPort
         ? `port ${PublishedPort}/${Protocol || "tcp"}`
         : `a free ${Protocol || "tcp"} port`;
-      const nodes = PublishMode === "host" ? "the nodes of its tasks" : "every node";
-      return `${port} opens on ${HostIP ? `${HostIP} of ` : ""}${nodes}, for port ${TargetPort} of ${Name}`;
+      const nodes = PublishMode === "host" ? "the tasks' nodes" : "every node";
+      return `publishing ${port} on ${nodes}${HostIP ? ` at ${HostIP}` : ""} (to ${Name}:${TargetPort})`;
     });
   const open = new Set(current.flatMap(textsOf));
   return desired.flatMap(textsOf).filter((text) => !open.has(text));
@@ -154,14 +154,14 @@ function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepa
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
       if (!Source || isMounted(Source) || (!path && (Type !== "volume" || ReadOnly))) return [];
       const subject = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
-      return `${subject} is left behind with its data: ${spec.Name} does not mount it any more`;
+      return `${subject} is no longer mounted by ${spec.Name}; its data is kept`;
     }),
   );
   const forgotten = places
     .filter(({ isReset, record }) => isReset && record.NodePath)
     .map(
       ({ shown }) =>
-        `${shown} may now be mounted from a different node: the data on the previous node is left behind`,
+        `${shown} may now be mounted from a different node: the existing data stays on the previous node`,
     );
   return [...new Set([...texts, ...forgotten])].map((Text) => ({ Kind: "left behind", Text }));
 }

@@ -87,7 +87,7 @@ export function rowsOf(overview: Overview, kind: Kind): Row[] {
 export const SORTS = {
   s: ["state", (row: Row) => row.trouble],
   n: ["name", () => 0],
-  c: ["processor", (row: Row) => row.usage?.CPU ?? -1],
+  c: ["CPU", (row: Row) => row.usage?.CPU ?? -1],
   m: ["memory", (row: Row) => row.usage?.Memory ?? -1],
   t: ["traffic", ({ usage }: Row) => (usage ? usage.NetworkIn + usage.NetworkOut : -1)],
   d: ["disk", ({ usage }: Row) => (usage ? usage.DiskRead + usage.DiskWrite : -1)],

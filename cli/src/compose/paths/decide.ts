@@ -107,7 +107,7 @@ function isConfigurationFile(mounted: MountedPath): boolean {
 function withDeclaredKind({ declared, shown }: MountedPath, known: RecordedPath): RecordedPath {
   if (declared === "configuration")
     throw new Error(
-      `as configuration it would hide what tasks have written to ${known.Volume ? `volume ${known.Volume}` : known.NodePath}: to stop using that data, use --reset-path ${shown}`,
+      `treating it as configuration would hide the data in ${known.Volume ? `volume ${known.Volume}` : known.NodePath}: to stop using that data, use --reset-path ${shown}`,
     );
   return declared ? { ...known, Kind: declared } : known;
 }
@@ -179,7 +179,7 @@ function locateNewPath(
       cluster.Memory.Sent.find(({ Source }) => Source === shown)?.Entries[0]?.Digest !== "folder";
     if (isFile || mounted.guess() === "configuration") return { Kind: "configuration" };
     throw new Error(
-      "it was sent as configuration and is now written to, but this machine does not have its files",
+      "it was uploaded as configuration and is now mounted writable, but its files are missing locally",
     );
   }
   if (isMissing && uses.some(({ mount }) => mount.bind?.create_host_path)) {
@@ -191,7 +191,7 @@ function locateNewPath(
   const Kind = kindOf(context, mounted);
   if (Kind === "configuration" && !isMissing) return { Kind };
   if (mounted.declared === "configuration")
-    throw new Error("it is configuration, but this machine does not have it");
+    throw new Error("it is declared as configuration, but is missing locally");
   if (mounted.maySend && mounted.hasContent)
     return { Kind, Volume: volumeName(name, shown, true), Subpath: SENT_SUBPATH };
   return { Kind: mounted.isWritten ? "data" : Kind, Volume: volumeName(name, shown) };

@@ -44,14 +44,14 @@ export function findDataNodes(
   if (constraints.length > 0 && contents.has(""))
     return {
       ids,
-      doubt: `${shown} has files only on ${names}, and may be taken from a node where it is empty. ${advice}`,
+      doubt: `${shown} has files only on ${names}, but may be mounted on a node where it is empty. ${advice}`,
     };
   contents.delete("");
   return {
     ids: nonEmpty.map(({ ID }) => ID),
     ...(contents.size > 1 &&
       isWritten && {
-        doubt: `${names} each have their own files in ${shown}, and a task gets those of only one. ${advice}`,
+        doubt: `${shown} has different files on ${names}, and a task sees only those on its own node. ${advice}`,
       }),
   };
 }

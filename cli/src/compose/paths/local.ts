@@ -113,7 +113,7 @@ export function readTree(
     remaining.bytes -= stats.isFile() ? stats.size : 0;
     if (remaining.bytes < 0 || --remaining.files < 0)
       throw invalid(
-        `it is too large to send: the limit for a stack is ${MAX_SENT_BYTES >> 20} MiB and ${MAX_SENT_FILES} files`,
+        `too large to upload: the limit for a stack is ${MAX_SENT_BYTES >> 20} MiB and ${MAX_SENT_FILES} files`,
       );
     const add = (type: string, mode: number, data: Buffer) =>
       entries.push({ path: name, type, mode, data, tracked: false });

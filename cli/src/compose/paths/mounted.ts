@@ -86,7 +86,7 @@ export class MountedPath {
     const [kind, other] = new Set(this.#extensionValues(KIND_KEY));
     if (other !== undefined) throw new Error(`its mounts have different values of ${KIND_KEY}`);
     if (kind === "configuration" && !this.maySend)
-      throw new Error(`configuration has to be sent: leave out ${SEND_KEY}`);
+      throw new Error(`configuration must be uploaded: remove ${SEND_KEY}`);
     if (kind === "data" || kind === "configuration") return kind;
     if (kind !== undefined) throw new Error(`${KIND_KEY} must be data or configuration, not ${kind}`);
     return this.maySend ? undefined : "data";

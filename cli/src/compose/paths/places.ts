@@ -11,7 +11,9 @@ import { newBudget } from "./local.ts";
 import { boundPaths, MountedPath, SEND_KEY, type StackMounts } from "./mounted.ts";
 import { type DataNotice, type PathUpload, planUpload, type SendOptions, WouldDestroy } from "./send.ts";
 
-const CANNOT_SEND = `put it into the image, or onto the nodes; if it is data, give its mount ${SEND_KEY}: false`;
+const CANNOT_SEND = `add it to the image, or copy it to the nodes; if it is data, set ${SEND_KEY}: false on its mount`;
+/** The note of an ordinary host path, which exists on all nodes. */
+export const HOST_PATH_NOTE = "mounting the host path";
 
 /** How tasks get a bind-mounted path, or a data path nested in one. */
 export interface ResolvedPath extends PathUpload {
@@ -148,7 +150,7 @@ function toResolvedPath(
     return { ...base, kind: "nodes", files: [], ...resolveNodePath(decision, cluster, base.isCreated) };
   const kind = record.Volume && !(outer ?? decision).record.Subpath ? "created" : "sent";
   const part = outer && {
-    note: `is a part of ${outer.mounted.shown}, in volume ${record.Volume}`,
+    note: `stored with ${outer.mounted.shown} in volume ${record.Volume}`,
     notices: [],
   };
   return { ...base, kind, constraints: [], ...upload, ...part };
@@ -173,17 +175,20 @@ function resolveNodePath(
     .map((id) => Nodes.find(({ ID }) => ID === id)?.Hostname ?? "a node that was removed")
     .join(", ");
   const isData = record.Kind === "data";
-  const where = ids.length > 0 ? `the nodes that have it: ${names}` : "the nodes";
-  const note =
-    isNowhere && !isPart
-      ? mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
-        ? `is created on ${names || "its task's node"}, and the task stays there`
-        : "does not exist on any node: its tasks cannot start until it does"
-      : `is mounted from ${where}${isSamePath ? "" : `, as ${record.NodePath}`}${isData && ids.length === 0 ? ", and a task is pinned to the node where it starts" : ""}`;
+  const describe = (): string => {
+    if (isNowhere && !isPart)
+      return mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
+        ? `creating the directory on ${names || "the task's node"}; the task is pinned there`
+        : "not found on any node; its tasks cannot start until it exists";
+    const text = isSamePath ? HOST_PATH_NOTE : `${HOST_PATH_NOTE} ${record.NodePath}`;
+    if (ids.length > 0) return `${text} on ${names}`;
+    return isData ? `${text}; each task is pinned to the node where it starts` : text;
+  };
+  const note = describe();
   const isUnsent =
     !isSamePath && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
   const notices: DataNotice[] = isUnsent
-    ? [{ Kind: "not sent", Text: `${mounted.shown} ${note}: the files of this machine are not sent` }]
+    ? [{ Kind: "not sent", Text: `${mounted.shown}: ${note}; local files are not uploaded` }]
     : [];
   if (doubt) notices.push({ Kind: "unclear", Text: doubt });
   // Recorded data needs no constraints: the managers place its tasks. An unresponsive node may have configuration, so it stays

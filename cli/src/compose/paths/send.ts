@@ -75,7 +75,7 @@ class UploadPlanner {
     const { Kind, Volume } = this.#decision.record;
     if (Kind === "data" && this.#overwrites)
       throw new WouldDestroy(
-        `it is data, which no deployment overwrites: copy files into it with creel volume cp FILE ${Volume}:/`,
+        `deployments never overwrite data: copy files into it with creel volume cp FILE ${Volume}:/`,
       );
     if (!Volume) return this.#planConfiguration();
     return Kind === "mixed" ? this.#planMixed() : this.#planData();
@@ -91,13 +91,11 @@ class UploadPlanner {
       return this.#unchanged();
     const entries = this.#read((name) => this.#isExcluded(name));
     const canKeep = !mounted.declared && this.#options.cluster.Memory.Recording;
-    const advice = canKeep ? ` (to keep that from now on, use --reset-path ${this.#shown})` : "";
-    const lost = mounted.isWritten
-      ? `; what a task writes to it is lost when the task is replaced${advice}`
-      : "";
+    const advice = canKeep ? ` (to keep future changes, use --reset-path ${this.#shown})` : "";
+    const lost = mounted.isWritten ? `; a task's changes are lost when it is replaced${advice}` : "";
     const tree = encode({ entries });
     const files = isInFixedChunks(tree, this.#deployed) ? this.#deployed : tree;
-    return { files, note: sentText(entries) + lost, notices: [] };
+    return { files, note: describeUpload(entries) + lost, notices: [] };
   }
 
   #planData(): PathUpload {
@@ -106,19 +104,19 @@ class UploadPlanner {
     const exists = this.#options.cluster.Volumes.includes(Volume ?? "");
     if (Subpath === SENT_SUBPATH && !exists && mounted.maySend && mounted.hasContent) {
       const entries = this.#read((name) => this.#isExcluded(name));
-      const note = `${sentText(entries)}, once, into volume ${Volume}: it is data, which later deployments leave alone`;
+      const note = `${describeUpload(entries)} to volume ${Volume} as initial data; later deployments will not change it`;
       if (!this.#differs(entries, this.#listing?.Entries))
         return { files: this.#deployed, note, notices: [] };
       return { files: this.#tree({ entries, once: true }), note, notices: [this.#notice("sent", note)] };
     }
     const asFile = /[^/]\.(conf|cnf|ini|json|toml|ya?ml|xml|sql|sh|env|pem|key|crt)$/.test(mounted.path)
-      ? " as a directory, although its name looks like a file's,"
+      ? " (as a directory, although the name suggests a file)"
       : "";
     const note = isNew
-      ? `is created${asFile} on its task's node, in volume ${Volume}`
-      : `is data in volume ${Volume}`;
+      ? `creating volume ${Volume} on the task's node${asFile}`
+      : `using the data in volume ${Volume}`;
     const isUnsent = mounted.uses.length > 0 && mounted.maySend && !mounted.declared && mounted.hasContent;
-    const unsent = `${note}: the files of this machine are not sent (creel volume cp does that)`;
+    const unsent = `${note}; local files are not uploaded (use creel volume cp)`;
     return {
       files: Subpath ? this.#deployed : [],
       note,
@@ -135,7 +133,9 @@ class UploadPlanner {
     const localType = mounted.isLocalFile ? "file" : "folder";
     const deployedType = this.#listing?.Entries[0]?.Digest.split(" ")[0] ?? localType;
     if (localType !== deployedType)
-      throw new WouldDestroy(`it is a ${localType} here, but a ${deployedType} in volume ${record.Volume}`);
+      throw new WouldDestroy(
+        `it is a ${localType} locally, but a ${deployedType} in volume ${record.Volume}`,
+      );
     const isFirst = !Volumes.includes(record.Volume ?? "");
     const declared = this.#nestedPaths().flatMap(({ name, each }) =>
       each.outer && each.record.Kind === "data" ? name : [],
@@ -167,10 +167,10 @@ class UploadPlanner {
       notices.push(
         this.#notice(
           "not sent",
-          `has data that is not sent (creel volume cp does that): ${formatPaths(found)}`,
+          `skipping the data in ${formatPaths(found)} (to upload it, use creel volume cp)`,
         ),
       );
-    const note = `${sentText(entries)}, into volume ${record.Volume}, which keeps what tasks write and ties them to its node (:ro avoids that)`;
+    const note = `${describeUpload(entries)} to volume ${record.Volume}, which stores the tasks' changes and pins them to one node (mount with :ro to avoid that)`;
     const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
     if (remove.length === 0 && !this.#overwrites && !this.#differs(entries, before))
       return { files: this.#deployed, note, notices };
@@ -180,12 +180,13 @@ class UploadPlanner {
     const notable = [...secrets, ...found];
     if (isFirst)
       notices.push(
-        this.#notice("sent", note + (notable.length > 0 ? `; among them ${formatPaths(notable)}` : "")),
+        this.#notice(
+          "sent",
+          note + (notable.length > 0 ? `; the upload includes ${formatPaths(notable)}` : ""),
+        ),
       );
     if (this.#overwrites)
-      notices.push(
-        this.#notice("dropped", "loses what tasks have changed in files that you have changed too"),
-      );
+      notices.push(this.#notice("dropped", "overwriting the tasks' changes to files that you also changed"));
     return { files: this.#tree({ entries, kept, remove, left, overwrite: this.#overwrites }), note, notices };
   }
 
@@ -208,26 +209,26 @@ class UploadPlanner {
     const conflict = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
     if (conflict)
       throw new WouldDestroy(
-        `${conflict.path} is a file here, and would replace a directory with files that git did not track: to do that, use --overwrite ${this.#shown}`,
+        `${conflict.path} is a file locally, and would replace a directory with files that git did not track: to do that, use --overwrite ${this.#shown}`,
       );
     const remove = gone.map(({ Path }) => Path).filter((path) => !isNeeded(path));
     if (untracked.length === 0) return { remove, left, notices: [] };
     // Git-ignored files are expected to be missing from other checkouts.
     const isExpected = () => ignoredFiles(this.#decision.mounted.path, left).length === left.length;
-    const advice = `: to delete ${left.length > 1 ? "them" : "it"}, use --overwrite ${this.#shown}`;
+    const advice = `; to delete ${left.length > 1 ? "them" : "it"}, use --overwrite ${this.#shown}`;
     const notice = this.#overwrites
-      ? this.#notice("dropped", `loses ${formatPaths(untracked)}`)
+      ? this.#notice("dropped", `deleting ${formatPaths(untracked)}`)
       : this.#notice(
           "not sent",
-          `keeps ${formatPaths(left)}, which only the cluster has${isExpected() ? "" : advice}`,
+          `keeping ${formatPaths(left)} (only in the cluster)${isExpected() ? "" : advice}`,
         );
     return { remove, left, notices: [notice] };
   }
 
   #unchanged(): PathUpload {
     const { Volume } = this.#decision.record;
-    const state = this.#decision.mounted.local === "nothing" ? "is not" : "is empty";
-    const note = `${state} on this machine, and stays as it ${Volume ? `is in volume ${Volume}` : "was sent"}`;
+    const state = this.#decision.mounted.local === "nothing" ? "missing" : "empty";
+    const note = `${state} locally; keeping the ${Volume ? `files in volume ${Volume}` : "last upload"}`;
     return { files: this.#deployed, note, notices: [this.#notice("not sent", note)] };
   }
 
@@ -276,15 +277,15 @@ class UploadPlanner {
   }
 
   #notice(Kind: DataNotice["Kind"], text: string): DataNotice {
-    return { Kind, Text: `${this.#shown} ${text}` };
+    return { Kind, Text: `${this.#shown}: ${text}` };
   }
 }
 
 const encode = (tree: Partial<FileTree>) => Buffer.from(FileTree.encode(FileTree.fromPartial(tree)).finish());
 
-function sentText(entries: TreeEntry[]): string {
+function describeUpload(entries: TreeEntry[]): string {
   const files = entries.filter(({ type }) => type !== "folder").length;
-  return entries[0]?.type === "folder" ? `is sent, with ${plural(files, "file")}` : "is sent";
+  return `uploading ${plural(files, "file")}`;
 }
 
 function formatPaths(paths: string[]): string {

@@ -120,7 +120,7 @@ const ROTATION_WARNINGS = {
   rotated: (name: string) =>
     `secret ${name} was rotated since its file was deployed, and keeps that value: write the new value to the file, or put the file's value back with creel secret rotate ${name} --from FILE`,
   unknown: (name: string) =>
-    `secret ${name} has a value that was set after its creation, and not by a deployment in the history: it gets the file's value`,
+    `secret ${name} was changed outside the recorded deployments: replacing its value with the file's`,
 };
 
 /**

@@ -39,7 +39,7 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
       const keys = [...fixed, ...(wanted.attachable && !network.spec.attachable ? ["attachable"] : [])];
       return keys.length === 0
         ? []
-        : `network ${name} is not this stack's, and keeps its own ${keys.join(", ")}: declare it as external, or give it another name`;
+        : `network ${name} does not belong to this stack, so its ${keys.join(", ")} ${keys.length > 1 ? "settings" : "setting"} will not be changed: declare it as external, or give it another name`;
     }
     const remedy = `give it another name in the file (name: ${name}-2), or stop the stack with creel down --project ${stack}, which keeps its volumes, and run creel up`;
     const earlier = before.find((each) => each.name === name);
@@ -50,7 +50,7 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
       throw invalid(`network ${name} exists, and its ${changed.join(", ")} cannot be changed: ${remedy}`);
     return fixed.length === 0
       ? []
-      : `network ${name} keeps its ${fixed.join(", ")}, unlike the file: ${remedy}`;
+      : `network ${name} differs from the compose file in ${fixed.join(", ")}, which cannot be changed: ${remedy}`;
   });
 }
 

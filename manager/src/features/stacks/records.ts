@@ -31,7 +31,7 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
     else
       throw new CreelError("conflict", {
-        message: `another deployment has just put ${given.path} into ${old.volume || old.nodePath}: deploy again`,
+        message: `another deployment has just stored ${given.path} in ${old.volume || old.nodePath}: deploy again`,
       });
   }
   if (paths.size > MAX_PATHS) throw invalid(`a stack can have at most ${MAX_PATHS} paths`);

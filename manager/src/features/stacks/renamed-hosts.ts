@@ -24,6 +24,6 @@ export function renamedHostWarnings(view: StoreView, removed: Service, specs: Se
     .filter((spec) => !data.isDisjointFrom(dataSources(spec)))
     .map(
       (spec) =>
-        `service ${spec.name} gets the data of ${removed.spec.name}, but another host name: if it finds its data by that name, as RabbitMQ and MongoDB replica sets do, ${advice}`,
+        `service ${spec.name} takes over the data of ${removed.spec.name} under a different host name: if it finds its data by that name, as RabbitMQ and MongoDB replica sets do, ${advice}`,
     );
 }

@@ -175,9 +175,9 @@ function areEquivalent(a: StackContent, b: StackContent): boolean {
 
 function validateValue(value: StackValue): StackValue {
   if (value.data.length > MAX_VALUE_BYTES)
-    throw invalid(`a part of the stack has ${value.data.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
+    throw invalid(`an uploaded value has ${value.data.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
   if (value.id !== stackValue(value.id.split("/")[0], value.data).id)
-    throw invalid(`the value ${value.id} has another digest`);
+    throw invalid(`the value ${value.id} does not match its digest`);
   return value;
 }
 

@@ -34,7 +34,7 @@ export async function foreignServices(
     if (named.length === 1) found.set(mode, named[0]!.Name);
     else {
       const cause = `${named.length || "no"} services have the name or container_name ${name}`;
-      const text = `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${cause}`;
+      const text = `${originOf(path, positions)}: ${path} is ignored, so the task gets its own namespace: ${cause}`;
       ignored.set(path, text);
       warn(text);
     }

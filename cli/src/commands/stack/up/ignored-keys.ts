@@ -70,7 +70,7 @@ export async function checkIgnoredKeys(
     throw invalid(
       [
         ...lost,
-        "Nothing was changed, as the running stack relies on that: correct it, or remove the key",
+        "Nothing was changed, because the running stack relies on this setting: correct or remove it",
       ].join("\n"),
     );
 }

@@ -126,6 +126,6 @@ function warnOfMissingNamespaceOwners(
   for (const [key, service] of Object.entries(model.services).filter(([each]) => keys.includes(each)))
     for (const [kind, other] of joinedBy(service, model.services).filter(([, each]) => !isAvailable(each)))
       warn(
-        `WARNING: ${key} cannot start until ${other} is deployed, which its ${kind} names: run creel up ${other}`,
+        `WARNING: ${key} cannot start until ${other} is deployed, because its ${kind} refers to it: run creel up ${other}`,
       );
 }

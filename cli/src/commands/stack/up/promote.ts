@@ -151,5 +151,5 @@ async function copyImageIfMissing(
     body.destroy();
   }
   if (!(await isPresent()))
-    throw fail("its copy has another digest: let both clusters pull it from a registry");
+    throw fail("the copy has a different digest: push the image to a registry that both clusters can reach");
 }

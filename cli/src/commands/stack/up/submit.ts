@@ -1,6 +1,7 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
+import { HOST_PATH_NOTE } from "../../../compose/paths/places.ts";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
 import { policyLine } from "../../../output/policy.ts";
@@ -54,7 +55,7 @@ async function dryRun(
     "",
     ...section(
       "Paths:",
-      Paths.map(({ Path, Note }) => `${Path} ${Note}`),
+      Paths.map(({ Path, Note }) => `${Path}: ${Note}`),
     ),
     ...Object.entries((o.verbose && plan.Policies) || {}).flatMap(([service, facts]) =>
       section(`Policy of ${service}:`, facts.map(policyLine)),
@@ -125,9 +126,9 @@ function printSources(
     if (Image !== deployedImage && (verbose || hasTagMoved)) lookups.tellSource(Image);
   }
   for (const place of places) {
-    const isUsual = place.shown.startsWith("/") && place.note === "is mounted from the nodes";
+    const isUsual = place.shown.startsWith("/") && place.note === HOST_PATH_NOTE;
     if (!isUsual && place.notices.length === 0 && changing.some(({ key }) => place.users.includes(key)))
-      warn(`${place.shown} ${place.note}`);
+      warn(`${place.shown}: ${place.note}`);
   }
 }
 

@@ -59,7 +59,7 @@ function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
       obsoleteServices(round),
     );
     if (!holder) continue;
-    removeFirst(round, holder, step.service, "room");
+    removeFirst(round, holder, step.service, "reserved resources");
     return true;
   }
   return false;

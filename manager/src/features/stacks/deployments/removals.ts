@@ -63,7 +63,7 @@ export function removeFirst(round: Round, { id, spec }: Service, by: string, wha
   if (displaced.some((each) => each.spec?.name === spec?.name))
     request(round, { $case: "removeService", value: id });
   else displaced.push({ id, spec, by });
-  round.warnings.push(`service ${spec?.name} is removed first, as ${by} takes over its ${what}`);
+  round.warnings.push(`removing service ${spec?.name} first, because ${by} takes over its ${what}`);
 }
 
 /** Whether a service displaced by this step still has a task, and its stop timeout has not passed. */
@@ -109,7 +109,7 @@ function conflictingResource(
   if (isJob({ spec: old }) || isJob({ spec: wanted })) return undefined;
   // it may listen on any port of the node
   if (old.task?.hostNetwork && wanted.task?.hostNetwork && !earlier?.task?.hostNetwork)
-    return "ports in the node's network";
+    return "ports on the host network";
   const address = factsIn(old.labels).addresses.find((each) =>
     factsIn(wanted.labels).addresses.includes(each),
   );
@@ -147,13 +147,14 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
   const isNew = actionFor(deployment, by) === "create";
   const holdsItsCapacity = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
   const kept =
-    successor?.spec && (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "room" : undefined));
+    successor?.spec &&
+    (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "reserved resources" : undefined));
   try {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
     else if (isNew && !convertedData(view, deployment, successor, spec))
       round.actions.push({ kind: { $case: "removeService", value: successor.id } });
-    else warnings.push(`service ${spec.name} was not restored: ${by} keeps its ${kept}`);
+    else warnings.push(`service ${spec.name} was not restored: ${by} still uses its ${kept}`);
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     warnings.push(`service ${spec.name} cannot be restored: ${messageOf(error)}`);

@@ -200,8 +200,10 @@ function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
     (each) =>
       !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
   );
-  const position = missing.some((each) => each.includes(":")) ? ", at the position of its IPv4 address" : "";
+  const position = missing.some((each) => each.includes(":"))
+    ? ", at the same offset as its IPv4 address"
+    : "";
   return missing.length === 0
     ? ""
-    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet${position}`;
+    : `the address ${missing.join(", ")} was not assigned: a fixed address requires a new service, and must be free in its network's subnet${position}`;
 }
