@@ -185,6 +185,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
       "restic",
       "curl",
       "python3",
+      "pip3",
       "zsh",
       "fish",
       ...linters,
