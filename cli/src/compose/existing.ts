@@ -83,7 +83,7 @@ export function withIds(
   const credential = container.Privileges?.CredentialSpec;
   if (credential?.Config) {
     const Config = idIn(configs, credential.Config) ?? credential.Config;
-    container.Privileges = { CredentialSpec: { ...credential, Config } };
+    container.Privileges = { ...container.Privileges, CredentialSpec: { ...credential, Config } };
   }
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: container } };
 }

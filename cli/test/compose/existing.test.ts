@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
-import { checkExternal, type StackObjects } from "../../src/compose/existing.ts";
+import { checkExternal, type StackObjects, withIds } from "../../src/compose/existing.ts";
 import { load } from "./support.ts";
 
 const FILE = `
@@ -29,5 +29,20 @@ describe("the external objects of a stack", () => {
     assert.throws(() => checkExternal(specs(), { ...nothing, networks: local }), /exists on this node only/);
     const text = FILE.replace("secrets: {s: {content: x}}", "secrets: {s: {external: true}}");
     assert.throws(() => checkExternal(specs(text), nothing), /secret "s" is declared as external/);
+  });
+});
+
+describe("resolving the ids in a spec", () => {
+  it("keeps the security options of a service with a credential spec", () => {
+    const text = FILE.replace(
+      "image: agent",
+      "image: agent, security_opt: [no-new-privileges], credential_spec: {config: c}",
+    );
+    const configs = [{ ID: "c1", Version: { Index: 1 }, Spec: { Name: "shop_c", Labels: {} } }];
+    const { TaskTemplate } = withIds(specs(text).services[0]!, { secrets: [], configs });
+    assert.deepEqual(TaskTemplate.ContainerSpec.Privileges, {
+      NoNewPrivileges: true,
+      CredentialSpec: { Config: "c1" },
+    });
   });
 });
