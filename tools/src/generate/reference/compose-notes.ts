@@ -69,7 +69,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   ports: "Published on every node; with `mode: host`, on the nodes that run a task.",
   "ports.app_protocol": ONLY_DESCRIBES,
   "ports.host_ip":
-    "As in `127.0.0.1:8085:80`: published only on this address of each node. `0.0.0.0` leaves out IPv6.",
+    "As in `127.0.0.1:8085:80`: published only on this address of each node. `0.0.0.0` leaves out IPv6. A port cannot be published on two specific addresses.",
   "ports.name": ONLY_DESCRIBES,
   post_start:
     "Runs in each container after it starts, and again if creeld restarts during the hook. The task is running once its hooks finish. It fails if a hook fails, or after 30 minutes. `privileged` in a hook needs host access.",
