@@ -1,5 +1,6 @@
 import type { Clock, Millis } from "@creel/shared/clock";
 import type { Context } from "../context.ts";
+import { canRedraw } from "../output/live-region.ts";
 import { printable } from "../output/printable.ts";
 import { StatusLines, type StatusRow } from "../output/status-lines.ts";
 
@@ -50,7 +51,7 @@ export class ProgressLog {
     context: Pick<Context, "print" | "warn">,
     clock: Pick<Clock, "now">,
     o: ProgressOptions,
-    isTerminal = Boolean(process.stdout.isTTY) && process.env.TERM !== "dumb",
+    isTerminal = canRedraw(),
   ) {
     this.#context = context;
     this.#clock = clock;

@@ -1,5 +1,6 @@
 import { invalid } from "@creel/shared/errors";
 import { polled, until } from "../live/follow.ts";
+import { canRedraw, LiveRegion } from "../output/live-region.ts";
 import { truncate } from "../output/text-width.ts";
 import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
@@ -11,12 +12,11 @@ export type Report = (step: string, detail?: string) => void;
 export class MachineLines {
   readonly #lines = new Map<string, string>();
   readonly #live: boolean;
-  #drawn = 0;
+  readonly #region = new LiveRegion();
 
   constructor(names: string[]) {
     for (const name of names) this.#lines.set(name, "");
-    const { isTTY, rows } = process.stdout;
-    this.#live = Boolean(isTTY) && process.env.TERM !== "dumb" && names.length < rows;
+    this.#live = canRedraw() && names.length < process.stdout.rows;
   }
 
   of(name: string): Report {
@@ -44,8 +44,7 @@ export class MachineLines {
     const lines = [...this.#lines].map(([name, text]) =>
       truncate(`${name.padEnd(width)}  ${text}`, (process.stdout.columns || 80) - 1),
     );
-    process.stdout.write(`${this.#drawn > 0 ? `\x1b[${this.#drawn}A` : ""}\r\x1b[J${lines.join("\n")}\n`);
-    this.#drawn = lines.length;
+    this.#region.draw(lines);
   }
 }
 

@@ -1,4 +1,5 @@
 import { terminalText } from "../terminal-text.ts";
+import { canRedraw, LiveRegion } from "./live-region.ts";
 import { printable } from "./printable.ts";
 import { paint } from "./style.ts";
 import { truncate } from "./text-width.ts";
@@ -16,12 +17,11 @@ export interface StatusRow {
  */
 export class StatusLines {
   readonly #quiet: boolean;
-  readonly #terminal: boolean;
-  #lines = 0;
+  readonly #terminal = canRedraw();
+  readonly #region = new LiveRegion();
   #shown = "";
   constructor(quiet: boolean) {
     this.#quiet = quiet;
-    this.#terminal = Boolean(process.stdout.isTTY) && process.env.TERM !== "dumb";
   }
 
   show(headline: string, details: string[]): void {
@@ -42,7 +42,8 @@ export class StatusLines {
     );
     const before = this.#shown;
     this.#shown = lines.join("\n");
-    if (this.#quiet || (this.#shown === before && (this.#lines > 0 || !this.#terminal))) return;
+    const isOnScreen = this.#shown === before && !this.#region.isEmpty;
+    if (this.#quiet || isOnScreen) return;
     if (!this.#terminal) {
       const known = new Set(before.split("\n"));
       for (const line of lines) if (!known.has(line)) process.stdout.write(`${line}\n`);
@@ -64,13 +65,12 @@ export class StatusLines {
       return;
     }
     this.#draw(lines);
-    this.#lines = 0;
+    this.#region.keep();
   }
 
   /** Removes the progress from a terminal, so that other lines can be printed. */
   clear(): void {
-    if (this.#lines > 0) process.stdout.write(`\x1b[${this.#lines}A\r\x1b[J`);
-    this.#lines = 0;
+    if (!this.#region.isEmpty) this.#region.draw([]);
     if (this.#terminal) this.#shown = "";
   }
 
@@ -80,13 +80,11 @@ export class StatusLines {
     plainLength = (i: number): number => (i === 0 ? Number.POSITIVE_INFINITY : 0),
   ): void {
     const width = (process.stdout.columns || 80) - 1;
-    const up = this.#lines > 0 ? `\x1b[${this.#lines}A` : "";
     const text = lines.map((line, i) => {
       const visible = truncate(terminalText(line), width);
       const dimmed = visible.slice(plainLength(i));
-      return `${visible.slice(0, plainLength(i))}${dimmed && paint("dim", dimmed)}\n`;
+      return `${visible.slice(0, plainLength(i))}${dimmed && paint("dim", dimmed)}`;
     });
-    process.stdout.write(`${up}\r\x1b[J${text.join("")}`);
-    this.#lines = lines.length;
+    this.#region.draw(text);
   }
 }

@@ -4,6 +4,7 @@ import type { ProgressLine } from "@creel/shared/api/images";
 import { DaemonError } from "../error.ts";
 import { jsonLines } from "../rest/client.ts";
 import { terminalText } from "../terminal-text.ts";
+import { canRedraw, LiveRegion } from "./live-region.ts";
 import { truncate } from "./text-width.ts";
 
 type Output = Pick<WriteStream, "write"> & Partial<Pick<WriteStream, "isTTY" | "columns" | "rows">>;
@@ -18,7 +19,7 @@ const WIDE_TERMINAL = 100;
  * each step. Rejects with the error that the daemon reports in the stream.
  */
 export async function showTransfer(stream: Readable, output: Output): Promise<void> {
-  const layers = output.isTTY && process.env.TERM !== "dumb" ? new LayerLines(output) : undefined;
+  const layers = canRedraw(output) ? new LayerLines(output) : undefined;
   try {
     for await (const message of jsonLines<ProgressLine>(stream)) {
       const { id, progress = "", progressDetail, error } = message;
@@ -43,10 +44,11 @@ export async function showTransfer(stream: Readable, output: Output): Promise<vo
 class LayerLines {
   readonly #output: Output;
   readonly #layers = new Map<string, { status: string; progress: string }>();
-  #drawn = 0;
+  readonly #region: LiveRegion;
   #drawnAt = 0;
   constructor(output: Output) {
     this.#output = output;
+    this.#region = new LiveRegion(output);
   }
 
   set(id: string, status: string, progress: string): void {
@@ -59,7 +61,7 @@ class LayerLines {
   finish(): void {
     if (this.#layers.size > 0) this.#draw();
     this.#layers.clear();
-    this.#drawn = 0;
+    this.#region.keep();
   }
 
   #draw(): void {
@@ -74,9 +76,7 @@ class LayerLines {
       const shown = columns >= WIDE_TERMINAL ? progress : progress.replace(/^\[.*?\]\s*/, "");
       return truncate(`${id}: ${status} ${shown}`.trimEnd(), columns - 1);
     });
-    const up = this.#drawn > 0 ? `\x1b[${this.#drawn}A` : "";
-    this.#output.write(`${up}\r\x1b[J${lines.join("\n")}\n`);
-    this.#drawn = lines.length;
+    this.#region.draw(lines);
     this.#drawnAt = Date.now();
   }
 }

@@ -20,6 +20,7 @@ import {
   parseWholeNumber,
 } from "../../options/values.ts";
 import { humanSize } from "../../output/format.ts";
+import { canRedraw } from "../../output/live-region.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
@@ -253,7 +254,7 @@ function showUpload(source: BuildContext, isBrief: boolean): () => void {
 
 function isLive(progress: BuildOptions["progress"]): boolean {
   if (progress !== "auto") return progress === "tty";
-  return Boolean(process.stdout.isTTY) && process.env.TERM !== "dumb";
+  return canRedraw();
 }
 
 function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): QueryOf<"POST /build"> {
