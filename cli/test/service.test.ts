@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import type { ServiceSpec } from "@creel/shared/api/services";
-import { collectUlimits } from "../src/commands/service/limits.ts";
 import { applyOptions } from "../src/commands/service/spec.ts";
 import type { SpecOptions } from "../src/commands/service/spec-options.ts";
 import { parsePorts } from "../src/options/ports.ts";
 import { shellWords } from "../src/options/shell-words.ts";
+import { collectUlimits } from "../src/options/ulimits.ts";
 
 const bare = (): ServiceSpec => ({
   Name: "web",

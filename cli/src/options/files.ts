@@ -89,3 +89,6 @@ export function linesOfFiles(paths: string[] | undefined): string[] | undefined 
       }),
   );
 }
+
+/** Matches remote build contexts. */
+export const CONTEXT_URL = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;

@@ -50,3 +50,14 @@ export function parseDevice(text: string): ItemOf<ContainerSpec["Devices"]> {
   if (host === "" || rest.length > 1) throw invalid(`invalid device "${text}": use HOST[:CONTAINER][:rwm]`);
   return { PathOnHost: host, PathInContainer: rest[0] ?? host, CgroupPermissions: access };
 }
+
+/** The file that a security option such as `seccomp=profile.json` names. */
+export function seccompPath(option: string): string | undefined {
+  return /^seccomp[=:](?!unconfined$|builtin$)(.+)$/.exec(option)?.[1];
+}
+
+/** A capability's full name, such as CAP_NET_RAW. */
+export function capabilityName(text: string): string {
+  const name = text.toUpperCase();
+  return name === "ALL" || name.startsWith("CAP_") ? name : `CAP_${name}`;
+}

@@ -53,3 +53,10 @@ export function parseRatio(text: string): number {
     throw new InvalidArgumentError("expected a number from 0 to 1");
   return value;
 }
+
+export function parseOomScore(text: string): number {
+  const value = Number(text);
+  if (!/^-?\d+$/.test(text) || Math.abs(value) > 1000)
+    throw new InvalidArgumentError("expected an integer from -1000 to 1000");
+  return value;
+}

@@ -1,7 +1,7 @@
 import type { SettingsChange } from "@creel/shared/api/backups";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { credentialsIn } from "../../compose/credentials-file.ts";
+import { credentialsIn } from "../../compose/read-env-file.ts";
 import type { Context } from "../../context.ts";
 import { readTextFile } from "../../options/files.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";

@@ -12,6 +12,7 @@ import { readConfig } from "../../config/files.ts";
 import { proxyVariables } from "../../config/proxies.ts";
 import type { Context } from "../../context.ts";
 import { keyValues } from "../../options/key-values.ts";
+import { collectUlimits, type Ulimit } from "../../options/ulimits.ts";
 import {
   collect,
   parseInteger,
@@ -24,7 +25,6 @@ import { canRedraw } from "../../output/live-region.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
-import { collectUlimits, type Ulimit } from "../service/limits.ts";
 import { type Attachables, findAgent, readSecret } from "./attachables.ts";
 import { type BuildContext, openContext, openFiles } from "./context.ts";
 import { BriefDisplay, followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";

@@ -5,13 +5,12 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { invalid } from "@creel/shared/errors";
 import { decodeText, IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
+import { CONTEXT_URL } from "../../options/files.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
 import { writeTar } from "../container/cp/tar.ts";
 import { type DirectoryContext, filesOf, writeContext } from "./directory.ts";
 import { indexFiles } from "./file-index.ts";
 import { FileSync, shouldSync } from "./file-sync.ts";
-
-const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
 /** The context of a build, as it is sent to the daemon. */
 export interface BuildContext {
@@ -64,7 +63,7 @@ export async function openContext(
       options,
     );
   }
-  if (!URL_PREFIX.test(location)) throw invalid(`the context ${location} does not exist`);
+  if (!CONTEXT_URL.test(location)) throw invalid(`the context ${location} does not exist`);
   if (file === "-") throw invalid("a Dockerfile on standard input needs a directory as context, not a URL");
   return { ...defaults, remote: location, body: undefined };
 }

@@ -11,7 +11,7 @@ import { toHealthcheck } from "../../options/healthcheck.ts";
 import { environment, keyValues } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";
 import type { PublishedPort } from "../../options/ports.ts";
-import { parseDevice, readSeccompProfile } from "../../options/security.ts";
+import { capabilityName, parseDevice, readSeccompProfile, seccompPath } from "../../options/security.ts";
 import { parseSize, parseWholeNumber } from "../../options/values.ts";
 import { limitsOf } from "./limits.ts";
 import type { RunOptions } from "./run-options.ts";
@@ -63,8 +63,8 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): HostConf
     ),
     ReadonlyRootfs: o.readOnly ?? false,
     Privileged: o.privileged ?? false,
-    CapAdd: o.capAdd?.map(capability) ?? null,
-    CapDrop: o.capDrop?.map(capability) ?? null,
+    CapAdd: o.capAdd?.map(capabilityName) ?? null,
+    CapDrop: o.capDrop?.map(capabilityName) ?? null,
     SecurityOpt: o.securityOpt?.map(securityOption) ?? null,
     NetworkMode: network,
     RestartPolicy: restartPolicy(o.restart),
@@ -80,7 +80,7 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): HostConf
       StorageOpt: o.storageOpt && keyValues(o.storageOpt),
       GroupAdd: o.groupAdd,
       Sysctls: o.sysctl && keyValues(o.sysctl),
-      Ulimits: o.ulimit?.map(ulimit),
+      Ulimits: o.ulimit,
       Init: o.init,
       Annotations: o.annotation && keyValues(o.annotation),
       PidMode: o.pid,
@@ -218,20 +218,8 @@ function bindMount(text: string): string {
 
 /** Replaces the path of a seccomp profile by its content. */
 function securityOption(text: string): string {
-  const path = /^seccomp[=:](?!unconfined$|builtin$)(.+)$/.exec(text)?.[1];
+  const path = seccompPath(text);
   return path === undefined || path.startsWith("{") ? text : `seccomp=${readSeccompProfile(path)}`;
-}
-
-/** A capability's full name, such as CAP_NET_RAW. */
-function capability(text: string): string {
-  const name = text.toUpperCase();
-  return name === "ALL" || name.startsWith("CAP_") ? name : `CAP_${name}`;
-}
-
-function ulimit(text: string): { Name: string; Soft: number; Hard: number } {
-  const match = /^(\w+)=(-?\d+)(?::(-?\d+))?$/.exec(text);
-  if (match === null) throw invalid(`invalid ulimit argument: ${text}: use NAME=SOFT[:HARD]`);
-  return { Name: match[1]!, Soft: Number(match[2]), Hard: Number(match[3] ?? match[2]) };
 }
 
 /** Parses a restart policy, such as `on-failure:3`. */

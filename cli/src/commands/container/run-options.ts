@@ -1,6 +1,7 @@
 import { type Command, Option } from "commander";
 import { type HealthcheckOptions, healthcheckOptions } from "../../options/healthcheck.ts";
 import { collectExposedPorts, collectPorts, type PublishedPort } from "../../options/ports.ts";
+import { collectUlimits, type Ulimit } from "../../options/ulimits.ts";
 import { collect, parseInteger, parseSize } from "../../options/values.ts";
 import { type LimitOptions, limitOptions } from "./limits.ts";
 
@@ -56,7 +57,7 @@ export interface RunOptions extends HealthcheckOptions, LimitOptions {
   capDrop?: string[];
   securityOpt?: string[];
   sysctl?: string[];
-  ulimit?: string[];
+  ulimit?: Ulimit[];
   device?: string[];
   deviceCgroupRule?: string[];
   gpus?: string;
@@ -167,7 +168,7 @@ function addSecurityOptions(command: Command): void {
     .option("--cap-drop <capability>", "drop a capability", collect)
     .option("--security-opt <option>", "seccomp=…, apparmor=…, no-new-privileges", collect)
     .option("--sysctl <name=value>", "kernel parameter", collect)
-    .option("--ulimit <name=soft[:hard]>", "ulimit", collect)
+    .option("--ulimit <name=soft[:hard]>", "ulimit", collectUlimits)
     .option(
       "--device <host[:container][:rwm]>",
       "add a host device, or a CDI device: VENDOR/CLASS=NAME",

@@ -2,7 +2,7 @@ import type { DnsDomain } from "@creel/shared/api/http-routes";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { credentialsIn } from "../../compose/credentials-file.ts";
+import { credentialsIn } from "../../compose/read-env-file.ts";
 import type { Context } from "../../context.ts";
 import { forEachName } from "../../context.ts";
 import { unlessOlderDaemon } from "../../error.ts";

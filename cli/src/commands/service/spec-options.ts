@@ -2,15 +2,16 @@ import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { type Command, Option } from "commander";
 import { type HealthcheckOptions, healthcheckOptions } from "../../options/healthcheck.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
+import { collectUlimits, type Ulimit } from "../../options/ulimits.ts";
 import {
   collect,
   parseCpus,
   parseDuration,
+  parseOomScore,
   parseRatio,
   parseSize,
   parseWholeNumber,
 } from "../../options/values.ts";
-import { collectUlimits, parseOomScore, type Ulimit } from "./limits.ts";
 import { flagOf } from "./option-flags.ts";
 
 /** Options for a service's spec. */

@@ -9,13 +9,11 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { escapeUnlessTemplate } from "../../compose/convert/text.ts";
-import { parseEnvFile } from "../../compose/env-file.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { Problems } from "../../compose/problems.ts";
+import { readEnvFile } from "../../compose/read-env-file.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { type PollOptions, polled } from "../../live/follow.ts";
-import { readTextFile } from "../../options/files.ts";
 import { environment } from "../../options/key-values.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
 import { shellWords } from "../../options/shell-words.ts";
@@ -146,15 +144,7 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
 
 /** Parses a file in `env_file` syntax into `NAME=value` or bare `NAME` entries. */
 function variablesIn({ warn }: Context, path: string, files: LoadedStack | undefined): string[] {
-  const problems = new Problems();
-  const found = parseEnvFile(
-    path,
-    readTextFile(path),
-    files?.lookup ?? ((name) => process.env[name]),
-    problems,
-  );
-  problems.throwIfAny();
-  for (const warning of problems.warnings) warn(warning);
+  const found = readEnvFile(path, warn, files?.lookup);
   return [...found].map(([name, value]) => (value === null ? name : `${name}=${value}`));
 }
 

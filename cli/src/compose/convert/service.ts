@@ -2,7 +2,7 @@ import { byOption, type OptionFields } from "@creel/shared/api/service-options";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { defined } from "@creel/shared/objects";
 import { addressFields } from "../../options/ports.ts";
-import { parseDevice, securityFields } from "../../options/security.ts";
+import { capabilityName, parseDevice, securityFields } from "../../options/security.ts";
 import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
 import { reservedDevices } from "./devices.ts";
@@ -129,12 +129,10 @@ function containerSpec(
 
 /** Capabilities as docker sends them: full names, sorted. A capability that is added is not dropped. */
 function capabilities(names: string[] | undefined, added: string[] = []): string[] | undefined {
-  const fullName = (name: string) => {
-    const upper = name.toUpperCase();
-    return upper === "ALL" || upper.startsWith("CAP_") ? upper : `CAP_${upper}`;
-  };
-  const addedCapabilities = new Set(added.map(fullName));
-  const found = [...new Set(names?.map(fullName))].filter((name) => !addedCapabilities.has(name)).sort();
+  const addedCapabilities = new Set(added.map(capabilityName));
+  const found = [...new Set(names?.map(capabilityName))]
+    .filter((name) => !addedCapabilities.has(name))
+    .sort();
   if (found.length === 0) return undefined;
   return found.includes("ALL") ? ["ALL"] : found;
 }

@@ -1,3 +1,4 @@
+import { CONTEXT_URL } from "../../options/files.ts";
 import type { Build } from "../model.ts";
 import {
   anyValue,
@@ -12,9 +13,6 @@ import {
   text,
 } from "./schema.ts";
 import { extraHosts, fileUse, size } from "./values.ts";
-
-/** Matches remote build contexts. */
-export const CONTEXT_URL = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
 /** Keys that do not change the image. */
 const UNUSED = [

@@ -1,4 +1,5 @@
 import { byOption } from "@creel/shared/api/service-options";
+import { seccompPath } from "../../options/security.ts";
 import type { Extends } from "../extends.ts";
 import { entryKey } from "../merge.ts";
 import type { Dependency, EnvFile, Healthcheck, Hook, PreStartHook, Service, Ulimit } from "../model.ts";
@@ -106,7 +107,7 @@ const device: Reader<string> = (node, scope) => {
 /** The path of a seccomp profile is relative to the file. */
 const securityOption: Reader<string> = (node, scope) => {
   const option = text(node, scope);
-  const path = /^seccomp[=:](?!unconfined$|builtin$)(.+)$/.exec(option ?? "")?.[1];
+  const path = seccompPath(option ?? "");
   return path === undefined ? option : `seccomp=${scope.resolve(path)}`;
 };
 

@@ -9,7 +9,7 @@ export interface Ulimit {
 
 /** Collects `--ulimit NAME=SOFT[:HARD]`; -1 is no limit. */
 export function collectUlimits(text: string, before: Ulimit[] | undefined): Ulimit[] {
-  const [, name, soft, hard = soft] = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text) ?? [];
+  const [, name, soft, hard = soft] = /^(\w+)=(-?\d+)(?::(-?\d+))?$/.exec(text) ?? [];
   if (name === undefined) throw new InvalidArgumentError("expected NAME=SOFT[:HARD] (nofile=1024:2048)");
   const limit = { Name: name, Soft: Number(soft), Hard: Number(hard) };
   if (limit.Hard !== -1 && (limit.Soft === -1 || limit.Soft > limit.Hard))
@@ -17,11 +17,4 @@ export function collectUlimits(text: string, before: Ulimit[] | undefined): Ulim
       `the soft limit ${limit.Soft} must not be above the hard limit ${limit.Hard}`,
     );
   return [...(before ?? []), limit];
-}
-
-export function parseOomScore(text: string): number {
-  const value = Number(text);
-  if (!/^-?\d+$/.test(text) || Math.abs(value) > 1000)
-    throw new InvalidArgumentError("expected an integer from -1000 to 1000");
-  return value;
 }
