@@ -64,11 +64,21 @@ export function isRefusal(error: unknown): boolean {
 
 /** Whether the daemon refused the request, or the cluster is too old for it. */
 export function isRefusedOrUnsupported(error: unknown): boolean {
-  return isRefusal(error) || (error instanceof DaemonError && error.status === 501);
+  return isRefusal(error) || hasStatus(error, 501);
+}
+
+/** Whether the daemon responded with one of these HTTP statuses. */
+export function hasStatus(error: unknown, ...statuses: number[]): error is DaemonError {
+  return error instanceof DaemonError && statuses.includes(error.status);
+}
+
+/** A `catch` handler that returns undefined for these HTTP statuses, and rethrows other errors. */
+export function ignoreStatus(...statuses: number[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof DaemonError && statuses.includes(error.status))) throw error;
+    return undefined;
+  };
 }
 
 /** Ignores the error of a daemon that does not have the route. */
-export function unlessOlderDaemon(error: unknown): undefined {
-  if (![404, 501].includes((error as { status?: number }).status ?? 0)) throw error;
-  return undefined;
-}
+export const unlessOlderDaemon = ignoreStatus(404, 501);

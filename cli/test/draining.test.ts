@@ -5,6 +5,7 @@ import type { Bind } from "../src/command.ts";
 import { applyAction } from "../src/commands/dashboard/actions.ts";
 import { update } from "../src/commands/node/nodes.ts";
 import type { Context } from "../src/context.ts";
+import { DaemonError } from "../src/error.ts";
 import { drainBehindBalancer } from "../src/machines/balancers.ts";
 import { waitUntilEmpty } from "../src/machines/draining.ts";
 import type { Client } from "../src/rest/client.ts";
@@ -41,14 +42,14 @@ class Manager {
   } as unknown as Client;
 
   #answer(route: string, seconds: number): unknown {
-    if (route === "POST /creel/nodes/:id/drain") throw Object.assign(new Error("not found"), { status: 404 });
+    if (route === "POST /creel/nodes/:id/drain") throw new DaemonError(404, "not found");
     if (route === "GET /nodes/:id") return NODE;
     if (route === "POST /nodes/:id/update") this.updatedAt = this.now;
     if (route === "GET /creel/routes/proxies") return [{ NodeID: NODE.ID, HasBalancer: true }];
     if (route === "GET /tasks")
       return [{ Status: { State: this.now < this.tasksEndAt ? "running" : "shutdown" } }];
     if (route !== "POST /creel/routes/pause") return [];
-    if (this.refusal) throw Object.assign(new Error("refused"), { status: this.refusal });
+    if (this.refusal) throw new DaemonError(this.refusal, "refused");
     return this.pauses.push({ from: this.now, until: this.now + seconds * 1000 });
   }
 

@@ -2,6 +2,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
+import { hasStatus } from "../error.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../output/inspect.ts";
 
 const ROUTES_BY_KIND = {
@@ -49,8 +50,7 @@ async function findObject(
       return await client.call(ROUTES_BY_KIND[kind], { params });
     } catch (error) {
       // 503: this node is not a manager, so it cannot look up services, nodes or tasks.
-      const status = (error as { status?: number }).status;
-      if (status !== 404 && status !== 503) throw error;
+      if (!hasStatus(error, 404, 503)) throw error;
     }
   }
   throw invalid(`No such object: ${name}`);

@@ -1,5 +1,5 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
-import { DaemonError } from "../error.ts";
+import { DaemonError, hasStatus } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { resetManagerChoice } from "../rest/dial.ts";
 
@@ -18,7 +18,7 @@ export async function* reconnectWatch(
     try {
       return yield* watch();
     } catch (error) {
-      if (!(error instanceof DaemonError) || error.status !== NOT_SERVING) throw error;
+      if (!hasStatus(error, NOT_SERVING)) throw error;
       await resetManagerChoice(client.host);
     }
   }

@@ -3,7 +3,7 @@
 import type { Node } from "@creel/shared/api/nodes";
 import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
-import type { DaemonError } from "../error.ts";
+import { ignoreStatus } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { nodeReadinessProblem } from "./nodes.ts";
@@ -56,10 +56,8 @@ export async function pauseTraffic(client: Client, nodeId: string, ms: number): 
 
 /** Ends the pause that an interrupted command may have left. */
 export async function resumeTraffic(client: Client, nodeId: string): Promise<void> {
-  await pauseTraffic(client, nodeId, 0).catch((error: DaemonError) => {
-    // Old managers do not support pauses, which must not prevent reactivating a node.
-    if (![404, 409, 501].includes(error.status)) throw error;
-  });
+  // Old managers do not support pauses, which must not prevent reactivating a node.
+  await pauseTraffic(client, nodeId, 0).catch(ignoreStatus(404, 409, 501));
 }
 
 /** Calls `drain`. If the node is behind a load balancer, first pauses its traffic and waits for the balancer to notice. */

@@ -1,5 +1,5 @@
 import { findEnvironments } from "../environments/file.ts";
-import { DaemonError } from "../error.ts";
+import { ignoreStatus } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { Scope } from "./scope.ts";
@@ -19,7 +19,7 @@ export async function mountedVolume(
   // a node takes some seconds to report a new volume
   const exists =
     scope.find("volume", own) ||
-    (await client.call("GET /volumes").catch(unlessForbidden))?.Volumes?.some(({ Name }) => Name === own);
+    (await client.call("GET /volumes").catch(ignoreStatus(403)))?.Volumes?.some(({ Name }) => Name === own);
   if (scope.has("volume", own) && (exists || own === name)) return own;
   const { Relation, Stack } = scope.find("volume", name) ?? {};
   // `volume create -e` sets no label, so that `down -v` spares the volume
@@ -29,9 +29,4 @@ export async function mountedVolume(
   if (!isReadOnly && (Relation === "foreign" || sibling))
     throw scope.refusal(`volume ${name}`, Stack ?? sibling?.stack);
   return name;
-}
-
-function unlessForbidden(error: unknown): undefined {
-  if (!(error instanceof DaemonError) || error.status !== 403) throw error;
-  return undefined;
 }

@@ -1,7 +1,7 @@
 // Resolves one name of a command line within an environment.
 import { hostName } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { DaemonError, unlessOlderDaemon } from "../error.ts";
+import { ignoreStatus, unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { NameKind } from "./arguments.ts";
 import { findByComposeName } from "./compose-name.ts";
@@ -49,11 +49,6 @@ export async function resolveName(
   }
 }
 
-function ignoreNotFound(error: unknown): undefined {
-  if (!(error instanceof DaemonError) || error.status !== 404) throw error;
-  return undefined;
-}
-
 /** Expands `web` or its task `web.2`, if the environment has that service. */
 function ownService(scope: Scope, name: string): string | undefined {
   for (const key of [name, name.replace(/\..*/, "")]) {
@@ -68,7 +63,7 @@ async function serviceOrTask(client: Client, scope: Scope, name: string): Promis
   if (own !== undefined) return own;
   const other = scope.find("service", name.replace(/\..*/, ""));
   if (other) throw scope.refusal(`service ${other.Name}`, other.Stack);
-  const task = await client.call("GET /tasks/:id", { params: { id: name } }).catch(ignoreNotFound);
+  const task = await client.call("GET /tasks/:id", { params: { id: name } }).catch(ignoreStatus(404));
   if (task && !scope.has("service", task.ServiceID)) throw scope.refusal(`task ${name}`);
   return task?.ID;
 }
@@ -77,7 +72,9 @@ async function serviceOrTask(client: Client, scope: Scope, name: string): Promis
 async function resolveContainer(client: Client, scope: Scope, name: string): Promise<string | undefined> {
   // A service name such as `db` may also be a container id prefix; the service takes precedence.
   if (scope.find("service", name)) return undefined;
-  const found = await client.call("GET /containers/:id/json", { params: { id: name } }).catch(ignoreNotFound);
+  const found = await client
+    .call("GET /containers/:id/json", { params: { id: name } })
+    .catch(ignoreStatus(404));
   const owner = found?.Config.Labels?.[STACK_LABEL] ?? scope.stack;
   if (owner !== scope.stack) throw scope.refusal(`container ${name}`, owner);
   return found && name;

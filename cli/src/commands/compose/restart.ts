@@ -5,7 +5,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 import { GRACE_PERIOD } from "../../options/compose-flags.ts";
 import { findByComposeName } from "../../scope/compose-name.ts";
 import { type StopOptions, sendToEach, stopOptions } from "../container/lifecycle.ts";
@@ -50,7 +50,7 @@ async function run(context: Context, names: string[], o: StopOptions): Promise<v
 async function serviceNamed({ client }: Context, name: string): Promise<Service | undefined> {
   const mayBeService = await inspectContainer(client, name).then(
     ({ Name, Config }) => Name !== `/${name}` && Config.Labels?.[COMPOSE_NAME_LABEL] === name,
-    (error: unknown) => error instanceof DaemonError && error.status === 404,
+    (error: unknown) => hasStatus(error, 404),
   );
   if (!mayBeService) return undefined;
   // without such a service, the restart reports the missing container

@@ -2,7 +2,7 @@ import type { ResponseOf } from "@creel/shared/api/rest";
 import type { Task } from "@creel/shared/api/tasks";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { DaemonError, hasStatus } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { findByComposeName } from "../../scope/compose-name.ts";
 import { keepAwakeByName, throwIfAsleep } from "../../sleep/wake.ts";
@@ -34,7 +34,7 @@ export async function locateContainer(
     if (wakes && service) void keepAwakeByName(client, service, AbortSignal.timeout(LOOKUP_TIMEOUT_MS));
     return { client, container: name };
   } catch (error) {
-    if (!(error instanceof DaemonError) || error.status !== 404) throw error;
+    if (!hasStatus(error, 404)) throw error;
     const replica = await findByComposeName(client, name);
     if (replica) return await locateContainer(context, replica.reference, { wakes });
     const serviceName = name.replace(/\.\d+$/, "");

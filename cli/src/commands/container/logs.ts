@@ -2,7 +2,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
@@ -27,7 +27,7 @@ export function logs(command: Command, bind: Bind): void {
       if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
       const { client } = context;
       const found = await inspectContainer(client, name).catch(async (error: unknown) => {
-        const isMissing = error instanceof DaemonError && error.status === 404;
+        const isMissing = hasStatus(error, 404);
         // If no service or task matches either, report the missing container.
         const source = isMissing && (await serviceOrTask(client, name));
         if (!source) throw error;

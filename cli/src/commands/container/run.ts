@@ -5,7 +5,7 @@ import { isImageId } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 import { pullImage } from "../image/pull.ts";
 import { createBody } from "./create-body.ts";
 import { exitForFailure, foreground } from "./foreground.ts";
@@ -91,7 +91,7 @@ async function createContainer(
 
 /** Whether creation failed because of a missing image that can be pulled. An image ID cannot be pulled. */
 function isMissingImage(error: unknown, image: string): boolean {
-  return error instanceof DaemonError && error.status === 404 && !isImageId(image);
+  return hasStatus(error, 404) && !isImageId(image);
 }
 
 /** Opens the file before the container is created, so that a failure cannot leave a container with an unrecorded ID. */

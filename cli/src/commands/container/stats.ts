@@ -3,7 +3,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError, Exit } from "../../error.ts";
+import { Exit, hasStatus } from "../../error.ts";
 import { printClusterStats } from "../../live/cluster-stats.ts";
 import { printRepeatedly } from "../../live/repeat.ts";
 import { formatList, type ListOptions } from "../../output/listing.ts";
@@ -97,7 +97,7 @@ async function sample(
     samples.set(name, now);
     return usageBetween(name, now, earlier?.cpu_stats ?? now.precpu_stats);
   } catch (error) {
-    if (!(error instanceof DaemonError) || error.status !== 404) throw error;
+    if (!hasStatus(error, 404)) throw error;
     if (!samples.delete(name)) warn(`Error response from daemon: ${error.message}`);
     return undefined;
   }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import type { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 import { type AddressOptions, requestedAddresses } from "../../options/addresses.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect, parseInteger } from "../../options/values.ts";
@@ -120,7 +120,7 @@ export function rm(command: Command, bind: Bind): void {
             await context.client.call("DELETE /networks/:id", { params: { id: name } });
             return name;
           } catch (error) {
-            if (!o.force || (error as DaemonError).status !== 404) throw error;
+            if (!o.force || !hasStatus(error, 404)) throw error;
             return undefined;
           }
         }),

@@ -3,6 +3,7 @@ import { StringDecoder } from "node:string_decoder";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { hasStatus } from "../../error.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
@@ -102,7 +103,7 @@ class TaskNames {
       return `${service}.${slot ?? nodeId}${this.#options.taskIds ? `.${taskId}` : ""}@${hostname}`;
     } catch (error) {
       // the node has been removed
-      if ((error as { status?: number }).status === 404) return unresolved;
+      if (hasStatus(error, 404)) return unresolved;
       throw error;
     }
   }

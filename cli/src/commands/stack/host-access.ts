@@ -1,7 +1,7 @@
 import { removeHostAccess } from "@creel/shared/host-access";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { Context } from "../../context.ts";
-import type { DaemonError } from "../../error.ts";
+import { ignoreStatus } from "../../error.ts";
 
 const ADVICE = "creel swarm update --host-access=true";
 
@@ -11,9 +11,7 @@ export async function dropHostAccess({ client, warn }: Context, services: Deploy
     removeHostAccess(Spec.TaskTemplate.ContainerSpec);
   if (structuredClone(services).flatMap(removeFrom).length === 0) return;
   // A user who cannot read this setting cannot use these options either, and gets an error from the manager.
-  const swarm = await client
-    .call("GET /swarm")
-    .catch((error: DaemonError) => (error.status === 403 ? undefined : Promise.reject(error)));
+  const swarm = await client.call("GET /swarm").catch(ignoreStatus(403));
   if (!swarm || swarm.Spec.ServiceConfig?.AllowHostAccess) return;
   const dropped: string[] = [];
   for (const service of services)

@@ -12,7 +12,7 @@ import { IMAGE } from "../../compose/convert/specs.ts";
 import type { StackObjects } from "../../compose/existing.ts";
 import type { Context } from "../../context.ts";
 import type { Promotion } from "../../environments/promotion.ts";
-import { DaemonError } from "../../error.ts";
+import { DaemonError, ignoreStatus } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
@@ -249,12 +249,7 @@ function preferDeployedDigest(
 
 /** The image with this name or id; undefined if the manager does not have it. */
 export async function imageOnManager(client: Client, name: string): Promise<{ Id: string } | undefined> {
-  try {
-    return await client.call("GET /images/*name/json", { params: { name } });
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined;
-    throw error;
-  }
+  return await client.call("GET /images/*name/json", { params: { name } }).catch(ignoreStatus(404));
 }
 
 /** Tags an image. The tag is removed once the stack's history no longer refers to it. */

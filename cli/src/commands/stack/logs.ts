@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
@@ -112,7 +112,7 @@ function lineFormat(stack: string, services: string[], o: StackLogOptions): Form
 
 /** Rethrows a search error. A missing service is reported by its name in the Compose file. */
 async function explainMissing(client: Client, stack: string, keys: string[], error: unknown): Promise<never> {
-  const isMissing = error instanceof DaemonError && error.status === 404;
+  const isMissing = hasStatus(error, 404);
   if (isMissing && (await findServices(client, stack, keys)).length === 0)
     throw invalid(`stack ${stack} has no services`);
   throw error;

@@ -1,10 +1,10 @@
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { hasStatus } from "../../error.ts";
 
 /** Rethrows a request's error, with a clearer message if the daemon is not a manager. */
 export async function explainNoManager({ client }: Context, error: unknown): Promise<never> {
-  const isUnavailable = error instanceof DaemonError && error.status === 503;
+  const isUnavailable = hasStatus(error, 503);
   throw isUnavailable && !(await client.call("GET /info")).Swarm.ControlAvailable ? notAManager() : error;
 }
 

@@ -5,7 +5,7 @@ import { imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { isAliasOf } from "../../environments/preview-names.ts";
-import { DaemonError, errorText } from "../../error.ts";
+import { errorText, ignoreStatus } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 
 /** How long the nodes may take to remove a preview, before the command stops waiting. */
@@ -54,11 +54,9 @@ export async function removePreview(
   name: string,
   { detach }: { detach?: boolean },
 ): Promise<Removal> {
-  const existed = await context.client.call("DELETE /creel/previews/:name", { params: { name } }).then(
-    () => true,
-    (error: unknown) =>
-      error instanceof DaemonError && error.status === 404 ? false : Promise.reject(error),
-  );
+  const existed = await context.client
+    .call("DELETE /creel/previews/:name", { params: { name } })
+    .then(() => true, ignoreStatus(404));
   if (!existed) return "absent";
   return detach || !(await awaitRemoval(context, name)) ? "pending" : "removed";
 }

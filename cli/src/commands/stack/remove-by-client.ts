@@ -4,7 +4,7 @@ import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures"
 import { invalid } from "@creel/shared/errors";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { type Context, forEachName } from "../../context.ts";
-import { DaemonError, Exit } from "../../error.ts";
+import { Exit, hasStatus } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { fetchStackPaths } from "../../rest/stack-paths.ts";
 import { fetchStackObjects, findServices } from "./objects.ts";
@@ -100,7 +100,7 @@ async function removeObjects(context: Context, name: string, detach: boolean): P
     try {
       await context.client.call(`DELETE /${object.kind}s/:id`, { params: { id: object.id } });
     } catch (error) {
-      if (error instanceof DaemonError && error.status === 404) continue;
+      if (hasStatus(error, 404)) continue;
       failed = true;
       context.warn(`failed to remove ${object.kind} ${object.name}: ${(error as Error).message}`);
     }
@@ -121,9 +121,9 @@ async function removeVolume(
     client.call("DELETE /creel/volumes/:name", { params: { name: Name }, query: { node: NodeID } }).then(
       () => true,
       (error: unknown) => {
-        const status = error instanceof DaemonError ? error.status : 0;
-        if (status !== 404 && (status !== 409 || Date.now() > deadline)) throw error;
-        return status === 404;
+        if (hasStatus(error, 404)) return true;
+        if (hasStatus(error, 409) && Date.now() <= deadline) return false;
+        throw error;
       },
     );
   await until(polled(remove), (isGone) => isGone);

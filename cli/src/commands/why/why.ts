@@ -3,7 +3,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { DaemonError, hasStatus } from "../../error.ts";
 import { exposureProblems } from "../../machines/exposure.ts";
 import { whyLines } from "../../output/why-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
@@ -66,9 +66,9 @@ async function explainAny(context: Context, name: string, o: Options): Promise<b
   let byId: Explanation | DaemonError | undefined;
   for (const kind of ["service", "task", "node"]) {
     const found = await fetchExplanation(context, kind, name).catch((error: unknown) => {
-      if (error instanceof DaemonError && error.status === 404) return undefined;
+      if (hasStatus(error, 404)) return undefined;
       // An ambiguous ID prefix.
-      if (error instanceof DaemonError && error.status === 400) return error;
+      if (hasStatus(error, 400)) return error;
       throw error;
     });
     if (!found || found instanceof DaemonError || (found.Name !== name && found.ID.startsWith(name))) {

@@ -6,6 +6,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../../command.ts";
 import type { Context } from "../../../context.ts";
+import { ignoreStatus } from "../../../error.ts";
 import { humanSize } from "../../../output/format.ts";
 import { readText } from "../../../rest/client.ts";
 import { locateContainer, otherReplicas } from "../locate.ts";
@@ -123,10 +124,7 @@ export async function copyIn(
     );
   };
   const path = await resolveLink(client, to);
-  const existing = await statInContainer(client, { container, path }).catch((error: { status?: number }) => {
-    if (error.status !== 404) throw error;
-    return undefined;
-  });
+  const existing = await statInContainer(client, { container, path }).catch(ignoreStatus(404));
   if (from.path === "-") {
     if (existing?.folder !== true) throw invalid(`destination "${container}:${to.path}" must be a directory`);
     await upload(path, process.stdin);

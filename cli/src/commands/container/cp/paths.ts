@@ -1,5 +1,6 @@
 import { isAbsolute, posix, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
+import { ignoreStatus } from "../../../error.ts";
 import type { Client } from "../../../rest/client.ts";
 
 /** A path in a container, which is absolute, or a local path. */
@@ -64,10 +65,7 @@ export async function statInContainer(
 
 /** The target of a path if it is a symbolic link, else the path. */
 export async function resolveLink(client: Client, from: Required<CopyPath>): Promise<string> {
-  const stat = await statInContainer(client, from).catch((error: { status?: number }) => {
-    if (error.status !== 404) throw error;
-    return undefined;
-  });
+  const stat = await statInContainer(client, from).catch(ignoreStatus(404));
   return stat?.link ?? from.path;
 }
 
