@@ -32,3 +32,8 @@ export interface PreviewOptions {
   /** The stack whose backups seed the preview's volumes. */
   copyFrom: string | undefined;
 }
+
+/** For messages: `environment staging` or `preview pr-12`. */
+export function describeEnvironment({ name, preview }: Pick<StackEnvironment, "name" | "preview">): string {
+  return `${preview ? "preview" : "environment"} ${name}`;
+}

@@ -1,5 +1,11 @@
 import { invalid } from "@creel/shared/errors";
-import type { FileReference, FileSpec, StackServiceSpec, StackSpecs } from "./convert/specs.ts";
+import {
+  type FileReference,
+  type FileSpec,
+  type StackServiceSpec,
+  type StackSpecs,
+  usesSecretOrConfig,
+} from "./convert/specs.ts";
 
 /** An existing service. */
 export interface CurrentService {
@@ -35,14 +41,8 @@ export function checkExternal(
   const needed = (names: string[]) =>
     names.filter((name) => {
       const users = services.filter(
-        ({
-          TaskTemplate: {
-            Networks,
-            ContainerSpec: { Secrets = [], Configs = [] },
-          },
-        }) =>
-          Networks.some(({ Target }) => Target === name) ||
-          [...Secrets, ...Configs].some((use) => (use.SecretName ?? use.ConfigName) === name),
+        (spec) =>
+          spec.TaskTemplate.Networks.some(({ Target }) => Target === name) || usesSecretOrConfig(spec, name),
       );
       return !only || users.length === 0 || users.some(({ Name }) => only.includes(Name));
     });

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
 import { UnnamedEnvironment } from "../error.ts";
-import type { StackEnvironment } from "../stack-environment.ts";
+import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
 import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
 import { makePreview } from "./preview-model.ts";
 
@@ -17,7 +17,7 @@ export function loadEnvironment(
   options: LoadOptions,
   { env, folder }: { env: NodeJS.ProcessEnv; folder: string } = { env: process.env, folder: process.cwd() },
 ): LoadedStack {
-  const { name, stack: project, files, envFiles, profiles, variables, preview } = environment;
+  const { stack: project, files, envFiles, profiles, variables, preview } = environment;
   const shellVariables = Object.entries(env).filter(([variable]) => !OVERRIDDEN_VARIABLES.test(variable));
   const paths = new Set<string>();
   const read = (path: string): Buffer => {
@@ -33,7 +33,7 @@ export function loadEnvironment(
   const dotEnv = join(stack.folder, ".env");
   if (paths.has(dotEnv) && !envFiles.includes(dotEnv))
     stack.warnings.push(
-      `WARNING: the Compose files reference .env, so ${preview ? "preview" : "environment"} ${name} gets values from it: give it a separate env_file, or list .env under its env_files`,
+      `WARNING: the Compose files reference .env, so ${describeEnvironment(environment)} gets values from it: give it a separate env_file, or list .env under its env_files`,
     );
   if (preview && !options.namesOnly && !options.raw)
     for (const note of makePreview(stack.model, project, preview, options.services))

@@ -9,7 +9,7 @@ import { loadEnvironment } from "../environments/load.ts";
 import { isolateObjects } from "../environments/preview-model.ts";
 import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
-import type { StackEnvironment } from "../stack-environment.ts";
+import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
 import type { ObjectKind } from "./arguments.ts";
 import { scopeByClient } from "./scope-by-client.ts";
 
@@ -33,7 +33,7 @@ export class Scope {
     declarations: Declarations,
   ) {
     this.stack = stack;
-    this.title = `${preview ? "preview" : "environment"} ${name}`;
+    this.title = describeEnvironment({ name, preview });
     this.objects = objects;
     this.#isPreview = preview !== undefined;
     this.#declarations = declarations;

@@ -1,6 +1,6 @@
 import { withoutDigest } from "@creel/shared/image-reference";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
-import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { ContextStore, DEFAULT } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
 
@@ -56,9 +56,11 @@ const services: FindNames = async ({ client }) =>
     withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
   ]);
 const stacks: FindNames = async ({ client }) => {
-  const filters = JSON.stringify({ label: [NAMESPACE] });
+  const filters = JSON.stringify({ label: [STACK_LABEL] });
   const found = await client.call("GET /services", { query: { filters } });
-  return [...new Set(found.map(({ Spec }) => Spec.Labels![NAMESPACE]!))].map((name): Candidate => [name, ""]);
+  return [...new Set(found.map(({ Spec }) => Spec.Labels![STACK_LABEL]!))].map(
+    (name): Candidate => [name, ""],
+  );
 };
 const secretsOrConfigs =
   (kind: "secrets" | "configs"): FindNames =>

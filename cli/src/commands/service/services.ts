@@ -2,6 +2,7 @@ import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shar
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { manualScaleWarning } from "@creel/shared/policy";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -151,7 +152,7 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
     const activeRule =
       replicas && replicas === service.Spec.Mode.Replicated?.Replicas && policyOfSpec(spec).wantedScaling;
     if (activeRule && !rule) context.warn(manualScaleWarning(name, replicas, activeRule));
-    const stack = spec.Labels?.["com.docker.stack.namespace"];
+    const stack = spec.Labels?.[STACK_LABEL];
     if (rule && stack !== undefined)
       context.warn(
         `the next deployment of stack ${stack} resets the autoscaling rule of ${name}: to keep it, add creel.scale labels to the Compose file`,

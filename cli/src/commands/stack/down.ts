@@ -21,7 +21,7 @@ import {
   targetOf,
 } from "./files.ts";
 import { volumesOfOtherEnvironments } from "./neighbours.ts";
-import { previewDown, refuseAlias } from "./preview.ts";
+import { findPreview, previewDown, refuseAlias } from "./preview.ts";
 import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices, servicesToRemove } from "./remove-services.ts";
 import { confirmOnTerminal, projectMismatchWarning, sourceOf } from "./summary.ts";
@@ -122,7 +122,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
 }
 
 async function planPreviewDown(context: Context, stack: string, o: DryRunOptions): Promise<void> {
-  const found = (await context.client.call("GET /creel/previews")).find(({ Stack }) => Stack === stack);
+  const found = await findPreview(context, stack);
   if (!found) {
     await refuseAlias(context);
     return showRemoval(context, [], o);

@@ -13,7 +13,7 @@ import {
 } from "../../environments/file.ts";
 import { errorText } from "../../error.ts";
 import type { GlobalOptions } from "../../global-options.ts";
-import type { StackEnvironment } from "../../stack-environment.ts";
+import { describeEnvironment, type StackEnvironment } from "../../stack-environment.ts";
 import type { FileOptions } from "./files.ts";
 
 /** Options that cannot be combined with an environment, which defines them itself. */
@@ -50,7 +50,7 @@ function resolveContext(context: Context, command: Command): Context {
   const own = command.opts<FileOptions & { composeFile?: string[] } & GlobalOptions>();
   const { host, context: chosen } = context.globalOptions;
   const environment = selectedEnvironment(command, context.globalOptions);
-  const subject = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
+  const subject = describeEnvironment(environment);
   const usesComposeFiles = command.options.some(
     ({ long }) => long === "--project" || long === "--compose-file",
   );

@@ -9,7 +9,7 @@ import {
 } from "@creel/shared/image-reference";
 import { Option } from "commander";
 import { IMAGE } from "../../compose/convert/specs.ts";
-import type { StackObjects } from "../../compose/existing.ts";
+import type { CurrentService, StackObjects } from "../../compose/existing.ts";
 import type { Context } from "../../context.ts";
 import type { Promotion } from "../../environments/promotion.ts";
 import { DaemonError, ignoreStatus } from "../../error.ts";
@@ -49,7 +49,7 @@ export type ImageResolution =
 export class ImageLookups {
   readonly #context: Context;
   readonly #options: ImageOptions;
-  readonly #deployedServices: StackObjects["services"];
+  readonly #deployedServices: Map<string, CurrentService>;
   readonly #cache = new Map<string, Promise<ImageResolution>>();
   /** Messages that describe where each pinned image came from. */
   readonly #sources = new Map<string, string>();
@@ -59,7 +59,7 @@ export class ImageLookups {
 
   constructor(context: Context, current: StackObjects["services"], o: ImageOptions) {
     this.#context = context;
-    this.#deployedServices = current;
+    this.#deployedServices = new Map(current.map((service) => [service.Spec.Name, service]));
     this.#options = o;
     this.#warn = context.warn;
     setMaxListeners(0, this.#cancel.signal);
@@ -67,21 +67,18 @@ export class ImageLookups {
 
   /** Whether the service is deployed with this image reference. */
   isDeployed(service: string, image: string): boolean {
-    return this.#deployedServices.some(({ Spec }) => Spec.Name === service && Spec.Labels?.[IMAGE] === image);
+    return this.#deployedServices.get(service)?.Spec.Labels?.[IMAGE] === image;
   }
 
   /** Whether the service is deployed with this image reference, resolved to a digest. */
   isPinned(service: string, image: string): boolean {
-    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate
-      .ContainerSpec.Image;
+    const current = this.#deployedServices.get(service)?.Spec.TaskTemplate.ContainerSpec.Image;
     return this.isDeployed(service, image) && current?.includes("@") === true;
   }
 
   /** The service's current pinned image, if it was resolved from this tag. */
   deployedImage(service: string, tag: string): string | undefined {
-    const image =
-      this.#deployedServices.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
-        .Image ?? "";
+    const image = this.#deployedServices.get(service)?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
     return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
   }
 
@@ -157,7 +154,7 @@ export class ImageLookups {
 
   /** The service's current image for this tag, unless the tag was moved to another image since the service's last update. */
   async #keptImage(service: string, tag: string): Promise<string | undefined> {
-    const current = this.#deployedServices.find(({ Spec }) => Spec.Name === service);
+    const current = this.#deployedServices.get(service);
     const image = this.deployedImage(service, tag);
     if (!image) return undefined;
     const found = await this.#fetch(tag, "never");

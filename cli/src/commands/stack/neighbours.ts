@@ -16,7 +16,7 @@ import {
   type ResourceUse,
   usesOf,
 } from "../../environments/overlap.ts";
-import type { StackEnvironment } from "../../stack-environment.ts";
+import { describeEnvironment, type StackEnvironment } from "../../stack-environment.ts";
 import { stackFilter } from "./objects.ts";
 
 const ADVICE = `Give each its own, for example with a variable in the name, or mount it with :ro. To share one on purpose, list its name under shared in ${ENVIRONMENTS_FILE}`;
@@ -49,7 +49,7 @@ export async function checkEnvironmentIsolation(
   // A preview's other resources are either private to it or were allowed by an admin.
   const wanted = [...usedBy(services), ...sent].filter(({ kind }) => !environment.preview || kind === "path");
   const present = usedBy(objects.services);
-  const subject = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
+  const subject = describeEnvironment(environment);
   const conflicts: string[] = [];
   const neighbours = await Promise.all(
     otherEnvironments(environment).map(async (other) => ({

@@ -1,8 +1,8 @@
 import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { clusterName } from "../../compose/convert/names.ts";
-import { NAMESPACE } from "../../compose/convert/specs.ts";
 import type { StackObjects } from "../../compose/existing.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Client } from "../../rest/client.ts";
@@ -11,7 +11,7 @@ import { firstStarted } from "../container/locate.ts";
 
 /** The API's filter for a stack's objects. */
 export const stackFilter = (name: string) => ({
-  filters: JSON.stringify({ label: [`${NAMESPACE}=${name}`] }),
+  filters: JSON.stringify({ label: [`${STACK_LABEL}=${name}`] }),
 });
 
 type Network = StackObjects["networks"][number] & { Labels?: Record<string, string> | null };
@@ -30,7 +30,7 @@ export async function fetchObjects(client: Client, name: string): Promise<StackO
 /** The objects with a stack's label. */
 export async function fetchStackObjects(client: Client, name: string): Promise<StackObjects> {
   const objects = await fetchObjects(client, name);
-  const isOwn = (labels: Record<string, string> | null | undefined) => labels?.[NAMESPACE] === name;
+  const isOwn = (labels: Record<string, string> | null | undefined) => labels?.[STACK_LABEL] === name;
   return {
     services: objects.services,
     networks: objects.networks.filter((network: Network) => isOwn(network.Labels)),

@@ -1,7 +1,7 @@
 import { invalid } from "@creel/shared/errors";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { NAMESPACE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
@@ -36,11 +36,11 @@ export function ls(command: Command, bind: Bind): void {
   listOptions(command, { trunc: false, quiet: "print only names" }).action(
     bind(async ({ client, print }: Context, o: ListOptions) => {
       const services = await client.call("GET /services", {
-        query: { filters: JSON.stringify({ label: [NAMESPACE] }) },
+        query: { filters: JSON.stringify({ label: [STACK_LABEL] }) },
       });
       const counts = new Map<string, number>();
       for (const { Spec } of services) {
-        const name = Spec.Labels?.[NAMESPACE] ?? "";
+        const name = Spec.Labels?.[STACK_LABEL] ?? "";
         counts.set(name, (counts.get(name) ?? 0) + 1);
       }
       const stacks = [...counts].sort(([a], [b]) => compareNatural(a, b));
@@ -96,4 +96,4 @@ export function ps(command: Command, bind: Bind): void {
   examples(command, "creel stack ps", "creel stack ps --filter desired-state=running shop");
 }
 
-const inStack = (name: string, more: string[] = []) => [...more, `label=${NAMESPACE}=${name}`];
+const inStack = (name: string, more: string[] = []) => [...more, `label=${STACK_LABEL}=${name}`];

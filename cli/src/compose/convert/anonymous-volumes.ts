@@ -1,10 +1,11 @@
 // Gives anonymous volumes a stable name per replica, so that a replacement task inherits its predecessor's data.
 
 import { posix } from "node:path";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL, EPHEMERAL_PATH } from "@creel/shared/volume-mounts";
 import { policyOfSpec } from "../../policy.ts";
 import { type DeployedMount, volumeName } from "../paths/known.ts";
-import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+import type { MountSpec, StackServiceSpec } from "./specs.ts";
 
 const SLOT = "-{{.Task.Slot}}";
 
@@ -55,7 +56,7 @@ export function nameAnonymousVolumes(
       ...mount,
       Source,
       Target,
-      VolumeOptions: { Labels: { [NAMESPACE]: stack, [ANONYMOUS_LABEL]: Target } },
+      VolumeOptions: { Labels: { [STACK_LABEL]: stack, [ANONYMOUS_LABEL]: Target } },
     };
   });
   if (named.length > 0) container.Mounts = named;

@@ -16,7 +16,7 @@ import { applyInterfaceOptions } from "./interfaces.ts";
 import { applyJobMode, CONDITIONS, roleOf } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { applyResolvedPaths, type Values } from "./places.ts";
-import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
+import { type FileSpec, type StackServiceSpec, type StackSpecs, usesSecretOrConfig } from "./specs.ts";
 
 /** A service of a deployment, with its key in the compose file. */
 export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: StackServiceSpec };
@@ -105,13 +105,7 @@ export function deployBody(
   const tasks = services.map(({ Spec }) => Spec.TaskTemplate);
   const networks = new Set(tasks.flatMap(({ Networks }) => Networks.map(({ Target }) => Target)));
   const usedBy = (all: StackServiceSpec[], name: string) =>
-    all.some(
-      ({
-        TaskTemplate: {
-          ContainerSpec: { Secrets = [], Configs = [] },
-        },
-      }) => [...Secrets, ...Configs].some((use) => (use.SecretName ?? use.ConfigName) === name),
-    );
+    all.some((spec) => usesSecretOrConfig(spec, name));
   const chosen = services.map(({ Spec }) => Spec);
   const files = (all: FileSpec[]) =>
     all

@@ -47,10 +47,10 @@ function mountOf(mount: Mount, model: Pick<Model, "volumes">, names: StackNames)
   }
   if (source === undefined) return result;
   const definition = model.volumes[source] ?? {};
-  const { external, name, driver, driver_opts, labels } = definition;
+  const { external, driver, driver_opts, labels } = definition;
   return {
     ...result,
-    Source: external ? (name ?? source) : names.of("volumes", source),
+    Source: names.of("volumes", source),
     VolumeOptions: {
       ...(volume?.nocopy && { NoCopy: true }),
       ...(volume?.subpath && { Subpath: volume.subpath }),

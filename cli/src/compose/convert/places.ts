@@ -2,11 +2,12 @@ import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { SentFiles } from "@creel/shared/api/task-options";
 import { isSystemPath } from "@creel/shared/data-files";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { chunksOf } from "../paths/chunks.ts";
 import { pathWithin } from "../paths/local.ts";
 import type { ResolvedPath } from "../paths/places.ts";
-import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+import type { MountSpec, StackServiceSpec } from "./specs.ts";
 
 /** The content-addressed blobs (secrets, configs, file chunks) that are uploaded with a deployment, by id. */
 export class Values extends Map<string, Buffer> {
@@ -59,7 +60,7 @@ export function applyResolvedPaths(
         placement.Constraints = [...new Set([...(placement.Constraints ?? []), ...resolved.constraints])];
       continue;
     }
-    const Labels = { [NAMESPACE]: values.stack, [PATH_LABEL]: resolved.root };
+    const Labels = { [STACK_LABEL]: values.stack, [PATH_LABEL]: resolved.root };
     const VolumeOptions = { Labels, ...(Subpath && { NoCopy: true, Subpath }) };
     if (Volume)
       mounts.push({ Type: "volume", Source: Volume, Target, ...(ReadOnly && { ReadOnly }), VolumeOptions });

@@ -1,11 +1,12 @@
 // The hooks of `pre_start` become jobs that their service waits for.
 
 import { labelsFor } from "@creel/shared/service-facts";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { policyOfSpec } from "../../policy.ts";
 import type { Model, PreStartHook } from "../model.ts";
 import type { DeployedService } from "./deployment.ts";
 import { clusterName } from "./names.ts";
-import { IMAGE, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+import { IMAGE, type StackServiceSpec } from "./specs.ts";
 import { escapeUnlessTemplate } from "./text.ts";
 
 /** `ownImage` is set if the hook overrides the service's image. */
@@ -29,7 +30,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
   const { ContainerSpec: container, Networks, Placement, LogDriver } = service.TaskTemplate;
   const { Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig } = structuredClone(container);
   const { NoNetwork, NetworkOf, Links, ApiSocket } = container.RunOptions ?? {};
-  const stackLabels = Object.entries(service.Labels).filter(([name]) => [NAMESPACE, IMAGE].includes(name));
+  const stackLabels = Object.entries(service.Labels).filter(([name]) => [STACK_LABEL, IMAGE].includes(name));
   const hookVariables = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
   const inherited = container.Env?.filter(
     (line) => !hookVariables.some(([name]) => line.split("=")[0] === name),
@@ -47,7 +48,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
     TaskTemplate: {
       ContainerSpec: {
         ...{ Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig },
-        Labels: { [NAMESPACE]: service.Labels[NAMESPACE] ?? "" },
+        Labels: { [STACK_LABEL]: service.Labels[STACK_LABEL] ?? "" },
         Args: hook.command,
         Env: [...(inherited ?? []), ...hookVariables.map((pair) => escapeUnlessTemplate(pair.join("=")))],
         User: hook.user ?? (hook.image ? undefined : container.User),

@@ -92,13 +92,12 @@ function containerSpec(
     User: service.user,
     Groups: service.group_add,
     Mounts: mountsOf(service, model, names),
-    StopGracePeriod:
-      service.stop_grace_period === undefined ? undefined : nanoseconds(service.stop_grace_period),
+    StopGracePeriod: optionalNanoseconds(service.stop_grace_period),
     StopSignal: service.stop_signal,
     TTY: service.tty || undefined,
     OpenStdin: service.stdin_open || undefined,
     ReadOnly: service.read_only || undefined,
-    Secrets: references(service.secrets, (use) => ({ ...use, SecretName: names.of("secrets", use.key) })),
+    Secrets: references(service.secrets, (key) => ({ SecretName: names.of("secrets", key) })),
     Configs: configsOf(service, names),
     Privileges: (credential || security.Privileges) && {
       ...security.Privileges,
@@ -138,7 +137,7 @@ function capabilities(names: string[] | undefined, added: string[] = []): string
 }
 
 function configsOf(service: Service, names: StackNames): FileReference[] | undefined {
-  const files = references(service.configs, (use) => ({ ...use, ConfigName: names.of("configs", use.key) }));
+  const files = references(service.configs, (key) => ({ ConfigName: names.of("configs", key) }));
   const config = service.credential_spec?.config;
   if (config === undefined) return files;
   return [...(files ?? []), { Runtime: {}, ConfigName: names.of("configs", config) }];
@@ -146,23 +145,18 @@ function configsOf(service: Service, names: StackNames): FileReference[] | undef
 
 function references(
   uses: FileUse[] | undefined,
-  named: (use: { File: FileReference["File"]; key: string }) => FileReference & { key?: string },
+  nameField: (key: string) => FileReference,
 ): FileReference[] | undefined {
-  const found = uses?.map(({ source, target = source, uid = "0", gid = "0", mode = 0o444 }) => {
-    const { key: _, ...reference } = named({
-      key: source,
-      File: { Name: target, UID: uid, GID: gid, Mode: mode },
-    });
-    return reference as FileReference;
-  });
+  const found = uses?.map(({ source, target = source, uid = "0", gid = "0", mode = 0o444 }) => ({
+    File: { Name: target, UID: uid, GID: gid, Mode: mode },
+    ...nameField(source),
+  }));
   const name = (use: FileReference) => use.SecretName ?? use.ConfigName ?? "";
-  return found?.sort((a, b) => (name(a) < name(b) ? -1 : name(a) > name(b) ? 1 : 0));
+  return found?.sort((a, b) => (name(a) < name(b) ? -1 : Number(name(a) > name(b))));
 }
 
 function healthcheckOf(check: Healthcheck): object {
   if (check.disable) return { Test: ["NONE"] };
-  const optionalNanoseconds = (text: string | undefined) =>
-    text === undefined ? undefined : nanoseconds(text);
   return defined({
     Test: check.test,
     Interval: optionalNanoseconds(check.interval),
@@ -214,8 +208,6 @@ function resourcesOf(service: Service): object | undefined {
 function restartOf({ restart, deploy }: Service): object | undefined {
   const policy = deploy?.restart_policy;
   if (policy) {
-    const optionalNanoseconds = (text: string | undefined) =>
-      text === undefined ? undefined : nanoseconds(text);
     return defined({
       Condition: policy.condition,
       Delay: optionalNanoseconds(policy.delay),
@@ -278,9 +270,9 @@ function updateOf(config: UpdateConfig | undefined): object | undefined {
   if (config === undefined) return undefined;
   return defined({
     Parallelism: config.parallelism ?? 1,
-    Delay: config.delay === undefined ? undefined : nanoseconds(config.delay),
+    Delay: optionalNanoseconds(config.delay),
     FailureAction: config.failure_action,
-    Monitor: config.monitor === undefined ? undefined : nanoseconds(config.monitor),
+    Monitor: optionalNanoseconds(config.monitor),
     MaxFailureRatio: config.max_failure_ratio ?? 0,
     Order: config.order,
   });
@@ -311,3 +303,6 @@ const byPort = (a: PortSpec, b: PortSpec) =>
   a.Protocol.localeCompare(b.Protocol);
 
 const optional = (key: string, value: object | undefined) => (value === undefined ? {} : { [key]: value });
+
+const optionalNanoseconds = (text: string | undefined): number | undefined =>
+  text === undefined ? undefined : nanoseconds(text);

@@ -1,7 +1,6 @@
 import type { RunOptions, SentFiles } from "@creel/shared/api/task-options";
 
-/** Labels by which docker and creel identify a stack's objects. */
-export const NAMESPACE = "com.docker.stack.namespace";
+/** The label with a service's image as the compose file names it. */
 export const IMAGE = "com.docker.stack.image";
 
 /** A stack's objects in the API's format. */
@@ -82,4 +81,10 @@ export interface StackServiceSpec {
   };
   Mode: object;
   [key: string]: unknown;
+}
+
+/** Whether a service uses the secret or config with this name. */
+export function usesSecretOrConfig({ TaskTemplate }: StackServiceSpec, name: string): boolean {
+  const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec;
+  return [...Secrets, ...Configs].some((use) => (use.SecretName ?? use.ConfigName) === name);
 }

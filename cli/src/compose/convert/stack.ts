@@ -1,13 +1,14 @@
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { LoadedStack } from "../load.ts";
 import type { FileObject, Model, Network } from "../model.ts";
 import { clusterName, type StackNames } from "./names.ts";
 import { serviceSpec } from "./service.ts";
-import { type FileSpec, NAMESPACE, type NetworkSpec, type StackSpecs } from "./specs.ts";
+import type { FileSpec, NetworkSpec, StackSpecs } from "./specs.ts";
 
 export function stackNames(name: string, model: Partial<Model>): StackNames {
   return {
     stack: name,
-    labels: (own = {}) => ({ ...own, [NAMESPACE]: name }),
+    labels: (own = {}) => ({ ...own, [STACK_LABEL]: name }),
     of: (kind, key) => {
       const { external, name: given } = model[kind]?.[key] ?? {};
       if (external) return given ?? key;
@@ -26,6 +27,8 @@ export function stackSpecs(name: string, { model, contents }: LoadedStack): Stac
     Object.entries(model[kind])
       .filter(([key]) => contents[kind].has(key))
       .map(([key, object]) => fileSpec(names.of(kind, key), object, contents[kind].get(key)!, labels));
+  const external = (kind: "networks" | "secrets" | "configs", keys = Object.keys(model[kind])): string[] =>
+    keys.filter((key) => model[kind][key]?.external).map((key) => names.of(kind, key));
   return {
     name,
     networks: ownNetworks.map((key) =>
@@ -37,11 +40,9 @@ export function stackSpecs(name: string, { model, contents }: LoadedStack): Stac
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([key, service]) => serviceSpec(key, service, model, names)),
     external: {
-      networks: networks
-        .filter((key) => model.networks[key]?.external)
-        .map((key) => externalName(model.networks, key)),
-      secrets: externals(model.secrets),
-      configs: externals(model.configs),
+      networks: external("networks", networks),
+      secrets: external("secrets"),
+      configs: external("configs"),
     },
   };
 }
@@ -54,14 +55,6 @@ function usedNetworks({ services }: Model): string[] {
     for (const key of keys.length > 0 ? keys : ["default"]) used.add(key);
   }
   return [...used].sort();
-}
-
-const externalName = (objects: Record<string, { name?: string }>, key: string) => objects[key]?.name ?? key;
-
-function externals(objects: Record<string, FileObject>): string[] {
-  return Object.keys(objects)
-    .filter((key) => objects[key]!.external)
-    .map((key) => externalName(objects, key));
 }
 
 function networkSpec(name: string, network: Network, labels: StackNames["labels"]): NetworkSpec {

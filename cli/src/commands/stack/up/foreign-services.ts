@@ -1,5 +1,5 @@
 import { factsIn } from "@creel/shared/service-facts";
-import { NAMESPACE } from "../../../compose/convert/specs.ts";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { JOINING_KEYS, referencedService } from "../../../compose/dependencies.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import { originOf } from "../../../compose/problems.ts";
@@ -19,7 +19,7 @@ export async function foreignServices(
       ([, mode]) => mode.startsWith("container:") && referencedService(mode, model.services) === undefined,
     );
   const all = wanted.length > 0 ? await client.call("GET /services") : [];
-  const others = all.map(({ Spec }) => Spec).filter(({ Labels }) => Labels?.[NAMESPACE] !== stack);
+  const others = all.map(({ Spec }) => Spec).filter(({ Labels }) => Labels?.[STACK_LABEL] !== stack);
   const owners = wanted.length > 0 ? await client.call("GET /creel/owners") : [];
   const found = new Map<string, string>();
   for (const [path, mode] of wanted) {
@@ -28,7 +28,7 @@ export async function foreignServices(
     const owner = owners.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
     const named = others.filter(({ Name, Labels }) =>
       owner
-        ? (factsIn(Labels).containerName ?? Name) === name && (Labels?.[NAMESPACE] ?? "") === owner.Stack
+        ? (factsIn(Labels).containerName ?? Name) === name && (Labels?.[STACK_LABEL] ?? "") === owner.Stack
         : Name === name || factsIn(Labels).containerName === name,
     );
     if (named.length === 1) found.set(mode, named[0]!.Name);
