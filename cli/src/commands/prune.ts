@@ -1,11 +1,10 @@
-import { createInterface } from "node:readline/promises";
 import type { ResponseOf } from "@creel/shared/api/rest";
-import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
 import { filterOption, filterQuery } from "../options/filters.ts";
 import { humanSize } from "../output/format.ts";
+import { confirm } from "../prompt.ts";
 
 type PruneCall = `POST /${"containers" | "images" | "networks" | "volumes"}/prune`;
 
@@ -36,16 +35,4 @@ export function definePrune<K extends PruneCall>(command: Command, bind: Bind, p
     }),
   );
   examples(command, `creel ${command.parent!.name()} prune -f`);
-}
-
-/** Asks for confirmation; throws if standard input is not a terminal. */
-export async function confirm(warning: string, option = "--force"): Promise<boolean> {
-  if (!process.stdin.isTTY)
-    throw invalid(`${warning} Cannot ask for confirmation without a terminal: use ${option}`);
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    return /^y(es)?$/i.test((await terminal.question(`${warning} Continue? [y/N] `)).trim());
-  } finally {
-    terminal.close();
-  }
 }

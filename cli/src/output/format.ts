@@ -17,3 +17,16 @@ export function shortId(id: string): string {
 export function capitalize(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }
+
+/** A UTC time in RFC 3339 format, without its fraction of a second. */
+export function wholeSeconds(time: string): string {
+  return `${time.slice(0, 19)}Z`;
+}
+
+/** Formats seconds since the epoch like Docker's `CreatedAt` columns. */
+export function dockerTime(seconds: number): string {
+  return new Date(seconds * 1000)
+    .toISOString()
+    .replace("T", " ")
+    .replace(/\.\d+Z/, " +0000 UTC");
+}

@@ -1,18 +1,20 @@
 import { stringWidth } from "./string-width.cjs";
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: colours take no room
+// biome-ignore lint/suspicious/noControlCharactersInRegex: colours are escape sequences
 const COLOURS = /\x1b\[[0-9;]*m/g;
 /** Latin text and the client's own symbols, each one column wide. Escaped, since a bundle that is all ASCII loads faster. */
 const NARROW = /^[ -~\u00b0\u00b5\u00b7\u00c0-\u024f\u2013\u2026\u2190-\u2193\u2500-\u259f\u2713\u2717]*$/;
 
+export const withoutColours = (text: string): string => text.replace(COLOURS, "");
+
 /** The number of columns that a text takes in a terminal. */
 export function visibleWidth(text: string): number {
-  const plain = text.replace(COLOURS, "");
+  const plain = withoutColours(text);
   return NARROW.test(plain) ? plain.length : stringWidth(plain);
 }
 
 function graphemesOf(text: string): string[] {
-  const plain = text.replace(COLOURS, "");
+  const plain = withoutColours(text);
   return NARROW.test(plain)
     ? [...plain]
     : Array.from(new Intl.Segmenter().segment(plain), ({ segment }) => segment);

@@ -2,20 +2,20 @@ import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { ago, humanSize } from "../../output/format.ts";
+import { ago, humanSize, wholeSeconds } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { jsonOption } from "../../output/report.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataNames } from "./names.ts";
 
 const formatRecoveryWindow = ({ From, Until }: NonNullable<BackupSnapshot["Span"]>): string =>
-  `from ${From.slice(0, 19)}Z to ${Until.slice(0, 19)}Z`;
+  `from ${wholeSeconds(From)} to ${wholeSeconds(Until)}`;
 
 const view = (o: ListOptions): ListView<BackupSnapshot> => ({
   fields: {
     Snapshot: ({ ID }) => (o.trunc === false ? ID : ID.slice(0, 8)),
     Volume: ({ Volume }) => Volume || "(cluster state)",
-    Time: ({ Time }) => `${Time.slice(0, 19)}Z`,
+    Time: ({ Time }) => wholeSeconds(Time),
     Age: ({ Time }) => ago(Time),
     Node: ({ Node, Own }) => (Own === false && !o.format ? `${Node} (another cluster)` : Node),
     Method: ({ Method }) => Method,

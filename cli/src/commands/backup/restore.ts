@@ -7,6 +7,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { wholeSeconds } from "../../output/format.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataName } from "./names.ts";
 import { reportUnrestored } from "./unrestored.ts";
@@ -102,7 +103,7 @@ async function start(
   for (const { Volumes, Source, From, Points = [] } of o.detach ? [] : Operations) {
     if (Source) print(`Restoring ${Volumes.join(" and ")} from ${Source}`);
     for (const { Volume, Reached, Newest } of Points)
-      print(`  ${Volume}: restores to ${Reached.slice(0, 19)}Z; newest known point: ${Newest.slice(0, 19)}Z`);
+      print(`  ${Volume}: restores to ${wholeSeconds(Reached)}; newest known point: ${wholeSeconds(Newest)}`);
     if (From && !request.OnlyIfLost)
       print(
         "This replaces the current data. Later writes, including those during the restore, are kept only in the saved copy.",

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { ago, humanSize } from "../../output/format.ts";
+import { ago, humanSize, wholeSeconds } from "../../output/format.ts";
 import { formatList, type ListView } from "../../output/listing.ts";
 import { type JsonOptions, jsonOption, printReport } from "../../output/report.ts";
 import { backupText } from "../volume/cluster-list.ts";
@@ -76,7 +76,7 @@ export async function printStatus(context: Context, o: JsonOptions = {}): Promis
   }
   const { Last, Daily, Weekly, Monthly } = Settings.Keep;
   const formatSchedule = (pattern: string, next?: string) =>
-    next ? `${pattern} (${Settings.TimeZone}), next at ${next.slice(0, 19)}Z` : pattern;
+    next ? `${pattern} (${Settings.TimeZone}), next at ${wholeSeconds(next)}` : pattern;
   print(`Repository:     ${Repository}`);
   if (Rehearsal)
     print("Rehearsal:      the repository is read-only for this cluster, and schedules are disabled");

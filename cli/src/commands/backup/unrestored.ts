@@ -1,4 +1,5 @@
 import type { Context } from "../../context.ts";
+import { wholeSeconds } from "../../output/format.ts";
 
 /** How long after a cluster recovery `restore --lost` is treated as part of it. */
 const RECOVERY_MS = 24 * 3_600_000;
@@ -20,7 +21,7 @@ export async function reportUnrestored({ client, warn }: Context, used: string[]
     const cause = AfterState
       ? `It is newer than the recovered state: run creel backup restore ${Volume}, and then deploy your current compose file`
       : "No service uses it";
-    warn(`Not restored: ${Volume}, backed up until ${(Span?.Until ?? Time).slice(0, 19)}Z. ${cause}.`);
+    warn(`Not restored: ${Volume}, backed up until ${wholeSeconds(Span?.Until ?? Time)}. ${cause}.`);
   }
   return unused.some(({ AfterState }) => AfterState);
 }

@@ -6,7 +6,7 @@ import { filterOption, filterQuery } from "../../options/filters.ts";
 import { parseSize } from "../../options/values.ts";
 import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
-import { confirm } from "../prune.ts";
+import { confirm } from "../../prompt.ts";
 
 /** `creel builder du` */
 export function du(command: Command, bind: Bind): void {

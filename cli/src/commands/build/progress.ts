@@ -4,6 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { hasColour, paint } from "../../output/style.ts";
+import { withoutColours } from "../../output/text-width.ts";
 import { jsonLines } from "../../rest/client.ts";
 
 /** A message of `POST /build`. */
@@ -216,9 +217,4 @@ function formatElapsed({ startedAt }: Step): string {
 function lastLines(text: string, count: number): string {
   const lines = text.split("\n");
   return lines.length > count + 1 ? lines.slice(-count - 1).join("\n") : text;
-}
-
-function withoutColours(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are escape sequences
-  return text.replace(/\x1b\[[0-9;]*m/g, "");
 }

@@ -12,6 +12,7 @@ import { FIND_ROOT, type Machine } from "../../machines/machine.ts";
 import { changeNode } from "../../machines/nodes.ts";
 import type { Report } from "../../machines/progress.ts";
 import { readTextFile } from "../../options/files.ts";
+import { wholeSeconds } from "../../output/format.ts";
 import type { Client } from "../../rest/client.ts";
 import { NODE_SOCKET, quote } from "../../ssh/target.ts";
 import { ACCEPT_LOSS, restoreLost } from "../backup/restore.ts";
@@ -160,7 +161,7 @@ function tagOf({ tags }: StateSnapshot, key: string): string {
 }
 
 function stateText(snapshot: StateSnapshot): string {
-  const time = `${new Date(snapshot.time).toISOString().slice(0, 19)}Z`;
+  const time = wholeSeconds(new Date(snapshot.time).toISOString());
   const owner = `cluster ${tagOf(snapshot, "cluster")}${tagOf(snapshot, "writer") && " after a recovery"}`;
   return `backup ${snapshot.id.slice(0, 8)} of ${time}, made on ${tagOf(snapshot, "node")} by ${owner}`;
 }

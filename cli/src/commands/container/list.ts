@@ -4,7 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { parseWholeNumber } from "../../options/values.ts";
-import { ago, humanSize, shortId } from "../../output/format.ts";
+import { ago, dockerTime, humanSize, shortId } from "../../output/format.ts";
 import {
   formatList,
   type ListOptions,
@@ -71,11 +71,7 @@ function view(o: LsOptions): ListView<ContainerEntry> {
           : container.Image.replace(/(?<=:[\w.-]+)@sha256:.*/, "");
       },
       Command: (container) => `"${shorten(container.Command, 20, o)}"`,
-      CreatedAt: (container) =>
-        new Date(container.Created * 1000)
-          .toISOString()
-          .replace("T", " ")
-          .replace(/\.\d+Z/, " +0000 UTC"),
+      CreatedAt: (container) => dockerTime(container.Created),
       RunningFor: (container) => ago(container.Created),
       Ports: (container) => portsText(container.Ports),
       State: (container) => container.State,

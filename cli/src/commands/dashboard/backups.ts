@@ -2,6 +2,7 @@
 import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import { CreelError, invalid } from "@creel/shared/errors";
+import { wholeSeconds } from "../../output/format.ts";
 import type { Client } from "../../rest/client.ts";
 
 /** A restore's plan version is the timestamp of the backup that it would restore. */
@@ -16,7 +17,7 @@ export async function planBackupAction(client: Client, action: Action): Promise<
     Method === "base"
       ? "Its WAL is replayed to the end."
       : "Volumes backed up with it are also restored, except databases with continuous backup.";
-  const text = `Its tasks restart with backup ${ID.slice(0, 8)} from ${Time.slice(0, 19)}Z, taken on ${Node}. ${rest} To get the current data back, run creel backup undo ${action.ID}.`;
+  const text = `Its tasks restart with backup ${ID.slice(0, 8)} from ${wholeSeconds(Time)}, taken on ${Node}. ${rest} To get the current data back, run creel backup undo ${action.ID}.`;
   return { Text: text, Version: Date.parse(Time) };
 }
 

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
-import { ago, humanSize, shortId } from "../../output/format.ts";
+import { ago, dockerTime, humanSize, shortId } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
 import { splitTag } from "./name.ts";
 
@@ -64,11 +64,7 @@ function view(o: LsOptions): ListView<Row> {
       Tag: (image) => image.tag,
       Digest: (image) => image.digest,
       CreatedSince: (image) => ago(image.Created),
-      CreatedAt: (image) =>
-        new Date(image.Created * 1000)
-          .toISOString()
-          .replace("T", " ")
-          .replace(/\.\d+Z/, " +0000 UTC"),
+      CreatedAt: (image) => dockerTime(image.Created),
       Size: (image) => humanSize(image.Size),
       VirtualSize: (image) => humanSize(image.Size),
       Containers: (image) =>

@@ -1,7 +1,7 @@
 import type { NodeProgress } from "@creel/shared/api/images";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { humanSize } from "../../output/format.ts";
+import { humanSize, plural } from "../../output/format.ts";
 
 /** `creel image push --cluster`: copies an image to other nodes of the cluster, and prints a line for each. */
 export async function pushToNodes(
@@ -21,8 +21,7 @@ export async function pushToNodes(
     if (!o.quiet || progress.State === "failed")
       print(`${progress.Node.Hostname}: ${progressText(progress)}`);
   }
-  if (failed > 0)
-    throw invalid(`${name} could not be copied to ${failed} ${failed === 1 ? "node" : "nodes"}`);
+  if (failed > 0) throw invalid(`${name} could not be copied to ${plural(failed, "node")}`);
 }
 
 function labelsOf(words: string[]): Record<string, string> {

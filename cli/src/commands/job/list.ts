@@ -2,7 +2,7 @@ import type { Job, JobRun } from "@creel/shared/api/jobs";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { ago, humanDuration } from "../../output/format.ts";
+import { ago, humanDuration, wholeSeconds } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 
 const jobs: ListView<Job> = {
@@ -13,7 +13,7 @@ const jobs: ListView<Job> = {
       Schedule ? `${Schedule}${TimeZone === "UTC" ? "" : ` (${TimeZone})`}` : "-",
     LastRun: ({ Runs }) => (Runs[0] ? ago(Runs[0].StartedAt) : "never"),
     Result: ({ Runs }) => Runs[0]?.Result ?? "-",
-    NextRun: ({ NextRun, Paused }) => (NextRun ? `${NextRun.slice(0, 19)}Z` : Paused ? "paused" : "-"),
+    NextRun: ({ NextRun, Paused }) => (NextRun ? wholeSeconds(NextRun) : Paused ? "paused" : "-"),
   },
   columns: ["Name", "Schedule", "LastRun", "Result", "NextRun"],
   quiet: "Name",
@@ -22,7 +22,7 @@ const jobs: ListView<Job> = {
 const runs: ListView<JobRun> = {
   fields: {
     Run: ({ Iteration }) => Iteration || "-",
-    Started: ({ StartedAt }) => `${StartedAt.slice(0, 19)}Z`,
+    Started: ({ StartedAt }) => wholeSeconds(StartedAt),
     Took: ({ Iteration, StartedAt, EndedAt }) =>
       Iteration && EndedAt ? humanDuration(Date.parse(EndedAt) - Date.parse(StartedAt)) : "-",
     Result: ({ Result }) => Result,

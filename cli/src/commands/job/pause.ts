@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { wholeSeconds } from "../../output/format.ts";
 
 /** `creel job pause` */
 export function pause(command: Command, bind: Bind): void {
@@ -22,7 +23,7 @@ export function resume(command: Command, bind: Bind): void {
       for (const id of ids) {
         await client.call("POST /creel/jobs/:id/resume", { params: { id } });
         const { NextRun } = await client.call("GET /creel/jobs/:id", { params: { id } });
-        print(NextRun ? `${id} runs next at ${NextRun.slice(0, 19)}Z` : `${id} is not paused`);
+        print(NextRun ? `${id} runs next at ${wholeSeconds(NextRun)}` : `${id} is not paused`);
       }
     }),
   );

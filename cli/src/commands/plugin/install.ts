@@ -6,8 +6,8 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { polled, until } from "../../live/follow.ts";
 import { showTransfer } from "../../output/transfer.ts";
+import { confirm } from "../../prompt.ts";
 import { clientWithAuth } from "../image/pull.ts";
-import { confirm } from "../prune.ts";
 
 const INSTALL_TIMEOUT_MS = 30 * 60_000;
 
@@ -89,7 +89,10 @@ export function upgrade(command: Command, bind: Bind): void {
           if (remote === "")
             throw invalid(`plugin ${name} was not pulled from a registry: specify the remote plugin`);
           if (!o.skipRemoteCheck && fullName(remote) !== before)
-            await ask(`Plugin ${name} was not installed from ${remote}.`, "--skip-remote-check");
+            await requireConfirmation(
+              `Plugin ${name} was not installed from ${remote}.`,
+              "--skip-remote-check",
+            );
           const request = { params, query: { remote }, body: await grantPrivileges(context, remote, o) };
           await showTransfer(
             await clientWithAuth(context, remote).open("POST /plugins/*name/upgrade", request),
@@ -109,28 +112,26 @@ async function grantPrivileges(context: Context, remote: string, o: InstallOptio
   });
   if (privileges.length === 0 || o.grantAllPermissions) return privileges;
   const lines = privileges.map(({ Name, Value }) => ` - ${Name}: ${JSON.stringify(Value)}\n`);
-  await ask(
+  await requireConfirmation(
     `Plugin ${remote} requests these privileges:\n${lines.join("")}It runs as root.`,
     "--grant-all-permissions",
   );
   return privileges;
 }
 
-async function ask(warning: string, option: string): Promise<void> {
-  if (!process.stdin.isTTY)
-    throw invalid(`${warning} Cannot ask for confirmation without a terminal: use ${option}`);
-  if (!(await confirm(warning))) throw invalid("the plugin was not installed");
+async function requireConfirmation(warning: string, option: string): Promise<void> {
+  if (!(await confirm(warning, option))) throw invalid("the plugin was not installed");
 }
 
 async function waitForNodes({ client, print }: Context, { Name }: ClusterPlugin): Promise<void> {
   const deadline = Date.now() + INSTALL_TIMEOUT_MS;
-  const ask = async () => {
+  const fetchNodes = async () => {
     const found = (await client.call("GET /creel/plugins")).find((plugin) => plugin.Name === Name);
     if (!found) throw invalid(`plugin ${Name} was removed from the cluster during installation`);
     return found.Nodes;
   };
   const nodes = await until(
-    polled(ask),
+    polled(fetchNodes),
     (all) => all.every(({ State }) => State !== "pending") || Date.now() > deadline,
   );
   for (const { Hostname, State, Error: why } of nodes)

@@ -4,7 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
-import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { defineInspect } from "../../output/inspect.ts";
 import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 
 interface CreateOptions {
@@ -71,12 +71,8 @@ export const update = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
 };
 
 export const inspect = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
-  inspectOptions(command.argument(`<${kind}...>`)).action(
-    bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) =>
-        context.client.call(`GET /${kind}s/:id`, { params: { id: name } }),
-      ),
-    ),
+  defineInspect(command, bind, `<${kind}...>`, ({ client }, id) =>
+    client.call(`GET /${kind}s/:id`, { params: { id } }),
   );
   examples(
     command,

@@ -13,10 +13,10 @@ import type { DataNotice } from "../../compose/paths/send.ts";
 import type { Context } from "../../context.ts";
 import { findEnvironments } from "../../environments/file.ts";
 import { Exit } from "../../error.ts";
+import { confirm } from "../../prompt.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { Client } from "../../rest/client.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
-import { confirm } from "../prune.ts";
 import type { PreparedDeployment } from "./prepared.ts";
 
 /** Effects of a deployment that the user may not expect. */

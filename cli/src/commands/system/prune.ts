@@ -3,7 +3,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { humanSize } from "../../output/format.ts";
-import { confirm } from "../prune.ts";
+import { confirm } from "../../prompt.ts";
 
 interface Options {
   force?: boolean;

@@ -5,7 +5,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { collect } from "../../options/values.ts";
-import { type InspectOptions, inspectEach } from "../../output/inspect.ts";
+import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 
 export type GrantOptions = Partial<
   Record<"stack" | "image" | "path" | "capability" | "hostname" | "volume", string[]>
@@ -79,17 +79,13 @@ function changeGrants(operation: "Add" | "Remove") {
 /** `creel user inspect` */
 export function inspect(command: Command, bind: Bind): void {
   environmentOption(command);
-  command
-    .argument("<name...>")
-    .option("-f, --format <format>", "output format: json or a Go template")
-    .option("--pretty", "print readable text instead of JSON")
-    .action(
-      bind(async (context: Context, names: string[], o: InspectOptions) => {
-        const find = (name: string) => context.client.call("GET /creel/users/:name", { params: { name } });
-        if (!o.pretty || o.format !== undefined) return await inspectEach(context, names, o, find);
-        context.print((await Promise.all(names.map(find))).map(describe).join("\n\n"));
-      }),
-    );
+  inspectOptions(command.argument("<name...>")).action(
+    bind(async (context: Context, names: string[], o: InspectOptions) => {
+      const find = (name: string) => context.client.call("GET /creel/users/:name", { params: { name } });
+      if (!o.pretty || o.format !== undefined) return await inspectEach(context, names, o, find);
+      context.print((await Promise.all(names.map(find))).map(describe).join("\n\n"));
+    }),
+  );
   examples(command, "creel user inspect --pretty ci");
 }
 
