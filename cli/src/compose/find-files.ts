@@ -36,9 +36,8 @@ export function findFiles(
   if (folder && !existsSync(folder)) throw invalid(`the project's folder ${folder} does not exist`);
   const ownEnvFile = resolve(folder ?? context.folder, ".env");
   const { COMPOSE_ENV_FILES: named, COMPOSE_DISABLE_ENV_FILE: disabled } = context.env;
-  const envFiles =
-    given.envFile ??
-    (named ? named.split(",").map((path) => path.trim()) : isTrue(disabled) ? [] : undefined);
+  const defaultEnvFiles = isTrue(disabled) ? [] : undefined;
+  const envFiles = given.envFile ?? (named ? named.split(",").map((path) => path.trim()) : defaultEnvFiles);
   const found: FoundFiles = {
     paths: given.file ?? [],
     folder,

@@ -203,8 +203,8 @@ class Expander {
         ).run(text, rest + operator.length, true, depth + 1);
     if (operator.endsWith("?") && !isSet)
       throw new ExpansionError({ required: name, why: word === "" ? "" : `: ${word}` });
-    const value = operator.endsWith("+") ? (isSet ? word : "") : isSet ? given : word;
-    return { value, end: end + 1 };
+    if (isUsed) return { value: word, end: end + 1 };
+    return { value: isSet ? given : "", end: end + 1 };
   }
 
   #valueOf(name: string): string {

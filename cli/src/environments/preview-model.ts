@@ -153,12 +153,9 @@ function isolateService(service: Service): void {
  */
 function hideHostname(service: Service, model: Model): void {
   const { hostname, networks = { default: {} } } = service;
-  if (
-    !hostname ||
-    service.network_mode ||
-    !Object.keys(networks).some((key) => model.networks[key]?.external)
-  )
-    return;
+  const isOnExternalNetwork =
+    !service.network_mode && Object.keys(networks).some((key) => model.networks[key]?.external);
+  if (!hostname || !isOnExternalNetwork) return;
   delete service.hostname;
   if (hostname.includes("{{")) return;
   service.networks = Object.fromEntries(
@@ -252,7 +249,8 @@ function enableScaleToZero(model: Model, stack: string, sites: string[], idle: s
     dependentsOf(key).flatMap((user) => (sites.includes(user) ? [user] : dependentSites(user)));
   for (const [key, service] of Object.entries(services).filter(([each]) => longRunning.includes(each))) {
     const isOwnSite = sites.includes(key);
-    const users = isOwnSite ? dependentSites(key) : dependentsOf(key).length > 0 ? dependentsOf(key) : sites;
+    const dependents = isOwnSite ? dependentSites(key) : dependentsOf(key);
+    const users = isOwnSite || dependents.length > 0 ? dependents : sites;
     const labels: Labels = {
       ...(isOwnSite && { [`${SCALE_LABEL}min`]: "0", [`${SCALE_LABEL}idle`]: idle }),
       ...(users.length > 0 && { [`${SCALE_LABEL}with`]: [...new Set(users)].map(shortName).join(",") }),

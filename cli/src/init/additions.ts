@@ -151,21 +151,12 @@ function localSecrets(
   names: ValueNames,
 ): { key: string; file: string; variable: string }[] {
   const all = Object.values(services);
-  const isIn = (uses: ({ source: string }[] | undefined)[], key: string) =>
-    uses.some((each) => each?.some(({ source }) => source === key));
+  const atRuntime = new Set(all.flatMap((each) => each.secrets ?? []).map(({ source }) => source));
+  const inBuilds = new Set(all.flatMap(({ build }) => build?.secrets ?? []).map(({ source }) => source));
   return Object.entries(secrets).flatMap(([key, { file }]) => {
-    if (file === undefined || !isLocal(file) || (existsSync(file) && textIn(file) === undefined)) return [];
-    if (
-      !isIn(
-        all.map((each) => each.secrets),
-        key,
-      ) ||
-      isIn(
-        all.map(({ build }) => build?.secrets),
-        key,
-      )
-    )
-      return [];
+    if (file === undefined || !isLocal(file)) return [];
+    const isBinary = existsSync(file) && textIn(file) === undefined;
+    if (isBinary || !atRuntime.has(key) || inBuilds.has(key)) return [];
     // For a missing file, use its path as a unique stand-in value.
     const value = textIn(file) ?? file;
     return { key, file, variable: names.nameFor(variableName(key), value, "secret", `the secret ${key}`) };

@@ -95,7 +95,8 @@ function parseFacts(output: string, now: number): MachineFacts {
   const installed = (): MachineFacts["installed"] => {
     if (root === "/usr/lib/creel" && one("deb"))
       return / ok (installed|triggers)/.test(one("deb")) ? "deb" : undefined;
-    return root === "" ? undefined : one("checkout") ? "checkout" : "tgz";
+    if (root === "") return undefined;
+    return one("checkout") ? "checkout" : "tgz";
   };
   return {
     system: one("system"),

@@ -97,7 +97,8 @@ export function kindsFor(name: string, facts: MachineFacts): Package["kind"][] {
     throw invalid(
       `${name} runs a checkout of Creel in ${facts.root}: upgrade it there, with git pull and npm run build`,
     );
-  return facts.installed ? [facts.installed] : facts.apt ? ["deb", "tgz"] : ["tgz"];
+  if (facts.installed) return [facts.installed];
+  return facts.apt ? ["deb", "tgz"] : ["tgz"];
 }
 
 /** The package to install on a machine. Throws if none fits. */

@@ -148,12 +148,12 @@ export async function restoreLost(context: Context, o: Options, except: string[]
       return !awaited;
     },
   });
-  const lost = volumes.filter(
-    ({ Name, State, PerNode, DiskFailed }) =>
-      (State !== "present" || (DiskFailed && !PerNode)) &&
-      !except.includes(Name) &&
-      !(PerNode && State.startsWith("node")),
-  );
+  const lost = volumes.filter(({ Name, State, PerNode, DiskFailed }) => {
+    if (except.includes(Name)) return false;
+    // Per-node data is restored only on its own node, which must be available.
+    if (PerNode) return State !== "present" && !State.startsWith("node");
+    return State !== "present" || DiskFailed;
+  });
   const unresponsiveNodes = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
   for (const node of unresponsiveNodes)
     context.warn(`${node} is not responding, but is not marked down yet: its volumes are not restored.`);

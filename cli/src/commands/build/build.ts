@@ -27,7 +27,14 @@ import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
 import { type Attachables, findAgent, readSecret } from "./attachables.ts";
 import { type BuildContext, openContext, openFiles } from "./context.ts";
-import { BriefDisplay, followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
+import {
+  BriefDisplay,
+  type BuildDisplay,
+  followBuild,
+  LiveDisplay,
+  PlainDisplay,
+  QuietDisplay,
+} from "./progress.ts";
 
 interface BuildOptions {
   tag?: string[];
@@ -203,11 +210,7 @@ async function requestBuild(
       throw error;
     })
     .finally(stopProgress);
-  const display = o.quiet
-    ? new QuietDisplay()
-    : live
-      ? new LiveDisplay()
-      : new PlainDisplay((text) => logOutput(output).write(text));
+  const display = o.quiet ? new QuietDisplay() : progressDisplay(live, output);
   return await followBuild(response, isBrief ? new BriefDisplay(display) : display, observe);
 }
 
@@ -250,6 +253,10 @@ function showUpload(source: BuildContext, isBrief: boolean): () => void {
     if (isBrief) lines.clear();
     else lines.finish([text()]);
   };
+}
+
+function progressDisplay(live: boolean, output: NodeJS.WriteStream): BuildDisplay {
+  return live ? new LiveDisplay() : new PlainDisplay((text) => logOutput(output).write(text));
 }
 
 function isLive(progress: BuildOptions["progress"]): boolean {

@@ -26,7 +26,8 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   const query = { stream: true, stdin: o.stdin, stdout, stderr, detachKeys };
   const stream = await client.upgrade("POST /containers/:id/attach", { params: { id }, query });
   const waiting = new AbortController();
-  const condition = o.start ? (o.autoRemove ? "removed" : "next-exit") : "not-running";
+  const afterStart = o.autoRemove ? "removed" : "next-exit";
+  const condition = o.start ? afterStart : "not-running";
   const exited = client.call("POST /containers/:id/wait", {
     params: { id },
     query: { condition },

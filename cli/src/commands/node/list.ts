@@ -45,12 +45,8 @@ function view({ NodeID: self, Cluster }: SwarmInfo, marked: boolean): ListView<N
       Hostname: (node) => node.Description.Hostname,
       Status: (node) => capitalize(node.Status.State),
       Availability: (node) => capitalize(node.Spec.Availability),
-      ManagerStatus: (node) =>
-        node.ManagerStatus
-          ? node.ManagerStatus.Leader
-            ? "Leader"
-            : capitalize(node.ManagerStatus.Reachability)
-          : "",
+      ManagerStatus: ({ ManagerStatus: status }) =>
+        status?.Leader ? "Leader" : capitalize(status?.Reachability ?? ""),
       TLSStatus: (node) => tlsStatus(node, Cluster?.TLSInfo),
       EngineVersion: (node) => node.Description.Engine.EngineVersion,
     },

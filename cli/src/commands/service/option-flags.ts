@@ -8,7 +8,8 @@ export function flagOf({ type, flag: [name, argument, help] }: ServiceOption): O
   const flag = new Option(`--${name} ${argument}`.trim(), help);
   // Otherwise commander treats `--no-x` as negating an `--x` that defaults to true.
   flag.negate = false;
-  return type === "bytes" ? flag.argParser(parseSize) : type === "devices" ? flag.argParser(collect) : flag;
+  if (type === "bytes") return flag.argParser(parseSize);
+  return type === "devices" ? flag.argParser(collect) : flag;
 }
 
 /** The values of these flags in the API's format. */

@@ -40,8 +40,8 @@ export async function objectsToRemove(
 /** Prints what a command would remove. */
 export function showRemoval(context: Context, Remove: RemovalEntry[], o: JsonOptions): void {
   const lines = Remove.map(({ Kind, Name, Node }) => {
-    const detail = Kind === "preview" ? ", including its volumes and images" : Node ? ` on ${Node}` : "";
-    return `Would remove ${Kind} ${Name}${detail}`;
+    if (Kind === "preview") return `Would remove preview ${Name}, including its volumes and images`;
+    return `Would remove ${Kind} ${Name}${Node ? ` on ${Node}` : ""}`;
   });
   printReport(context, o, { Remove }, lines.length > 0 ? lines : ["Nothing would change."]);
 }

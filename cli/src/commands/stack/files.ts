@@ -134,8 +134,9 @@ export async function stackName(
   if (given === undefined) throwIfEnvironmentsDefined(stack.folder);
   const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
   const [defaultName, envFileName] = [projectName(stack), stack.nameInEnvFile];
-  if (chosen !== undefined || envFileName === undefined || envFileName === defaultName || defaultName === "")
-    return validStackName(chosen ?? envFileName ?? defaultName);
+  if (chosen !== undefined) return validStackName(chosen);
+  if (envFileName === undefined) return validStackName(defaultName);
+  if (envFileName === defaultName || defaultName === "") return validStackName(envFileName);
   const servicesOf = (name: string) => client.call("GET /services", { query: stackFilter(name) });
   const services = await servicesOf(defaultName);
   if (services.length === 0 || (await servicesOf(envFileName)).length > 0) return validStackName(envFileName);

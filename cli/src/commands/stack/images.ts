@@ -145,11 +145,8 @@ export class ImageLookups {
   #policyOf(pullPolicy = ""): PullPolicy {
     const { pull = "policy" } = this.#options;
     if (pull !== "policy") return pull;
-    return pullPolicy === "never"
-      ? "never"
-      : /^(missing|if_not_present)$/.test(pullPolicy)
-        ? "missing"
-        : "always";
+    if (pullPolicy === "never") return "never";
+    return /^(missing|if_not_present)$/.test(pullPolicy) ? "missing" : "always";
   }
 
   /** The service's current image for this tag, unless the tag was moved to another image since the service's last update. */

@@ -152,7 +152,8 @@ function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepa
   const texts = current.flatMap((spec) =>
     mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
-      if (!Source || isMounted(Source) || (!path && (Type !== "volume" || ReadOnly))) return [];
+      const holdsData = Boolean(path) || (Type === "volume" && !ReadOnly);
+      if (!Source || !holdsData || isMounted(Source)) return [];
       const subject = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
       return `${subject} is no longer mounted by ${spec.Name}; its data is kept`;
     }),

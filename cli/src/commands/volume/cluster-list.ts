@@ -10,8 +10,10 @@ const view: ListView<ClusterVolume> = {
     Node: ({ Node }) => Node,
     Size: ({ Size }) => (Size < 0 ? "-" : humanSize(Size)),
     Services: ({ Services }) => Services.join(","),
-    LastBackup: ({ Backup, Included, Services }) =>
-      Backup.At || Included || Backup.Error ? backupText(Backup) : Services.length > 0 ? "excluded" : "-",
+    LastBackup: ({ Backup, Included, Services }) => {
+      if (Backup.At || Included || Backup.Error) return backupText(Backup);
+      return Services.length > 0 ? "excluded" : "-";
+    },
     Standby: ({ Standby }) => (Standby ? `${Standby.Node}, ${ago(Standby.At)}` : "-"),
     Status: ({ State, Activity }) => Activity || (State === "present" ? "" : State),
   },

@@ -50,7 +50,8 @@ async function copy(
   const container = copyContainerOf(volume);
   // The volume's root has no name, so a directory's contents are copied. The root can also be a single file.
   const isFolder = isRoot && (await statInContainer(volumeContext.client, { container, path: root })).folder;
-  const inside = { container, path: root + (isRoot ? (isFolder ? "/." : "") : remote.path) };
+  const rootPath = isFolder ? `${root}/.` : root;
+  const inside = { container, path: isRoot ? rootPath : root + remote.path };
   const copied = await (remote === to
     ? copyIn(volumeContext, from, inside, o)
     : copyOut(volumeContext, inside, to, o)

@@ -71,7 +71,8 @@ async function explainAny(context: Context, name: string, o: Options): Promise<b
       if (hasStatus(error, 400)) return error;
       throw error;
     });
-    if (!found || found instanceof DaemonError || (found.Name !== name && found.ID.startsWith(name))) {
+    if (!found) continue;
+    if (found instanceof DaemonError || (found.Name !== name && found.ID.startsWith(name))) {
       byId ??= found;
       continue;
     }

@@ -2,9 +2,9 @@
 
 import type { RunOptions, Hook as TaskHook } from "@creel/shared/api/task-options";
 import { labelsFor } from "@creel/shared/service-facts";
+import { parseSizeOrUnlimited } from "../../options/values.ts";
 import { JOINING_KEYS, joinedBy } from "../dependencies.ts";
 import type { Hook, Model, Service } from "../model.ts";
-import { bytes } from "../read/values.ts";
 import { clusterName } from "./names.ts";
 import type { StackServiceSpec } from "./specs.ts";
 
@@ -46,8 +46,8 @@ export function applyComposeOnlyKeys(
 }
 
 function runOptionsOf(service: Service, joined: Map<string, string>, stack: string): RunOptions {
-  const size = (text: string | undefined) =>
-    text === undefined ? undefined : text === "-1" ? -1 : bytes(text) || undefined;
+  const size = (text: string | undefined): number | undefined =>
+    text === undefined ? undefined : parseSizeOrUnlimited(text) || undefined;
   const { entrypoint, blkio_config: blkio = {} } = service;
   const rates = (disks: typeof blkio.device_read_bps) =>
     disks?.map(({ path, rate }) => ({ Path: path, Rate: rate }));

@@ -154,7 +154,8 @@ function locateNewPath(
   const mayExist =
     nodesWithPath.length > 0 || respondingNodes.length < cluster.Nodes.length || cluster.Limited;
   const isBound = cluster.mountsOf().some(({ Type, Source }) => Type === "bind" && Source === path);
-  if (isBound && mayExist && !(isReset && isLocal && nodesWithPath.length === 0))
+  const isResetToLocal = isReset && isLocal && nodesWithPath.length === 0;
+  if (isBound && mayExist && !isResetToLocal)
     return onNodes(path, [
       ...nodesWithPath,
       ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID),
@@ -164,11 +165,11 @@ function locateNewPath(
   const hasNoFiles = !mounted.hasContent && !cluster.partsOf(shown);
   if (otherCheckoutPath && (hasNoFiles || isDataOnNodes(mounted)))
     return onNodes(otherCheckoutPath, known.recordOf(mounted)?.NodeIDs ?? []);
-  const isEverywhere =
-    nodesWithPath.length === respondingNodes.length &&
-    !(isLocal && cluster.partsOf(shown) && !mounted.hasContent);
-  if (isEverywhere || /\.sock$|^\/(dev|proc|sys)\//.test(path) || (cluster.Limited && !isLocal))
-    return onNodes(path, nodesWithPath);
+  const existsOnlyAsUpload = isLocal && cluster.partsOf(shown) && !mounted.hasContent;
+  const isEverywhere = nodesWithPath.length === respondingNodes.length && !existsOnlyAsUpload;
+  const isSocketOrKernelPath = /\.sock$|^\/(dev|proc|sys)\//.test(path);
+  const mayBeHiddenByRole = cluster.Limited && !isLocal;
+  if (isEverywhere || isSocketOrKernelPath || mayBeHiddenByRole) return onNodes(path, nodesWithPath);
   if (nodesWithPath.length > 0 && (isDataOnNodes(mounted) || hasNoFiles)) return onNodes(path, nodesWithPath);
   if (mounted.maySend && mounted.local === "other") return onNodes(path, nodesWithPath);
 
@@ -200,9 +201,8 @@ function locateNewPath(
 /** Whether a node path counts as data. Nothing is uploaded to node paths, so they are never mixed. */
 function isDataOnNodes(mounted: MountedPath): boolean {
   if (mounted.declared) return mounted.declared === "data";
-  return (
-    mounted.isWritten && !(!mounted.isLocal && isSystemPath(mounted.path)) && !isConfigurationFile(mounted)
-  );
+  const isNodeSystemPath = !mounted.isLocal && isSystemPath(mounted.path);
+  return mounted.isWritten && !isNodeSystemPath && !isConfigurationFile(mounted);
 }
 
 /**

@@ -29,14 +29,9 @@ export function findDataNodes(
   );
   const isPinned = constraints.some((each) => /^\s*node\.(hostname|id)\s*==/.test(each));
   const contents = new Set(nodes.map(({ Contents }) => Contents?.[path]));
-  if (
-    contents.size < 2 ||
-    contents.has(undefined) ||
-    usesPerNodeData ||
-    isPinned ||
-    (!isLocal && isSystemPath(path))
-  )
-    return { ids };
+  const isKnownToDiffer = contents.size > 1 && !contents.has(undefined);
+  const isNodeSystemPath = !isLocal && isSystemPath(path);
+  if (!isKnownToDiffer || usesPerNodeData || isPinned || isNodeSystemPath) return { ids };
   const nonEmpty = nodes.filter(({ Contents }) => Contents?.[path]);
   const names = nonEmpty.map(({ Hostname }) => Hostname).join(", ");
   const advice = "To choose the node, add the constraint node.hostname==NAME under deploy.placement";

@@ -23,7 +23,8 @@ const updateConfig = (...failureActions: string[]) =>
 /** Also accepts the values of `restart`, as docker compose does. */
 const condition: Reader<string> = (node, scope) => {
   const value = oneOf("none", "on-failure", "any", "no", "always", "unless-stopped")(node, scope);
-  return value === "no" ? "none" : value === "always" || value === "unless-stopped" ? "any" : value;
+  if (value === "no") return "none";
+  return value === "always" || value === "unless-stopped" ? "any" : value;
 };
 
 const genericResources = list(

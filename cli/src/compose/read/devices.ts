@@ -44,9 +44,7 @@ const request: Reader<DeviceRequest> = (node, scope) => {
 export const deviceRequests: Reader<DeviceRequest[]> = list(request);
 
 /** The key `gpus`: a list of device requests, or `all`. */
-export const gpus: Reader<DeviceRequest[]> = (node, scope) =>
-  node.kind === "list"
-    ? deviceRequests(node, scope)
-    : oneOf(ALL_DEVICES)(node, scope)
-      ? [{ count: -1 }]
-      : undefined;
+export const gpus: Reader<DeviceRequest[]> = (node, scope) => {
+  if (node.kind === "list") return deviceRequests(node, scope);
+  return oneOf(ALL_DEVICES)(node, scope) ? [{ count: -1 }] : undefined;
+};

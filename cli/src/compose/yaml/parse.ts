@@ -193,5 +193,5 @@ function scalar(node: YamlScalar, position: SourcePosition): Node {
   if (node.type === "PLAIN" && /^0[0-7]+$/.test(source))
     return { kind: "scalar", value: Number.parseInt(source, 8), source, position };
   const known = typeof value === "string" || typeof value === "number" || typeof value === "boolean";
-  return { kind: "scalar", value: known ? value : value === null ? null : source, source, position };
+  return { kind: "scalar", value: known || value === null ? value : source, source, position };
 }

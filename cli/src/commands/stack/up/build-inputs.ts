@@ -40,13 +40,10 @@ export class BuildInputs {
   /** Call after the build. Returns undefined if the build may have untracked inputs: a URL, or an image other than its bases. */
   digest(options: object): string | undefined {
     const { source, digest } = this.#source;
-    if (
-      !source ||
-      !digest ||
-      this.#bases.length + this.#contexts.length === 0 ||
-      /^[ \t]*ADD\b/im.test(source.text)
-    )
-      return undefined;
+    if (!source || !digest) return undefined;
+    const hasKnownBase = this.#bases.length + this.#contexts.length > 0;
+    const mayDownload = /^[ \t]*ADD\b/im.test(source.text);
+    if (!hasKnownBase || mayDownload) return undefined;
     const others = [...source.text.matchAll(/from=([^\s,]+)/gi)].map(([, name = ""]) => name.toLowerCase());
     if (others.some((name) => !this.#stages.includes(name) && !/^\d+$/.test(name))) return undefined;
     const all = [digest(), this.#source.dockerfile, [...this.#bases, ...this.#contexts].sort(), options];

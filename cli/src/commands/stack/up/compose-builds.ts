@@ -161,21 +161,15 @@ async function buildOne(
 ): Promise<BuiltImage> {
   const { dockerfile, dockerfile_inline: inline } = build;
   const folder = inline === undefined ? undefined : mkdtempSync(join(tmpdir(), "creel-"));
-  const file = folder
-    ? join(folder, "Dockerfile")
-    : CONTEXT_URL.test(build.context)
-      ? dockerfile
-      : dockerfile && resolve(build.context, dockerfile);
+  const isRemote = CONTEXT_URL.test(build.context);
+  const namedFile = dockerfile && !isRemote ? resolve(build.context, dockerfile) : dockerfile;
+  const file = folder ? join(folder, "Dockerfile") : namedFile;
   const pairs = (values: Record<string, string | null> = {}) =>
     Object.entries(values).flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
   try {
     if (folder) writeFileSync(file!, inline!);
-    const expected = CONTEXT_URL.test(build.context)
-      ? []
-      : file
-        ? [file]
-        : ["Dockerfile", "dockerfile"].map((name) => join(build.context, name));
-    if (expected.length > 0 && !expected.some(existsSync)) throw invalid(`there is no ${expected[0]}`);
+    const expected = file ? [file] : ["Dockerfile", "dockerfile"].map((name) => join(build.context, name));
+    if (!isRemote && !expected.some(existsSync)) throw invalid(`there is no ${expected[0]}`);
     const allow = [...(build.entitlements ?? []), ...(build.privileged ? ["security.insecure"] : [])];
     const options = {
       ...(allow.length > 0 && { allow }),

@@ -48,16 +48,15 @@ export async function checkIgnoredKeys(
         (depends_on[other]?.condition ?? "service_started") !== "service_started" &&
         Object.hasOwn(model.services, other),
     );
+    const losesDependency = deployedDependencies.some(
+      (other) => !hooks.includes(other) && !declaredDependencies.includes(other),
+    );
     return [
       ...Object.entries(RUN_OPTIONS_BY_KEY).flatMap(([each, all]) =>
         all.some((option) => options?.[option]) ? each : [],
       ),
       ...(hooks.length > 0 && !pre_start ? ["pre_start"] : []),
-      ...(deployedDependencies.some(
-        (other) => !hooks.includes(other) && !declaredDependencies.includes(other),
-      )
-        ? ["depends_on"]
-        : []),
+      ...(losesDependency ? ["depends_on"] : []),
       ...conditions
         .filter((other) => deployedDependencies.includes(clusterName(stack, other)))
         .map((other) => `depends_on.${other}`),

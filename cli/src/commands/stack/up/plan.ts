@@ -45,7 +45,8 @@ export async function plan(
     prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
     prune ? [] : checkOrphans(context, name, stack, prepared),
   );
-  const recreated = o.forceRecreate ? (named.length > 0 ? named : keys) : [];
+  const requested = named.length > 0 ? named : keys;
+  const recreated = o.forceRecreate ? requested : [];
   const body: DeployBody = {
     ...prepared.body,
     ...(prune && pruneFields(context, name, stack, prepared)),
