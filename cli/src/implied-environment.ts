@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { Model } from "./compose/model.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
-import { findsItsStack, type ObjectKind, onlyReads, pathOf, slotOf } from "./scope/arguments.ts";
+import { type ObjectKind, onlyReads, pathOf, resolvesOwnStack, slotOf } from "./scope/arguments.ts";
 import { findByComposeName } from "./scope/compose-name.ts";
 import { isContainer, isNode, kindOf, NAMES } from "./short-names.ts";
 import type { StackEnvironment } from "./stack-environment.ts";
@@ -17,7 +17,7 @@ export async function impliedEnvironment(
   command: Command,
 ): Promise<StackEnvironment | undefined> {
   if (!isReadOnlyCommand(command)) return undefined;
-  if (findsItsStack(command)) return selectsStack(command) ? undefined : await onlyEnvironment(context);
+  if (resolvesOwnStack(command)) return selectsStack(command) ? undefined : await onlyEnvironment(context);
   const names = namesOf(command);
   const environment = names.length > 0 ? await onlyEnvironment(context) : undefined;
   if (!environment) return undefined;

@@ -8,7 +8,7 @@ import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
 import { UnnamedEnvironment } from "./error.ts";
 import type { Client } from "./rest/client.ts";
-import { findsItsStack, type ObjectKind as Kind, pathOf, type Slot, slotOf } from "./scope/arguments.ts";
+import { type ObjectKind as Kind, pathOf, resolvesOwnStack, type Slot, slotOf } from "./scope/arguments.ts";
 
 /** Lists the names that a cluster has. */
 export const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
@@ -35,7 +35,7 @@ export async function runWithFullNames<A extends unknown[]>(
   args: A,
   action: (args: A) => Promise<void> | void,
 ): Promise<void> {
-  if (findsItsStack(command)) return await action(args);
+  if (resolvesOwnStack(command)) return await action(args);
   const result = [...args] as A;
   const hints = new Map<string, string>();
   for (const [i, argument] of command.registeredArguments.entries()) {

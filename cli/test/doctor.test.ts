@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { checkCgroups, readCgroups } from "../src/commands/doctor/cgroups.ts";
+import type { Finding } from "../src/commands/doctor/check-result.ts";
 import { checkDaemonClock } from "../src/commands/doctor/clock.ts";
 import { checkCluster } from "../src/commands/doctor/cluster.ts";
 import { checkDaemon } from "../src/commands/doctor/daemon.ts";
 import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
-import type { Finding } from "../src/commands/doctor/finding.ts";
 import { checkKernel, type Kernel } from "../src/commands/doctor/kernel.ts";
 import { checkViaApi } from "../src/commands/doctor/remote.ts";
 import { DaemonError } from "../src/error.ts";

@@ -42,12 +42,12 @@ async function run(
   { yes, ...o }: InitOptions & { yes?: boolean },
 ): Promise<void> {
   const selected = contextName(globalOptions);
-  const ask = process.stdin.isTTY && !yes ? promptMultiline : undefined;
+  const prompter = process.stdin.isTTY && !yes ? promptMultiline : undefined;
   const { files, kept, notes, steps } = await planInit(
     process.cwd(),
     o,
     selected === DEFAULT ? undefined : selected,
-    ask,
+    prompter,
   );
   for (const path of kept) print(`Kept ${path} (already exists)`);
   for (const [path, text] of files) {

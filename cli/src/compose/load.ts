@@ -48,7 +48,7 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   /** COMPOSE_PROJECT_NAME, if `.env` has it. */
   nameInEnvFile: string | undefined;
   /** Whether that name is from a file that releases up to 0.3.0 did not read. */
-  isNameFromFurtherFile?: boolean;
+  isNameFromNewlyReadFile?: boolean;
   /** The stacks whose values the managers put in place of the placeholders. */
   valuesFrom?: string[];
   /** Looks up a variable as interpolation does. */

@@ -1,7 +1,7 @@
 // Docker Compose takes the project's options before the command: `-f prod.yaml -p shop up`. Commander expects them after it.
 import { type Command, Option } from "commander";
 import { fullName, loadCommand, subcommand } from "../command.ts";
-import { findsItsStack } from "../scope/arguments.ts";
+import { resolvesOwnStack } from "../scope/arguments.ts";
 
 const optionsOf = (...all: string[]): Option[] => all.map((flags) => new Option(flags));
 const PROJECT = optionsOf(
@@ -61,7 +61,7 @@ export async function normalize(program: Command, args: string[]): Promise<Comma
   // commander then reports the unknown command, or else these options
   if (command.commands.length > 0 && /^\w/.test(rest[0] ?? "")) path.push(rest.shift() ?? "");
   // the command's own --file or --env-file would mean something else
-  else if (project.length > 0 && path[0] !== "compose" && !findsItsStack(command))
+  else if (project.length > 0 && path[0] !== "compose" && !resolvesOwnStack(command))
     command.error(`error: '${fullName(command)}' does not take the Compose option ${project[0]}`, {
       code: "commander.unknownOption",
     });

@@ -45,15 +45,15 @@ interface Question {
   text: string;
   given: string | undefined;
   /** The default, used for empty input and in non-interactive runs. */
-  usual?: string | undefined;
+  defaultValue?: string | undefined;
   /** Throws if the answer is wrong. */
   check(answer: string): void;
   isRequired?: boolean;
 }
 
 /** Returns the option's value, or prompts until the answer is valid. The answer `none` declines the default. */
-export async function answerTo(question: Question, ask: Prompter): Promise<string | undefined> {
-  const { option, text, given, usual, isRequired } = question;
+export async function answerTo(question: Question, prompter: Prompter): Promise<string | undefined> {
+  const { option, text, given, defaultValue, isRequired } = question;
   const problemOf = (answer: string | undefined): string | undefined => {
     try {
       if (answer !== undefined) question.check(answer);
@@ -66,16 +66,16 @@ export async function answerTo(question: Question, ask: Prompter): Promise<strin
     }
   };
   const parseNone = (answer: string | undefined) => (answer === "none" && !isRequired ? undefined : answer);
-  if (given !== undefined || !ask) {
-    const answer = parseNone(given ?? usual);
+  if (given !== undefined || !prompter) {
+    const answer = parseNone(given ?? defaultValue);
     const problem = problemOf(answer);
     if (problem) throw invalid(`${option}: ${problem}`);
     return answer;
   }
   for (let errorLine = ""; ; ) {
-    const shown = usual ?? (isRequired ? undefined : "none");
+    const shown = defaultValue ?? (isRequired ? undefined : "none");
     const answer = parseNone(
-      (await ask(`${errorLine}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || usual,
+      (await prompter(`${errorLine}${text}${shown ? ` [${shown}]` : ""}: `)).trim() || defaultValue,
     );
     const problem = problemOf(answer);
     if (!problem) return answer;
@@ -99,18 +99,18 @@ const checkHosts = answerCheck(
 );
 
 /** Prompts for the settings of creel.yaml and the route. `selected` is the current context, unless that is the default. */
-export async function askForEnvironments(
+export async function promptForEnvironments(
   project: ProjectFiles,
   o: InitOptions,
   selected: string | undefined,
-  ask: Prompter,
+  prompter: Prompter,
 ): Promise<Answers> {
-  const prompt = (question: Question) => answerTo(question, ask);
+  const prompt = (question: Question) => answerTo(question, prompter);
   const stack = await prompt({
     option: "--stack",
     text: "Production stack name (if already deployed, its current name)",
     given: o.stack,
-    usual: project.name || undefined,
+    defaultValue: project.name || undefined,
     isRequired: true,
     check: answerCheck(
       (name) => STACK_NAME.test(name) && name.length <= MAX_STACK,
@@ -121,10 +121,10 @@ export async function askForEnvironments(
     option: "--context",
     text: "Context of the production cluster",
     given: o.context,
-    usual: selected,
+    defaultValue: selected,
     check: checkName,
   });
-  const route = await askForRoute(project, o, ask);
+  const route = await promptForRoute(project, o, prompter);
   if (route.hostname === undefined && (o.stagingHostname ?? o.previewDomain ?? o.service ?? o.port))
     throw invalid("also specify the production hostname with --hostname");
   const promptIfRouted = (question: Question) =>
@@ -149,18 +149,18 @@ export async function askForEnvironments(
       option: "--staging-context",
       text: "Context of the cluster for staging and previews",
       given: o.stagingContext,
-      usual: context,
+      defaultValue: context,
       check: checkName,
     },
-    (stagingHostname ?? previewDomain) ? ask : undefined,
+    (stagingHostname ?? previewDomain) ? prompter : undefined,
   );
   return { stack: stack ?? "", context, ...route, stagingHostname, stagingContext, previewDomain };
 }
 
-async function askForRoute(
+async function promptForRoute(
   project: ProjectFiles,
   o: InitOptions,
-  ask: Prompter,
+  prompter: Prompter,
 ): Promise<Pick<Answers, "hostname" | "service" | "port">> {
   const { services } = project.stack.model;
   const likely = o.service ?? project.likelySite();
@@ -171,11 +171,11 @@ async function askForRoute(
       text: "Production hostname",
       given: o.hostname,
       // Do not suggest a host from a variable, whose value is specific to this machine.
-      usual: written?.includes("$") ? undefined : written,
+      defaultValue: written?.includes("$") ? undefined : written,
       isRequired: written !== undefined,
       check: checkHosts,
     },
-    ask,
+    prompter,
   );
   if (hostname === undefined) return { hostname, service: undefined, port: undefined };
   const keys = Object.keys(services);
@@ -184,11 +184,11 @@ async function askForRoute(
       option: "--service",
       text: `Service to route it to (${keys.join(", ")})`,
       given: o.service,
-      usual: likely,
+      defaultValue: likely,
       isRequired: true,
       check: answerCheck((key) => keys.includes(key), `one of ${keys.join(", ")}`),
     },
-    keys.length === 1 || written !== undefined ? undefined : ask,
+    keys.length === 1 || written !== undefined ? undefined : prompter,
   );
   const hasRoute = project.sites().some((site) => site.service === service);
   const port = await answerTo(
@@ -196,10 +196,10 @@ async function askForRoute(
       option: "--port",
       text: `Port that ${service} listens on (optional if its image exposes only one)`,
       given: o.port,
-      usual: hasRoute ? undefined : project.likelyPort(services[service ?? ""] ?? {})?.toString(),
+      defaultValue: hasRoute ? undefined : project.likelyPort(services[service ?? ""] ?? {})?.toString(),
       check: answerCheck((text) => /^[1-9]\d*$/.test(text) && Number(text) < 65_536, "a port"),
     },
-    hasRoute ? undefined : ask,
+    hasRoute ? undefined : prompter,
   );
   return { hostname, service, port: port === undefined ? undefined : Number(port) };
 }

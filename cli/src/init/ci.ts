@@ -22,12 +22,12 @@ export interface Workflow {
 }
 
 /** Prompts for the CI provider and branch; undefined if no workflow is wanted. `created` holds the planned, unwritten files. */
-export async function askForWorkflow(
+export async function promptForWorkflow(
   folder: string,
   environments: Environments,
   created: ReadonlyMap<string, string>,
   o: InitOptions,
-  ask: Prompter,
+  prompter: Prompter,
 ): Promise<Workflow | undefined> {
   const { root = folder, within = "", mainBranch } = checkoutOf(folder) ?? {};
   const has = (path: string) => existsSync(join(root, path));
@@ -37,10 +37,10 @@ export async function askForWorkflow(
       option: "--ci",
       text: "CI provider: github, gitlab or none",
       given: o.ci,
-      usual: has(GITLAB_FILE) ? "gitlab" : has(".github") ? "github" : byRemote,
+      defaultValue: has(GITLAB_FILE) ? "gitlab" : has(".github") ? "github" : byRemote,
       check: answerCheck((name) => name === "github" || name === "gitlab", "github, gitlab or none"),
     },
-    ask,
+    prompter,
   );
   if (ci === undefined) return undefined;
   const branch = await answerTo(
@@ -48,11 +48,11 @@ export async function askForWorkflow(
       option: "--branch",
       text: "Branch to deploy to production",
       given: o.branch,
-      usual: mainBranch ?? "main",
+      defaultValue: mainBranch ?? "main",
       isRequired: true,
       check: answerCheck((name) => /^\w[\w./-]*$/.test(name), "a branch name of letters, digits and . _ / -"),
     },
-    ask,
+    prompter,
   );
   const pipeline = pipelineOf(environments, new ProjectImages(folder, created), branch ?? "", within);
   const secretLocation = ci === "github" ? githubSecretLocation : gitlabSecretLocation;

@@ -10,8 +10,8 @@ import {
   parseEnvironments,
 } from "../environments/file.ts";
 import { additionsFor } from "./additions.ts";
-import { type Answers, askForEnvironments, type InitOptions, type Prompter } from "./answers.ts";
-import { askForWorkflow } from "./ci.ts";
+import { type Answers, type InitOptions, type Prompter, promptForEnvironments } from "./answers.ts";
+import { promptForWorkflow } from "./ci.ts";
 import { checkEquivalent } from "./compare.ts";
 import {
   type EnvironmentSources,
@@ -40,13 +40,13 @@ export async function planInit(
   folder: string,
   o: InitOptions,
   selected: string | undefined,
-  ask: Prompter,
+  prompter: Prompter,
 ): Promise<InitPlan> {
   const plan: InitPlan = { files: new Map(), kept: [], notes: [], steps: [] };
   const environments = isTaken(join(folder, ENVIRONMENTS_FILE))
     ? keepEnvironments(plan, folder, o)
-    : await planEnvironments(plan, new ProjectFiles(folder, o.file), o, selected, ask);
-  const workflow = await askForWorkflow(folder, environments, plan.files, o, ask);
+    : await planEnvironments(plan, new ProjectFiles(folder, o.file), o, selected, prompter);
+  const workflow = await promptForWorkflow(folder, environments, plan.files, o, prompter);
   if (workflow && isTaken(workflow.path)) plan.kept.push(relative(folder, workflow.path));
   else if (workflow) plan.files.set(relative(folder, workflow.path), workflow.text);
   plan.notes.push(...(workflow?.notes ?? []));
@@ -73,9 +73,9 @@ async function planEnvironments(
   project: ProjectFiles,
   o: InitOptions,
   selected: string | undefined,
-  ask: Prompter,
+  prompter: Prompter,
 ): Promise<Environments> {
-  const answers = await askForEnvironments(project, o, selected, ask);
+  const answers = await promptForEnvironments(project, o, selected, prompter);
   const hasStagingOrPreviews = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
   const production = withOverrideFile(plan, project, project.production, answers, "compose.creel");
   const staging =

@@ -13,7 +13,7 @@ export const OUTAGE_MS = 60_000;
 /** A long-running operation, such as a deployment, backup, job run or node retirement. */
 export interface FollowedOperation<State> {
   /** The message after Ctrl-C that says what continues in the cluster. Absent if the client itself does the work. */
-  afterwards?: string;
+  interruptMessage?: string;
   /** From the managers' stream, or {@link polled}. */
   states(signal: AbortSignal): AsyncIterable<State>;
   /** Shows a state, and returns true to stop waiting. */
@@ -24,12 +24,12 @@ export interface FollowedOperation<State> {
 export async function follow<State>({ warn }: Context, work: FollowedOperation<State>): Promise<State> {
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
-  if (work.afterwards) process.once("SIGINT", stop);
+  if (work.interruptMessage) process.once("SIGINT", stop);
   try {
     return await until(work.states(interrupt.signal), work.show);
   } catch (error) {
     if (!interrupt.signal.aborted) throw error;
-    warn(`Waiting was interrupted; ${work.afterwards}`);
+    warn(`Waiting was interrupted; ${work.interruptMessage}`);
     throw new Exit(INTERRUPTED);
   } finally {
     process.off("SIGINT", stop);

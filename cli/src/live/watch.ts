@@ -2,7 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
-import { reconnectWatch } from "./watch-again.ts";
+import { reconnectWatch } from "./reconnect.ts";
 
 /** The manager sends a line every five seconds. */
 const IDLE_TIMEOUT_MS = 15_000;

@@ -72,7 +72,7 @@ export class Machine {
 
   static async connect(target: SshTarget): Promise<Machine> {
     const ssh = new SshProcess(target, `sh -c ${quote(AS_ROOT)} ${quote(LOOP)}`);
-    await ssh.greeted(`${GREETING}\n`);
+    await ssh.waitForGreeting(`${GREETING}\n`);
     return new Machine(target, ssh);
   }
 

@@ -140,6 +140,6 @@ export function isScoped(command: Command): boolean {
 }
 
 /** Whether the command has `--project`, and so resolves its stack and names itself. */
-export function findsItsStack(command: Command): boolean {
+export function resolvesOwnStack(command: Command): boolean {
   return command.options.some(({ long }) => long === "--project");
 }

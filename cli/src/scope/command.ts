@@ -6,13 +6,13 @@ import type { Context } from "../context.ts";
 import { ALL_PREVIEWS } from "../environments/file.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import {
-  findsItsStack,
   isListing,
   isScoped,
   onlyReads,
   optionSlots,
   PRUNING,
   pathOf,
+  resolvesOwnStack,
   type Slot,
   slotOf,
 } from "./arguments.ts";
@@ -33,7 +33,7 @@ export async function scopeCommand<A extends unknown[]>(
     throw invalid(
       "system prune affects the whole node, including all environments: select the cluster with --context",
     );
-  if (findsItsStack(command) || !isScoped(command)) return [context, ...given];
+  if (resolvesOwnStack(command) || !isScoped(command)) return [context, ...given];
   if (path === "preview rm" && environment.name === ALL_PREVIEWS && !environment.preview)
     return [context, ...given];
   const { client } = context;

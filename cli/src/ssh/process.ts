@@ -89,7 +89,7 @@ export class SshProcess {
   }
 
   /** Consumes the output through `greeting`, which shows that the remote command has started. */
-  async greeted(greeting: string): Promise<void> {
+  async waitForGreeting(greeting: string): Promise<void> {
     const { output } = this;
     let timer: NodeJS.Timeout | undefined;
     // This ssh process ignores SIGINT, and would keep prompting for a password.

@@ -65,7 +65,7 @@ export async function openTunnel(target: SshTarget): Promise<Tunnel> {
   ssh.input.write(GREETING);
   // Loads the module while ssh logs in.
   http2();
-  await ssh.greeted(GREETING);
+  await ssh.waitForGreeting(GREETING);
   const session = http2().connect("http://creeld", {
     ...SESSION,
     createConnection: () => duplexOf(ssh.output, ssh.input),

@@ -28,7 +28,7 @@ interface ConversionContext {
   /** Traefik's static configuration, from its command and environment. */
   settings: Settings;
   /** The middlewares that the services do not define themselves. */
-  elsewhere: Settings;
+  externalMiddlewares: Settings;
 }
 
 const PLAIN_ENTRY_POINT = /^(web|http|insecure|web-?insecure)$/i;
@@ -54,9 +54,16 @@ export function middlewaresOf(services: Service[]): [string, string][] {
   return services.flatMap((service) => traefikLabels(service).at("http.middlewares").entries());
 }
 
-/** `elsewhere`: middlewares that the services do not define themselves. */
-export function convertServices(services: Services, elsewhere: [string, string][]): ConvertedService[] {
-  const context = { services, settings: traefikSettings(services), elsewhere: new Settings(elsewhere) };
+/** `externalMiddlewares`: middlewares that the services do not define themselves. */
+export function convertServices(
+  services: Services,
+  externalMiddlewares: [string, string][],
+): ConvertedService[] {
+  const context = {
+    services,
+    settings: traefikSettings(services),
+    externalMiddlewares: new Settings(externalMiddlewares),
+  };
   const shared = middlewaresOf(Object.values(services));
   const converted = Object.entries(services).flatMap(([key, service]) => {
     const labels = traefikLabels(service);
@@ -338,7 +345,7 @@ class Converter {
       const name = used.replace(/@.*/, "");
       // a label may define another middleware with the name of one in a file
       const isOwn = !used.endsWith("@file") && this.#middlewares.names().includes(name.toLowerCase());
-      const middleware = (isOwn ? this.#middlewares : this.#context.elsewhere).at(name);
+      const middleware = (isOwn ? this.#middlewares : this.#context.externalMiddlewares).at(name);
       if (middleware.names().length === 0)
         missing.push(`the middleware ${used} is defined elsewhere: specify its file with --middlewares`);
       const provider = used.slice(name.length);
@@ -349,7 +356,7 @@ class Converter {
         name,
         paths,
         urlOf: (it: string) => this.#urlOf(it),
-        ask: (it: string) => this.#notes.add(it),
+        addNote: (it: string) => this.#notes.add(it),
       };
       for (const type of middleware.names().filter((each) => each !== "chain"))
         attempt(missing, `the middleware ${used}: `, () =>

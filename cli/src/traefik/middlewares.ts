@@ -12,7 +12,7 @@ export interface MiddlewareContext {
   /** The URL, without a path, of a service that Traefik knows by this name. */
   urlOf(service: string): string;
   /** Adds a note for the user. */
-  ask(text: string): void;
+  addNote(text: string): void;
 }
 
 interface Translation {
@@ -121,7 +121,7 @@ export function middlewareLabels(type: string, options: Settings, context: Middl
   const unknown = unread.filter((key) => !translation.dropped?.test(key.toLowerCase()));
   const named = (keys: string[]): string => keys.map((key) => `${type}.${key}`).join(", ");
   if (unknown.length > 0) throw new Untranslatable(`Creel has no equivalent of ${named(unknown)}`);
-  if (unread.length > 0) context.ask(`dropped from the middleware ${context.name}: ${named(unread)}`);
+  if (unread.length > 0) context.addNote(`dropped from the middleware ${context.name}: ${named(unread)}`);
   return translation.labels(options, context);
 }
 
@@ -136,12 +136,12 @@ export function labelsOf(labels: Record<string, string | undefined | false>): Ro
 }
 
 /** Fails closed: the managers reject the route until the user adds the secret. */
-function basicAuth(options: Settings, { name, ask }: MiddlewareContext): RouteLabels {
+function basicAuth(options: Settings, { name, addNote }: MiddlewareContext): RouteLabels {
   const secret = `${name.replace(/[^\w.-]/g, "-")}-users`;
   const isBcrypt = options.list("users").every((user) => /:\$2[aby]\$/.test(user));
   const source = options.get("usersfile") ?? `the users of the middleware ${name}`;
   const lines = isBcrypt ? `with ${source}, one per line` : "with lines from htpasswd -nB USER";
-  ask(`add the secret ${secret} to the file, ${lines}`);
+  addNote(`add the secret ${secret} to the file, ${lines}`);
   return {
     "basic-auth": secret,
     ...(options.isTrue("removeheader") && { "request-header.Authorization": "" }),
@@ -168,7 +168,7 @@ function headers(options: Settings): RouteLabels {
 }
 
 /** Converts a rate limit, rounding down. */
-function rate(options: Settings, { ask }: MiddlewareContext): RouteLabels {
+function rate(options: Settings, { addNote }: MiddlewareContext): RouteLabels {
   const [, count, unit] = /^(\d+)([smh]?)$/.exec(options.get("period") ?? "1s") ?? [];
   const seconds = Number(count) * ({ m: 60, h: 3_600 }[unit ?? ""] ?? 1);
   const average = Number(options.get("average") ?? 0);
@@ -178,7 +178,7 @@ function rate(options: Settings, { ask }: MiddlewareContext): RouteLabels {
   const [name, length] = Object.entries({ s: 1, m: 60 }).find(isExact) ?? ["h", 3_600];
   const requests = Math.floor((average * length) / seconds);
   if (requests === 0) throw new Untranslatable("a rate of less than one request an hour");
-  ask(`the rate limit ${requests}/${name} applies per node, and allows a burst of ${requests}`);
+  addNote(`the rate limit ${requests}/${name} applies per node, and allows a burst of ${requests}`);
   return { rate: `${requests}/${name}` };
 }
 

@@ -10,7 +10,7 @@ const REQUEST_HEADER = "request-header.";
  * Merges the next middleware's labels into `labels`. Throws if they conflict, or if Creel's order would admit different
  * requests.
  */
-export function append(labels: RouteLabels, more: RouteLabels, { ask }: MiddlewareContext): void {
+export function append(labels: RouteLabels, more: RouteLabels, { addNote }: MiddlewareContext): void {
   const earlier = { ...labels };
   for (const [key, value] of Object.entries(more)) {
     const before = labels[key];
@@ -25,9 +25,9 @@ export function append(labels: RouteLabels, more: RouteLabels, { ask }: Middlewa
       if (dependsOn(second, first, value))
         throw new Untranslatable(`${first} before ${second}: Creel applies them in the opposite order`);
       if (first.endsWith("-auth") && second === "redirects")
-        ask("redirects run before authentication, so their targets are public");
+        addNote("redirects run before authentication, so their targets are public");
       if (/-auth$|^(allow|rate)$/.test(first) && second === "error-page")
-        ask("the error page is also shown for rejected requests whose status code matches");
+        addNote("the error page is also shown for rejected requests whose status code matches");
     }
 }
 

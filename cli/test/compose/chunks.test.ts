@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { Values } from "../../src/compose/convert/places.ts";
+import { Values } from "../../src/compose/convert/bind-mounts.ts";
 import { chunksOf, isInFixedChunks } from "../../src/compose/paths/chunks.ts";
 
 describe("the chunks of uploaded files", () => {

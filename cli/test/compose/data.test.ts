@@ -12,7 +12,7 @@ import {
   type ResolvedPath,
   type ResolvePathsOptions,
   resolveBindPaths,
-} from "../../src/compose/paths/places.ts";
+} from "../../src/compose/paths/resolve.ts";
 
 describe("bind-mounted paths across deployments", () => {
   let root: string;

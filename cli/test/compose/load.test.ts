@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
+import { Values } from "../../src/compose/convert/bind-mounts.ts";
 import { deployedServices } from "../../src/compose/convert/deployment.ts";
-import { Values } from "../../src/compose/convert/places.ts";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { dependenciesOf } from "../../src/compose/dependencies.ts";
 import { projectName } from "../../src/compose/load.ts";

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { Values } from "../../src/compose/convert/bind-mounts.ts";
 import { deployedServices } from "../../src/compose/convert/deployment.ts";
-import { Values } from "../../src/compose/convert/places.ts";
 import type { MountSpec } from "../../src/compose/convert/specs.ts";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { loadStack } from "../../src/compose/load.ts";
 import type { ClusterPaths } from "../../src/compose/paths/known.ts";
-import { resolveBindPaths } from "../../src/compose/paths/places.ts";
+import { resolveBindPaths } from "../../src/compose/paths/resolve.ts";
 
 interface Cluster {
   nodes?: (string[] | undefined)[];

@@ -112,9 +112,9 @@ async function start(
   return Operations;
 }
 
-/** A service's volume or directory, which may be lost. `isSilent`: its node is unresponsive but not yet marked down. */
+/** A service's volume or directory, which may be lost. `isUnresponsive`: its node is unresponsive but not yet marked down. */
 type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode" | "DiskFailed"> & {
-  isSilent: boolean;
+  isUnresponsive: boolean;
 };
 
 async function candidates({ client }: Context): Promise<Candidate[]> {
@@ -127,7 +127,7 @@ async function candidates({ client }: Context): Promise<Candidate[]> {
   );
   return [...volumes, ...folders].map((each) => ({
     ...each,
-    isSilent: each.State === "present" && !each.DiskFailed && SilentNodes.includes(each.Node),
+    isUnresponsive: each.State === "present" && !each.DiskFailed && SilentNodes.includes(each.Node),
   }));
 }
 
@@ -137,11 +137,11 @@ export async function restoreLost(context: Context, o: Options, except: string[]
   const deadline = elapsed(clock) + UNRESPONSIVE_TIMEOUT_MS;
   let hasWarned = false;
   const volumes = await follow(context, {
-    afterwards: "nothing was restored.",
+    interruptMessage: "nothing was restored.",
     states: (signal) => polled(() => candidates(context), { signal, outageMs: OUTAGE_MS }),
     show(all) {
       const awaited = all.find(
-        ({ State, isSilent }) => State === "unknown" || (isSilent && elapsed(clock) < deadline),
+        ({ State, isUnresponsive }) => State === "unknown" || (isUnresponsive && elapsed(clock) < deadline),
       );
       if (awaited && !hasWarned) context.warn(`Waiting for ${awaited.Node} to reconnect or be marked down.`);
       hasWarned = true;
@@ -154,7 +154,9 @@ export async function restoreLost(context: Context, o: Options, except: string[]
     if (PerNode) return State !== "present" && !State.startsWith("node");
     return State !== "present" || DiskFailed;
   });
-  const unresponsiveNodes = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
+  const unresponsiveNodes = new Set(
+    volumes.filter(({ isUnresponsive }) => isUnresponsive).map(({ Node }) => Node),
+  );
   for (const node of unresponsiveNodes)
     context.warn(`${node} is not responding, but is not marked down yet: its volumes are not restored.`);
   if (lost.length + unresponsiveNodes.size === 0) context.print("No service has lost a volume.");

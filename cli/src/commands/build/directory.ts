@@ -50,6 +50,6 @@ export async function writeContext(
   { root, more }: DirectoryContext,
   files: Iterable<ContextFile>,
 ): Promise<void> {
-  for (const { name, stat } of files) await writer.addAlone(`${root}/${name}`, name, stat);
+  for (const { name, stat } of files) await writer.addEntry(`${root}/${name}`, name, stat);
   for (const [name, text] of Object.entries(more)) await writer.addText(name, text);
 }

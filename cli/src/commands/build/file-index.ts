@@ -51,7 +51,7 @@ export async function indexFiles(
     signal?.throwIfAborted();
     const path = `${context.root}/${name}`;
     if (!stat.isFile() || stat.nlink > 1 || stat.size > MAX_SMALL_FILE) {
-      await writer.addAlone(path, name, stat);
+      await writer.addEntry(path, name, stat);
       continue;
     }
     // Most files are small. The writer's promises and buffers would double their cost.

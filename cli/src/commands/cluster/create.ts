@@ -17,9 +17,9 @@ import {
   probe,
   soleAddress,
 } from "../../machines/addresses.ts";
-import { checkJoinedMachines } from "../../machines/checkup.ts";
 import { firewallCommands } from "../../machines/firewalls.ts";
 import { encryptByDefault } from "../../machines/first-node.ts";
+import { checkJoinedMachines } from "../../machines/join-checks.ts";
 import {
   examine,
   installAll,

@@ -6,7 +6,7 @@ import { files } from "@creel/dashboard";
 import { invalid, isOutOfSequence } from "@creel/shared/errors";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
-import { handlePageRequest } from "./answers.ts";
+import { handlePageRequest } from "./routes.ts";
 
 const HOST = "127.0.0.1";
 const MAX_BODY = 4_096;
@@ -42,9 +42,9 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
     const { host = "", origin, authorization = "" } = request.headers;
     // Any port is accepted, because a tunnel may forward from a different one.
     if (!/^(127\.0\.0\.1|localhost)(:\d+)?$/.test(host))
-      throw new Refusal(403, `open the dashboard at ${HOST}`);
+      throw new HttpError(403, `open the dashboard at ${HOST}`);
     if (origin !== undefined && origin !== `http://${host}`)
-      throw new Refusal(403, "cross-origin requests are not allowed");
+      throw new HttpError(403, "cross-origin requests are not allowed");
     const url = new URL(`http://${HOST}${request.url}`);
     const route = `${request.method} ${url.pathname}`;
     const file = request.method === "GET" && Object.hasOwn(files, url.pathname) && files[url.pathname];
@@ -56,7 +56,7 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
     )
       singleUse.until = 0;
     else if (!hasBearerToken(authorization, token))
-      throw new Refusal(401, "open the URL printed by creel dashboard");
+      throw new HttpError(401, "open the URL printed by creel dashboard");
     if (route === "POST /api/session") return sendJson(response, 200, { Token: token });
     const closed = new AbortController();
     response.on("close", () => closed.abort());
@@ -67,7 +67,7 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
       body,
       signal: closed.signal,
     });
-    if (!result) throw new Refusal(404, `no such dashboard endpoint: ${route}`);
+    if (!result) throw new HttpError(404, `no such dashboard endpoint: ${route}`);
     if ("json" in result) sendJson(response, 200, result.json);
     else await sendLines(response, result.lines, closed.signal);
   }
@@ -87,7 +87,7 @@ export async function serveDashboard(client: Client, wantedPort: number): Promis
   return { address: base + token, singleUseAddress: base + singleUse.token };
 }
 
-class Refusal extends Error {
+class HttpError extends Error {
   readonly status: number;
   constructor(status: number, message: string) {
     super(message);
@@ -97,7 +97,7 @@ class Refusal extends Error {
 
 /** Maps an error to an HTTP status. 401 is reserved for an invalid dashboard token, and 412 for an outdated plan. */
 function statusOf(error: Error): number {
-  if (error instanceof Refusal) return error.status;
+  if (error instanceof HttpError) return error.status;
   if (isOutOfSequence(error)) return 412;
   if (!(error instanceof DaemonError)) return 400;
   return error.status === 0 || error.status === 401 ? 502 : error.status;
@@ -112,7 +112,7 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   let text = "";
   for await (const chunk of request.setEncoding("utf8").iterator({ destroyOnReturn: false })) {
     text += chunk;
-    if (text.length > MAX_BODY) throw new Refusal(413, "the request is too large");
+    if (text.length > MAX_BODY) throw new HttpError(413, "the request is too large");
   }
   return JSON.parse(text);
 }

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 const REQUIRED_CONTROLLERS = ["cpu", "memory", "pids"];
 const IMPACT_IF_MISSING: Record<string, string> = {

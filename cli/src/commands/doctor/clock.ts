@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 const TIME_DAEMONS = new Set(["chronyd", "ntpd", "systemd-timesyn", "openntpd", "ptp4l", "phc2sys"]);
 /** Certificates are backdated by an hour, which is therefore the maximum tolerable clock skew. */

@@ -1,8 +1,8 @@
 import type { NodeCheck, PathCheck } from "@creel/shared";
 import { PING_ADVICE } from "@creel/shared/firewall";
 import { plural } from "../../output/format.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 import { TOLERANCE_MS } from "./clock.ts";
-import { checkResult, type Finding } from "./finding.ts";
 
 /** Clock skew above this makes logs and events from different nodes hard to correlate. */
 const SKEW_WARNING_MS = 2000;

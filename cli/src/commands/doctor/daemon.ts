@@ -1,6 +1,6 @@
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 /** What the daemon reports about itself. */
 export interface DaemonFacts {

@@ -2,7 +2,7 @@ import { existsSync, statfsSync } from "node:fs";
 import { totalmem } from "node:os";
 import { dirname } from "node:path";
 import { binarySize } from "../../output/format.ts";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 const GIB = 1024 ** 3;
 const MIN_FREE_BYTES = 2 * GIB;

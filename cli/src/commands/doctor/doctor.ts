@@ -9,11 +9,11 @@ import { paint } from "../../output/style.ts";
 import { addressOf } from "../../rest/address.ts";
 import { SshError } from "../../ssh/process.ts";
 import { checkCgroups } from "./cgroups.ts";
+import type { Finding } from "./check-result.ts";
 import { checkClock, checkDaemonClock } from "./clock.ts";
 import { checkCluster } from "./cluster.ts";
 import { checkDaemon, fetchDaemonFacts } from "./daemon.ts";
 import { checkDisk } from "./disk.ts";
-import type { Finding } from "./finding.ts";
 import { checkFirewall, checkForwarding, checkRoutes } from "./firewall.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
@@ -91,15 +91,15 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
 }
 
 async function run(context: Context, o: DoctorOptions): Promise<void> {
-  const findings = o.cluster
+  const results = o.cluster
     ? [
         ...checkCluster((await context.client.call("POST /creel/paths")).Nodes),
         ...(await checkRoutes(context.client)),
       ]
     : await checkMachine(context, o);
-  const missing = findings.filter(({ status }) => status === "missing");
-  if (o.json) context.print(JSON.stringify({ ok: missing.length === 0, findings }, undefined, 2));
-  else for (const line of report(findings)) context.print(line);
+  const missing = results.filter(({ status }) => status === "missing");
+  if (o.json) context.print(JSON.stringify({ ok: missing.length === 0, findings: results }, undefined, 2));
+  else for (const line of report(results)) context.print(line);
   if (missing.length > 0) throw new Exit(1);
 }
 
@@ -111,17 +111,17 @@ const MARKS = {
 };
 
 /** Formats the check results by area, followed by a summary line. */
-export function report(findings: Finding[]): string[] {
+export function report(results: Finding[]): string[] {
   const lines: string[] = [];
-  const width = Math.max(...findings.map(({ name }) => name.length));
+  const width = Math.max(...results.map(({ name }) => name.length));
   let area = "";
-  for (const each of findings) {
+  for (const each of results) {
     if (each.area !== area) lines.push(...(area === "" ? [] : [""]), paint("bold", each.area));
     area = each.area;
     lines.push(`  ${MARKS[each.status]()} ${each.name.padEnd(width)}  ${each.found}`);
     if (each.means !== "") lines.push(`    ${" ".repeat(width)}  → ${each.means}`);
   }
-  const count = (status: Finding["status"]) => findings.filter((each) => each.status === status).length;
+  const count = (status: Finding["status"]) => results.filter((each) => each.status === status).length;
   const parts = [
     count("missing") > 0 ? paint("red", `${plural(count("missing"), "thing")} missing`) : "",
     count("poor") > 0 ? paint("yellow", `${count("poor")} to review`) : "",

@@ -1,7 +1,7 @@
 import { firewallAdvice, forwardingProblem, inspectFirewall, portsText } from "@creel/shared/firewall";
 import { exposureProblems } from "../../machines/exposure.ts";
 import type { Client } from "../../rest/client.ts";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 const PORTS = [80, 443];
 

@@ -1,14 +1,14 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { release } from "node:os";
 import { gunzipSync } from "node:zlib";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 interface Feature {
   name: string;
   option: string;
   modules: string[];
   /** A file that exists only if the kernel has the feature. */
-  sign?: string;
+  indicatorFile?: string;
   isNeeded: boolean;
   // The impact if the feature is missing.
   means: string;
@@ -75,7 +75,7 @@ const FEATURES: Feature[] = [
     name: "WireGuard or TUN",
     option: "WIREGUARD",
     modules: ["wireguard"],
-    sign: "/dev/net/tun",
+    indicatorFile: "/dev/net/tun",
     isNeeded: false,
     means: "traffic between nodes cannot be encrypted",
   },
@@ -90,7 +90,7 @@ const FEATURES: Feature[] = [
     name: "seccomp",
     option: "SECCOMP_FILTER",
     modules: [],
-    sign: "/proc/sys/kernel/seccomp/actions_avail",
+    indicatorFile: "/proc/sys/kernel/seccomp/actions_avail",
     isNeeded: true,
     means: "containers run only with --security-opt seccomp=unconfined, without a system call filter",
   },
@@ -105,7 +105,7 @@ const FEATURES: Feature[] = [
     name: "user namespaces",
     option: "USER_NS",
     modules: [],
-    sign: "/proc/self/ns/user",
+    indicatorFile: "/proc/self/ns/user",
     isNeeded: false,
     means: "user namespace remapping is unavailable",
   },
@@ -113,7 +113,7 @@ const FEATURES: Feature[] = [
     name: "POSIX queues",
     option: "POSIX_MQUEUE",
     modules: ["mqueue"],
-    sign: "/proc/sys/fs/mqueue",
+    indicatorFile: "/proc/sys/fs/mqueue",
     isNeeded: false,
     means: "containers have no /dev/mqueue",
   },
@@ -164,7 +164,7 @@ function checkFeature(feature: Feature, kernel: Kernel, exists: (path: string) =
   const { name, option, means, isNeeded } = feature;
   const status = isNeeded ? "missing" : "poor";
   const loaded = feature.modules.find((module) => kernel.modules.has(module));
-  if (feature.sign !== undefined && exists(feature.sign))
+  if (feature.indicatorFile !== undefined && exists(feature.indicatorFile))
     return checkResult("kernel", name, true, "yes", status, means);
   if (name === "overlayfs" && kernel.filesystems.has("overlay"))
     return checkResult("kernel", name, true, "yes", status, means);

@@ -1,7 +1,7 @@
 import { createSocket } from "node:dgram";
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { createServer } from "node:net";
-import type { Finding } from "./finding.ts";
+import type { Finding } from "./check-result.ts";
 
 /** A port for node-to-node traffic. */
 interface Port {

@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { dirname } from "node:path";
 import { findProgram } from "@creel/shared/local-files";
 import { RESTIC_MINORS, resticMinor, resticProblem } from "@creel/shared/repository";
-import { checkResult, type Finding } from "./finding.ts";
+import { checkResult, type Finding } from "./check-result.ts";
 
 const PURPOSES = { restic: "backed up or restored", rsync: "moved" };
 

@@ -3,7 +3,7 @@ import { isRefusedOrUnsupported } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { SshProcess } from "../../ssh/process.ts";
 import { NODE_SOCKET, type SshTarget } from "../../ssh/target.ts";
-import type { Finding } from "./finding.ts";
+import type { Finding } from "./check-result.ts";
 
 const GREETING = "creel doctor 1";
 const TIMEOUT_MS = 60_000;
@@ -32,7 +32,7 @@ export async function checkViaSsh(target: SshTarget): Promise<Finding[] | undefi
   const ssh = new SshProcess(target, `echo ${GREETING}; creel -H ${socket} doctor --json`);
   const timer = setTimeout(() => ssh.close(), TIMEOUT_MS);
   try {
-    await ssh.greeted(`${GREETING}\n`);
+    await ssh.waitForGreeting(`${GREETING}\n`);
     const { findings } = JSON.parse(await text(ssh.output)) as { findings: Finding[] };
     return findings.filter(({ area }) => area !== "versions" && area !== "daemon");
   } catch {

@@ -66,7 +66,7 @@ async function followRun(context: Context, id: string, name: string, iteration: 
     return { Name, Result, Message };
   };
   const run = await follow(context, {
-    afterwards: `the job continues: see creel job logs ${name}.`,
+    interruptMessage: `the job continues: see creel job logs ${name}.`,
     states: (signal) => polled(() => pollRun(signal), { signal, outageMs: OUTAGE_MS }),
     show: ({ Result }) => Result !== "running",
   });

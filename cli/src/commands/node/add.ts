@@ -12,9 +12,9 @@ import {
   parseSubnet,
   probe,
 } from "../../machines/addresses.ts";
-import { checkJoinedMachines } from "../../machines/checkup.ts";
 import { firewallCommands } from "../../machines/firewalls.ts";
 import { betterAddress, encryptByDefault, moveNode } from "../../machines/first-node.ts";
+import { checkJoinedMachines } from "../../machines/join-checks.ts";
 import {
   examine,
   installAll,

@@ -11,9 +11,9 @@ import { collect, parseDuration } from "../../options/values.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
+import { dataDirectoriesOn, describeDrainImpact } from "./data-directories.ts";
 import { type DrainOptions, drainNode } from "./drain.ts";
 import { findNode } from "./find.ts";
-import { dataDirectoriesOn, describeDrainImpact } from "./folders.ts";
 import { warnOfStoppedServices } from "./move-volumes.ts";
 
 interface UpdateOptions extends BalancerOptions {

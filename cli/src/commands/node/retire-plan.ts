@@ -7,8 +7,8 @@ import { nodeReadinessProblem, sshTargetOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
 import { Client } from "../../rest/client.ts";
+import { dataDirectoriesOn, describeDrainImpact } from "./data-directories.ts";
 import { findNode } from "./find.ts";
-import { dataDirectoriesOn, describeDrainImpact } from "./folders.ts";
 import { volumesOn } from "./move-volumes.ts";
 
 const MAX_LISTED_HOSTS = 3;
@@ -47,7 +47,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
       `${name} is ${node.Status.State}, and has the data of ${namesOf(moving)}: start it, or restore the data elsewhere with creel backup restore`,
     );
   const folders = await dataDirectoriesOn(context.client, node.ID);
-  const tied = folders.find(({ tiedBy }) => tiedBy);
+  const tied = folders.find(({ pinnedBy }) => pinnedBy);
   if (tied) throw invalid(`${name} cannot be retired: ${describeDrainImpact(tied, name)}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");

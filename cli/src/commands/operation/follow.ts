@@ -40,7 +40,7 @@ export async function followOperations(
     const fetchOperation = () => context.client.call("GET /creel/operations/:id", { params: { id } });
     let lastMessage = "";
     const operation = await follow(context, {
-      afterwards: "the operation continues: see creel operation ls.",
+      interruptMessage: "the operation continues: see creel operation ls.",
       states: (signal) =>
         polled(fetchOperation, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(current) {

@@ -29,7 +29,7 @@ export async function followProcedure(
   const lines = new StatusLines(!process.stdout.isTTY);
   let printed = before;
   return await follow<Procedure>(context, {
-    afterwards: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
+    interruptMessage: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
     states: (signal) =>
       polled(fetchProcedure, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
     show(procedure) {

@@ -24,7 +24,7 @@ export function renew(command: Command, bind: Bind): void {
           return routes.flatMap(({ Certificate }) => Certificate ?? []);
         };
         const [certificate] = await follow(context, {
-          afterwards: `the renewal continues: see creel why route ${host}.`,
+          interruptMessage: `the renewal continues: see creel why route ${host}.`,
           states: (signal) => polled(fetchCertificates, { signal, outageMs: OUTAGE_MS }),
           // A newly added host may not have a certificate yet.
           show: ([first]) => first !== undefined && !first.Renewing,

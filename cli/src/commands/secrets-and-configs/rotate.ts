@@ -61,7 +61,7 @@ async function waitForRotation(
   const fetchRotation = () =>
     context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
   const last = await follow(context, {
-    afterwards: "the rotation continues.",
+    interruptMessage: "the rotation continues.",
     async *states(signal) {
       yield started;
       yield* polled(fetchRotation, { signal });

@@ -90,7 +90,7 @@ async function followServices(context: Context, ids: string[], o: ConvergenceOpt
     return pending.size === 0;
   };
   const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal);
-  await follow(context, { afterwards: "the change continues: see creel service ps.", states, show });
+  await follow(context, { interruptMessage: "the change continues: see creel service ps.", states, show });
   return causes;
 }
 

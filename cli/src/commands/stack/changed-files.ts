@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Service } from "@creel/shared/api/services";
 import { messageOf } from "@creel/shared/errors";
-import { Values } from "../../compose/convert/places.ts";
+import { Values } from "../../compose/convert/bind-mounts.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { resolveBindPaths } from "../../compose/paths/places.ts";
+import { resolveBindPaths } from "../../compose/paths/resolve.ts";
 import type { Context } from "../../context.ts";
 import type { FileOptions } from "./files.ts";
 import { fetchObjects, shortName } from "./objects.ts";
@@ -66,10 +66,12 @@ async function localChunkIds(
     queryNodePaths(context, stack, files),
     fetchObjects(context.client, stack),
   ]);
-  const places = [...resolveBindPaths(stack, files, clusterPaths(stack, paths, services), { keys }).values()];
+  const resolvedPaths = [
+    ...resolveBindPaths(stack, files, clusterPaths(stack, paths, services), { keys }).values(),
+  ];
   const values = new Values(stack);
   return new Map(
-    places
+    resolvedPaths
       .filter(({ kind, record }) => kind === "sent" && record.Kind !== "data")
       .map(({ root, files: tree }) => [root, Array.isArray(tree) ? tree : values.addParts(tree)]),
   );

@@ -20,7 +20,7 @@ import {
   stackName,
   targetOf,
 } from "./files.ts";
-import { volumesOfOtherEnvironments } from "./neighbours.ts";
+import { volumesOfOtherEnvironments } from "./isolation.ts";
 import { findPreview, previewDown, refuseAlias } from "./preview.ts";
 import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices, servicesToRemove } from "./remove-services.ts";

@@ -78,10 +78,10 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
     { profiles: o.profile ?? [], project: o.project, folder, envFiles, ownEnvFile, ...more },
   );
   if (!more.namesOnly) for (const warning of [...warnings, ...stack.warnings]) context.warn(warning);
-  const isNameFromFurtherFile = ownEnvFile
+  const isNameFromNewlyReadFile = ownEnvFile
     ? ownEnvFile !== join(stack.folder, ".env")
     : envFiles !== o.envFile;
-  return { ...stack, isNameFromFurtherFile };
+  return { ...stack, isNameFromNewlyReadFile };
 }
 
 /** Resolves the stack name from the selected environment, `--project` or the compose files. */
@@ -142,7 +142,8 @@ export async function stackName(
   if (services.length === 0 || (await servicesOf(envFileName)).length > 0) return validStackName(envFileName);
   const history = await client.call("GET /creel/deployments", { query: { stack: defaultName } });
   const hasKeptName = services.some(({ Spec }) => factsIn(Spec.Labels).project === envFileName);
-  if (history.length > 0 && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(envFileName);
+  if (history.length > 0 && !hasKeptName && !stack.isNameFromNewlyReadFile)
+    return validStackName(envFileName);
   warn(
     `.env names the stack ${envFileName}, but it was deployed as ${defaultName} and keeps that name: for a second stack, use --project ${envFileName}`,
   );

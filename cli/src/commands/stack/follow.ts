@@ -27,7 +27,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
   const check = onSameCluster(context, `creel why stack ${first.Stack}`);
   const cancel = onSameCluster(context, `creel stack cancel ${first.Stack} ${first.Number}`);
   const { deployment } = await follow(context, {
-    afterwards: `the deployment continues.\nTo check it: ${check}\nTo cancel it: ${cancel}`,
+    interruptMessage: `the deployment continues.\nTo check it: ${check}\nTo cancel it: ${cancel}`,
     states: (signal) => watchDeployment(context, first, signal),
     show(snapshot) {
       outcome.deployment = snapshot.deployment;
@@ -54,7 +54,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
 /** Waits until a cancelled deployment has ended and its services have been rolled back. */
 export async function followCancellation(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
   const { deployment } = await follow(context, {
-    afterwards: `the cancellation continues: see creel why stack ${first.Stack}`,
+    interruptMessage: `the cancellation continues: see creel why stack ${first.Stack}`,
     states: (signal) => watchDeployment(context, first, signal),
     show: (state) => hasFinished(state.deployment),
   });

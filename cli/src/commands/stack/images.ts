@@ -199,7 +199,7 @@ export class ImageLookups {
   }
 
   /** Prints where an image came from, at most once. */
-  tellSource(pinned: string): void {
+  printSource(pinned: string): void {
     const source = this.#sources.get(pinned);
     if (source) this.#context.warn(source);
     this.#sources.set(pinned, "");

@@ -66,7 +66,7 @@ async function awaitRemoval(context: Context, name: string): Promise<boolean> {
   const deadline = Date.now() + REMOVAL_TIMEOUT_MS;
   const isStuck = ({ Remains }: Preview) => Remains.length > 0 && Remains.every(({ Down }) => Down);
   const latest = await follow<Preview | undefined>(context, {
-    afterwards: "the removal continues: see creel preview ls",
+    interruptMessage: "the removal continues: see creel preview ls",
     states: (signal) => polled(() => findPreview(context, name), { signal, outageMs: OUTAGE_MS }),
     show: (preview) => preview?.State !== "removing" || isStuck(preview) || Date.now() > deadline,
   });

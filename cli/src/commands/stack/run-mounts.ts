@@ -5,15 +5,15 @@ import { existsSync } from "node:fs";
 import { relative, sep } from "node:path";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
+import { applyResolvedPaths, Values } from "../../compose/convert/bind-mounts.ts";
 import { mountsOf } from "../../compose/convert/mounts.ts";
-import { applyResolvedPaths, Values } from "../../compose/convert/places.ts";
 import type { MountSpec, StackServiceSpec } from "../../compose/convert/specs.ts";
 import { stackNames } from "../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Mount } from "../../compose/model.ts";
 import type { ClusterPaths } from "../../compose/paths/known.ts";
 import type { StackMounts } from "../../compose/paths/mounted.ts";
-import { type ResolvedPath, resolveBindPaths } from "../../compose/paths/places.ts";
+import { type ResolvedPath, resolveBindPaths } from "../../compose/paths/resolve.ts";
 import { Problems } from "../../compose/problems.ts";
 import { parseShortForm } from "../../compose/read/mounts.ts";
 import { Scope } from "../../compose/read/schema.ts";
@@ -50,11 +50,11 @@ export async function withMounts(
     { ...paths, Memory },
     (await fetchObjects(context.client, stack)).services,
   );
-  const places = placesOf(stack, project, key, cluster);
+  const resolvedPaths = resolveRunPaths(stack, project, key, cluster);
 
   const { ContainerSpec: container, Placement } = spec.TaskTemplate;
   const own = mounts.map((mount) => {
-    const place = mount.type === "bind" ? places.get(mount.source ?? "") : undefined;
+    const place = mount.type === "bind" ? resolvedPaths.get(mount.source ?? "") : undefined;
     if (!place) return mount;
     const isCopy = !place.record.Volume && !place.record.NodePath;
     context.warn(`${place.shown}: ${place.note}${isCopy && !mount.read_only ? READ_ONLY_NOTE : ""}`);
@@ -70,7 +70,7 @@ export async function withMounts(
     },
   } as StackServiceSpec;
   const values = new Values(stack);
-  applyResolvedPaths(added, places, values);
+  applyResolvedPaths(added, resolvedPaths, values);
   await sendValues(context, values, 0);
 
   const { Mounts = [], SentFiles = [] } = added.TaskTemplate.ContainerSpec;
@@ -118,7 +118,7 @@ function parseMounts(key: string, given: string[], folder = process.cwd()): Stac
 }
 
 /** Locates each bind mount. Existing data is mounted unchanged. No volume is created, because no stack would track it. */
-function placesOf(
+function resolveRunPaths(
   stack: string,
   project: StackMounts,
   key: string,
@@ -132,21 +132,21 @@ function placesOf(
     // A read-only path is uploaded as a copy, unless the stack already stores it as data.
     return { ...mount, read_only: true };
   });
-  const places = resolveBindPaths(
+  const resolvedPaths = resolveBindPaths(
     stack,
     { ...project, model: { services: { [key]: { volumes } } } },
     cluster,
   );
-  for (const [path, place] of places) {
+  for (const [path, place] of resolvedPaths) {
     const { Volume } = place.record;
     if (!Volume) continue;
     if (cluster.Volumes.includes(Volume))
-      places.set(path, { ...place, files: [], note: `using the stack's data in volume ${Volume}` });
-    else if (place.users.length === 0) places.delete(path);
+      resolvedPaths.set(path, { ...place, files: [], note: `using the stack's data in volume ${Volume}` });
+    else if (place.users.length === 0) resolvedPaths.delete(path);
     else
       throw invalid(
         `--volume: ${place.shown} does not exist locally or on a node, and the stack has no data at that path`,
       );
   }
-  return places;
+  return resolvedPaths;
 }

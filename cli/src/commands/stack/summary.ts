@@ -9,7 +9,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { repositoryOf } from "../../compose/paths/git.ts";
 import type { DeployedMount } from "../../compose/paths/known.ts";
-import type { DataNotice } from "../../compose/paths/send.ts";
+import type { DataNotice } from "../../compose/paths/upload.ts";
 import type { Context } from "../../context.ts";
 import { findEnvironments } from "../../environments/file.ts";
 import { Exit } from "../../error.ts";
@@ -116,7 +116,7 @@ export function summaryOf(
   ].filter((line) => typeof line === "string");
   const Ports = openedPorts(current, desired);
   const Data = [
-    ...prepared.places.flatMap(({ notices }) => notices),
+    ...prepared.resolvedPaths.flatMap(({ notices }) => notices),
     ...unmountedData(
       current,
       [...desired, ...untouched.filter(({ Name }) => !removed.includes(Name))],
@@ -143,7 +143,11 @@ export function openedPorts(current: Spec[], desired: Spec[]): string[] {
 }
 
 /** Finds the volumes and data directories that are in use now, but that no service will mount after the deployment. */
-function unmountedData(current: Spec[], after: Spec[], { memory, places }: PreparedDeployment): DataNotice[] {
+function unmountedData(
+  current: Spec[],
+  after: Spec[],
+  { memory, resolvedPaths }: PreparedDeployment,
+): DataNotice[] {
   const mountsOf = ({ TaskTemplate }: Spec) => TaskTemplate.ContainerSpec.Mounts ?? [];
   const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
   const isMounted = (source: string) =>
@@ -158,7 +162,7 @@ function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepa
       return `${subject} is no longer mounted by ${spec.Name}; its data is kept`;
     }),
   );
-  const forgotten = places
+  const forgotten = resolvedPaths
     .filter(({ isReset, record }) => isReset && record.NodePath)
     .map(
       ({ shown }) =>
@@ -169,15 +173,15 @@ function unmountedData(current: Spec[], after: Spec[], { memory, places }: Prepa
 
 /** The fields that a deployment adds to its stack's record. */
 export function recordOf(
-  { places }: PreparedDeployment,
+  { resolvedPaths }: PreparedDeployment,
   Source: StackSource,
   ResetEnvironment?: boolean,
 ): DeployBody["Record"] {
   return {
     Source,
     ResetEnvironment,
-    Paths: places.filter(({ isRecorded }) => isRecorded).map(({ record }) => record),
-    Reset: places.filter(({ isReset }) => isReset).map(({ record }) => record.Path),
+    Paths: resolvedPaths.filter(({ isRecorded }) => isRecorded).map(({ record }) => record),
+    Reset: resolvedPaths.filter(({ isReset }) => isReset).map(({ record }) => record.Path),
   };
 }
 

@@ -41,7 +41,7 @@ function statusLines(found: ClusterStatus, limit: number): string[] {
   const { Problems, Risks = [] } = found;
   const more = Problems.length > limit ? [`and ${Problems.length - limit} more: see creel status --all`] : [];
   return [
-    `${paint(found.Healthy ? "green" : "red", verdict(found))}: ${tallies(found)}`,
+    `${paint(found.Healthy ? "green" : "red", describeHealth(found))}: ${describeCounts(found)}`,
     ...Problems.slice(0, limit).flatMap(problemLines),
     ...more,
     ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines)] : []),
@@ -53,14 +53,14 @@ function riskLines({ Summary, Advice }: Risk): string[] {
 }
 
 /** "All is well", or "2 problems". */
-export function verdict({ Problems }: ClusterStatus): string {
+export function describeHealth({ Problems }: ClusterStatus): string {
   const count = Problems.filter(({ Severity }) => Severity !== "pending").length;
   if (count > 0) return plural(count, "problem");
   return Problems.length === 0 ? "All is well" : "No problems so far";
 }
 
 /** "3 nodes, 2 of 3 managers, …" */
-export function tallies({ Nodes, Managers, Services, Tasks }: ClusterStatus): string {
+export function describeCounts({ Nodes, Managers, Services, Tasks }: ClusterStatus): string {
   const text = ({ Well, Total }: Tally, noun: string) =>
     `${Well === Total ? "" : `${Well} of `}${plural(Total, noun)}`;
   return [

@@ -15,7 +15,7 @@ export interface Pane {
 export class Model {
   overview = new Overview();
   /** The connection error; empty while connected. */
-  lost = "";
+  connectionError = "";
   focus: Kind = "service";
   sort: SortKey = "s";
   filter = "";

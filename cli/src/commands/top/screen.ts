@@ -4,7 +4,7 @@ import { missingTexts } from "@creel/shared/overview";
 import { printable } from "../../output/printable.ts";
 import { paint } from "../../output/style.ts";
 import { truncate, truncateMiddle, visibleWidth } from "../../output/text-width.ts";
-import { MARKS, tallies, verdict } from "../status/status.ts";
+import { describeCounts, describeHealth, MARKS } from "../status/status.ts";
 import type { Model, Pane } from "./model.ts";
 import { HEADINGS, KINDS, type Kind, type Row, SORTS, USAGE_HEADINGS, usageCells } from "./tables.ts";
 
@@ -27,14 +27,20 @@ export function screenLines(model: Model, width: number, height: number): string
   return [...head, ...body, ...blank, footLine(model, width)].slice(0, height);
 }
 
-function headLines({ overview, lost, pane }: Model, width: number): string[] {
+function headLines({ overview, connectionError, pane }: Model, width: number): string[] {
   const { status, missing } = overview;
   const line = (colour: Parameters<typeof paint>[0], text: string) =>
     paint(colour, truncate(printable(text), width));
   if (!status) return ["Connecting…"];
-  if (lost !== "")
-    return [line("red", "Connection lost, reconnecting; showing the last known state"), line("dim", lost)];
-  const first = line(status.Healthy ? "green" : "red", `${verdict(status)}: ${tallies(status)}`);
+  if (connectionError !== "")
+    return [
+      line("red", "Connection lost, reconnecting; showing the last known state"),
+      line("dim", connectionError),
+    ];
+  const first = line(
+    status.Healthy ? "green" : "red",
+    `${describeHealth(status)}: ${describeCounts(status)}`,
+  );
   if (pane) return [first];
   const problems = status.Problems.slice(0, MAX_PROBLEMS).map(({ Severity, Summary }) => {
     const [mark, colour] = MARKS[Severity];
@@ -102,9 +108,9 @@ function align([name = "", ...cells]: string[], nameWidth: number, widths: numbe
   return [fit(name, nameWidth, true), ...widths.map((width, i) => fit(cells[i]!, width, i < 2))].join(" ");
 }
 
-function rowLine({ trouble }: Row, text: string, isSelected: boolean): string {
+function rowLine({ severity }: Row, text: string, isSelected: boolean): string {
   const line = `${isSelected ? ">" : " "} ${text}`;
-  const coloured = trouble === 0 ? line : paint(trouble === 2 ? "red" : "yellow", line);
+  const coloured = severity === 0 ? line : paint(severity === 2 ? "red" : "yellow", line);
   return isSelected ? paint("inverse", coloured) : coloured;
 }
 

@@ -12,7 +12,7 @@ export interface Row {
   name: string;
   state: string;
   /** Severity. 0: healthy; 1: transitional or unusual; 2: failing. */
-  trouble: number;
+  severity: number;
   /** The columns between the state and the usage. */
   details: [string, string];
   usage: Usage | undefined;
@@ -53,7 +53,7 @@ export function rowsOf(overview: Overview, kind: Kind): Row[] {
     id: ID,
     name: Name,
     state,
-    trouble: severityOf(state),
+    severity: severityOf(state),
     details,
     usage: usage.get(ID),
     owners,
@@ -85,7 +85,7 @@ export function rowsOf(overview: Overview, kind: Kind): Row[] {
 
 /** Sort orders by keyboard key: a display name, and the value to sort by in descending order. */
 export const SORTS = {
-  s: ["state", (row: Row) => row.trouble],
+  s: ["state", (row: Row) => row.severity],
   n: ["name", () => 0],
   c: ["CPU", (row: Row) => row.usage?.CPU ?? -1],
   m: ["memory", (row: Row) => row.usage?.Memory ?? -1],

@@ -61,7 +61,7 @@ async function showLive({ client }: Context): Promise<void> {
         stdout.on("resize", redraw).write(ENTER_FULL_SCREEN);
         process.on("SIGTERM", quit).on("exit", restore);
       }
-      model.lost = update instanceof Error ? update.message : "";
+      model.connectionError = update instanceof Error ? update.message : "";
       if (!(update instanceof Error)) {
         if (update.Caller) model.overview = new Overview();
         model.overview.apply(update);

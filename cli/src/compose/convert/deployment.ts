@@ -7,15 +7,15 @@ import { policyOfService } from "../../policy.ts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Service } from "../model.ts";
-import type { ResolvedPath } from "../paths/places.ts";
+import type { ResolvedPath } from "../paths/resolve.ts";
 import { originOf } from "../problems.ts";
 import { applyFixedAddresses } from "./addresses.ts";
+import { applyResolvedPaths, type Values } from "./bind-mounts.ts";
 import { applyComposeOnlyKeys } from "./compose-only.ts";
 import { reservedDevices } from "./devices.ts";
 import { applyInterfaceOptions } from "./interfaces.ts";
 import { applyJobMode, CONDITIONS, roleOf } from "./jobs.ts";
 import { clusterName } from "./names.ts";
-import { applyResolvedPaths, type Values } from "./places.ts";
 import { type FileSpec, type StackServiceSpec, type StackSpecs, usesSecretOrConfig } from "./specs.ts";
 
 /** A service of a deployment, with its key in the compose file. */
@@ -29,7 +29,7 @@ export function deployedServices(
   specs: StackSpecs,
   { model, positions, ignored }: LoadedStack,
   keys: string[],
-  places: ReadonlyMap<string, ResolvedPath>,
+  resolvedPaths: ReadonlyMap<string, ResolvedPath>,
   values: Values,
   foreign: ReadonlyMap<string, string> = new Map(),
   nameVolumes: (spec: StackServiceSpec, key: string) => void = () => {},
@@ -43,7 +43,7 @@ export function deployedServices(
     const role = roleOf(key, model);
     const isJob = role.kind === "job";
     if (isJob) applyJobMode(Spec, key, model);
-    applyResolvedPaths(Spec, places, values);
+    applyResolvedPaths(Spec, resolvedPaths, values);
     nameVolumes(Spec, key);
     if (!isJob && mayOverlap(Spec, service, role)) {
       Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };

@@ -4,8 +4,8 @@ import { basename, dirname, posix } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
+import { type DataNodes, findDataNodes } from "./data-nodes.ts";
 import { trackedFiles } from "./git.ts";
-import { type DataNodes, findDataNodes } from "./holders.ts";
 import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
 import type { MountedPath, StackMounts } from "./mounted.ts";
@@ -19,7 +19,7 @@ export interface PathDecision {
   /** The enclosing data directory whose storage this path shares. */
   outer?: PathDecision;
   /** A warning, if it is uncertain which node has the data. */
-  doubt?: string | undefined;
+  warning?: string | undefined;
 }
 
 export interface PathDecisionContext {
@@ -64,10 +64,10 @@ export function decidePath(
   const part = outer && !staysCopy && locateInParent(context, outer, mounted);
   if (part) return { mounted, record: part, isNew: false, ...(root && { outer: root }) };
   const record = { Path: mounted.shown, ...locateNewPath(context, mounted, isReset) };
-  const { ids, doubt } = chooseDataNodes(context, mounted, record, isReset);
+  const { ids, warning } = chooseDataNodes(context, mounted, record, isReset);
   if (ids) record.NodeIDs = ids;
   return {
-    doubt,
+    warning,
     mounted,
     record: mounted.isAbsolute ? { ...record, Absolute: mounted.path } : record,
     isNew: true,
@@ -161,7 +161,7 @@ function locateNewPath(
       ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID),
     ]);
 
-  const otherCheckoutPath = isReset ? undefined : known.ofOtherCopy(mounted);
+  const otherCheckoutPath = isReset ? undefined : known.nodePathOfOtherCheckout(mounted);
   const hasNoFiles = !mounted.hasContent && !cluster.partsOf(shown);
   if (otherCheckoutPath && (hasNoFiles || isDataOnNodes(mounted)))
     return onNodes(otherCheckoutPath, known.recordOf(mounted)?.NodeIDs ?? []);
@@ -171,9 +171,9 @@ function locateNewPath(
   const mayBeHiddenByRole = cluster.Limited && !isLocal;
   if (isEverywhere || isSocketOrKernelPath || mayBeHiddenByRole) return onNodes(path, nodesWithPath);
   if (nodesWithPath.length > 0 && (isDataOnNodes(mounted) || hasNoFiles)) return onNodes(path, nodesWithPath);
-  if (mounted.maySend && mounted.local === "other") return onNodes(path, nodesWithPath);
+  if (mounted.mayUpload && mounted.local === "other") return onNodes(path, nodesWithPath);
 
-  const isMissing = mounted.maySend ? mounted.local === "nothing" : !mounted.hasContent;
+  const isMissing = mounted.mayUpload ? mounted.local === "nothing" : !mounted.hasContent;
   // Configuration that an earlier deployment uploaded, and that this machine lacks.
   if (!mounted.hasContent && cluster.partsOf(shown) && !isReset && mounted.declared !== "data") {
     const isFile =
@@ -193,7 +193,7 @@ function locateNewPath(
   if (Kind === "configuration" && !isMissing) return { Kind };
   if (mounted.declared === "configuration")
     throw new Error("it is declared as configuration, but is missing locally");
-  if (mounted.maySend && mounted.hasContent)
+  if (mounted.mayUpload && mounted.hasContent)
     return { Kind, Volume: volumeName(name, shown, true), Subpath: SENT_SUBPATH };
   return { Kind: mounted.isWritten ? "data" : Kind, Volume: volumeName(name, shown) };
 }
@@ -220,6 +220,6 @@ function chooseDataNodes(
   const recorded = known.recordOf(mounted)?.NodeIDs ?? [];
   const wasChosen = recorded.length > 0 && nodes.some(({ ID }) => !recorded.includes(ID));
   if (isReset || NodePath !== mounted.path || (isDeployed && !wasChosen)) return {};
-  const { ids, doubt } = findDataNodes(mounted, stack, nodes);
-  return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && { doubt }) };
+  const { ids, warning } = findDataNodes(mounted, stack, nodes);
+  return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && { warning }) };
 }

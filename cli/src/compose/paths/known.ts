@@ -109,7 +109,7 @@ export class KnownData {
   }
 
   /** The node path that a deployment from another checkout of the project mounted for this path. */
-  ofOtherCopy(mounted: MountedPath): string | undefined {
+  nodePathOfOtherCheckout(mounted: MountedPath): string | undefined {
     const { uses, path, isLocal } = mounted;
     const record = this.recordOf(mounted);
     if (record || !isLocal) return record?.NodePath === path ? undefined : (record?.NodePath ?? undefined);

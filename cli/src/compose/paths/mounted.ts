@@ -85,14 +85,14 @@ export class MountedPath {
   get declared(): "data" | "configuration" | undefined {
     const [kind, other] = new Set(this.#extensionValues(KIND_KEY));
     if (other !== undefined) throw new Error(`its mounts have different values of ${KIND_KEY}`);
-    if (kind === "configuration" && !this.maySend)
+    if (kind === "configuration" && !this.mayUpload)
       throw new Error(`configuration must be uploaded: remove ${SEND_KEY}`);
     if (kind === "data" || kind === "configuration") return kind;
     if (kind !== undefined) throw new Error(`${KIND_KEY} must be data or configuration, not ${kind}`);
-    return this.maySend ? undefined : "data";
+    return this.mayUpload ? undefined : "data";
   }
 
-  get maySend(): boolean {
+  get mayUpload(): boolean {
     const values = this.#extensionValues(SEND_KEY);
     if (values.some((value) => value !== "true" && value !== "false"))
       throw new Error(`${SEND_KEY} must be true or false`);

@@ -84,7 +84,7 @@ export class ArchiveWriter {
 
   /** Adds a file, or a directory recursively. */
   async add(path: string, name: string, stat: Stats): Promise<void> {
-    await this.addAlone(path, name, stat);
+    await this.addEntry(path, name, stat);
     if (!stat.isDirectory()) return;
     for (const child of namesIn(path)) {
       const inside = join(path, child);
@@ -93,7 +93,7 @@ export class ArchiveWriter {
   }
 
   /** Adds a file, or a directory without its contents. */
-  async addAlone(path: string, name: string, stat: Stats): Promise<void> {
+  async addEntry(path: string, name: string, stat: Stats): Promise<void> {
     const [uid, gid] = this.#options.owners ? [stat.uid, stat.gid] : [0, 0];
     // `stat.mtime` is rounded, possibly into the next second
     const mtime = new Date(Math.floor(stat.mtimeMs));

@@ -95,7 +95,7 @@ export async function fromDocker(
     Connected.push(requestFor(project));
   }
   const plan = Connected.length > 0 ? await send({ DryRun: true }) : singleProjectPlan;
-  const sent = first.prepared.places
+  const sent = first.prepared.resolvedPaths
     .filter(({ kind }) => kind === "sent")
     .map(({ shown }) => `upload ${shown} from this machine`);
   const risks = projects.flatMap((each) =>

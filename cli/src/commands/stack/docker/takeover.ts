@@ -11,7 +11,7 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import type { Model } from "../../../compose/model.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 import { boundPaths, MountedPath } from "../../../compose/paths/mounted.ts";
-import type { ResolvedPath } from "../../../compose/paths/places.ts";
+import type { ResolvedPath } from "../../../compose/paths/resolve.ts";
 import { applyScale } from "../../../compose/scale.ts";
 
 /** A Docker bind mount, with the corresponding path in the compose file. */
@@ -78,7 +78,7 @@ function bindOf({ path, shown, uses, isLocal }: MountedPath, replicas: DockerRep
  * Places the bind mounts as if Docker's containers were the stack's last deployment. Adds a risk for each mount whose content
  * may change.
  */
-export function placeLikeDocker(
+export function resolveLikeDocker(
   { binds, risks }: Takeover,
   cluster: ClusterPaths,
   place: (cluster: ClusterPaths) => Map<string, ResolvedPath>,
@@ -96,7 +96,7 @@ export function placeLikeDocker(
       NodeIDs,
     })),
   ];
-  const places = place({
+  const resolvedPaths = place({
     ...cluster,
     // Volumes left by an earlier trial deployment do not contain Docker's data.
     Volumes: [],
@@ -104,7 +104,7 @@ export function placeLikeDocker(
     mountsOf: (service) => (service ? [] : kept.map(({ Source }) => ({ Type: "bind", Source }))),
   });
   for (const { path, shown, Source, Digest } of binds) {
-    const found = places.get(path);
+    const found = resolvedPaths.get(path);
     if (!found) continue;
     found.isReset = true;
     const { NodePath } = found.record;
@@ -114,5 +114,5 @@ export function placeLikeDocker(
         `${shown} is uploaded from this machine, and ${Digest ? "differs" : "may differ"} from ${Source}, which Docker mounts. To keep Docker's copy, set x-creel-kind: data on the mount`,
       );
   }
-  return places;
+  return resolvedPaths;
 }

@@ -1,8 +1,8 @@
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { deployedAnonymousVolume, nameAnonymousVolumes } from "../../../compose/convert/anonymous-volumes.ts";
+import { Values } from "../../../compose/convert/bind-mounts.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../../compose/convert/deployment.ts";
 import { imageName } from "../../../compose/convert/names.ts";
-import { Values } from "../../../compose/convert/places.ts";
 import { takePreStartJobs } from "../../../compose/convert/pre-start.ts";
 import type { StackServiceSpec } from "../../../compose/convert/specs.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
@@ -12,7 +12,7 @@ import { Credentials } from "../../../config/credentials.ts";
 import type { Context } from "../../../context.ts";
 import { registryAuthOf } from "../../image/pull.ts";
 import { dropHostAccess } from "../host-access.ts";
-import { checkEnvironmentIsolation } from "../neighbours.ts";
+import { checkEnvironmentIsolation } from "../isolation.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import type { Images } from "./build.ts";
 import { type BuiltImage, findBuiltImage } from "./compose-builds.ts";
@@ -31,7 +31,7 @@ export async function convert(
   o: Options = {},
 ): Promise<PreparedDeployment> {
   const { name, stack, keys } = selection;
-  const { objects, paths, places, foreign } = cluster;
+  const { objects, paths, resolvedPaths, foreign } = cluster;
   await shareImageVolumes(selection, cluster, images);
   if (o.withRegistryAuth) shareCredentials(context, stack);
 
@@ -43,7 +43,15 @@ export async function convert(
   };
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
-  const declared = deployedServices(specs, stack, keys, places, values, foreign, preserveAnonymousVolumes);
+  const declared = deployedServices(
+    specs,
+    stack,
+    keys,
+    resolvedPaths,
+    values,
+    foreign,
+    preserveAnonymousVolumes,
+  );
   const services = await withImagesAndHooks(selection, declared, images, o);
   await pinMountedImages(selection, services, images);
   await dropHostAccess(context, services);
@@ -53,7 +61,7 @@ export async function convert(
   };
   // Do not upload chunks that the managers already have.
   for (const id of paths.Memory.Sent.flatMap(({ Parts }) => Parts)) values.delete(id);
-  const used = { services, places: [...places.values()], objects };
+  const used = { services, resolvedPaths: [...resolvedPaths.values()], objects };
   await checkEnvironmentIsolation(context, stack, used);
   return { ...used, body, values, memory: paths.Memory, lookups: images.lookups };
 }

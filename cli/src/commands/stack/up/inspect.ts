@@ -12,12 +12,12 @@ import {
   type ResolvedPath,
   type ResolvePathsOptions,
   resolveBindPaths,
-} from "../../../compose/paths/places.ts";
+} from "../../../compose/paths/resolve.ts";
 import { applyScale } from "../../../compose/scale.ts";
 import type { Context } from "../../../context.ts";
 import { fetchStackPaths } from "../../../rest/stack-paths.ts";
 import { inspectDocker } from "../docker/migrate.ts";
-import { placeLikeDocker, type Takeover } from "../docker/takeover.ts";
+import { resolveLikeDocker, type Takeover } from "../docker/takeover.ts";
 import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
 import { openPreview } from "../preview.ts";
@@ -37,7 +37,7 @@ export interface Inspection {
   paths: ClusterPaths;
   buildNodes?: StackPaths["BuildNodes"];
   /** Where each bind mount will be stored. */
-  places: Map<string, ResolvedPath>;
+  resolvedPaths: Map<string, ResolvedPath>;
   /** The services of other stacks whose namespaces are joined. */
   foreign: Map<string, string>;
   /** With `--from-docker`. */
@@ -83,7 +83,7 @@ export async function inspectServices(
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);
   const place = (cluster: ClusterPaths) => resolveBindPaths(name, stack, cluster, { ...o, keys });
-  const places = takeover ? placeLikeDocker(takeover, paths, place) : place(paths);
+  const resolvedPaths = takeover ? resolveLikeDocker(takeover, paths, place) : place(paths);
   const names = keys.map((key) => clusterName(name, key));
   // A migration creates the external objects itself.
   if (!takeover) checkExternal(stackSpecs(name, stack), objects, names);
@@ -92,7 +92,7 @@ export async function inspectServices(
   await checkIgnoredKeys(context, name, stack, keys, objects);
   // A migration may include Traefik, and checks the sites itself.
   if (!takeover) await warnOfTraefikLabels(context, stack.model, keys);
-  return { objects, paths, places, foreign, takeover, buildNodes: found.paths.BuildNodes };
+  return { objects, paths, resolvedPaths, foreign, takeover, buildNodes: found.paths.BuildNodes };
 }
 
 /** Queries which of the stack's bind mount paths exist on the nodes. Throws if a node's release is too old to deploy. */

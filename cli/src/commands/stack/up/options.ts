@@ -1,4 +1,4 @@
-import type { ResolvePathsOptions } from "../../../compose/paths/places.ts";
+import type { ResolvePathsOptions } from "../../../compose/paths/resolve.ts";
 import type { MigrationOptions } from "../docker/options.ts";
 import type { FileOptions } from "../files.ts";
 import type { ReportOptions } from "../report/outcome.ts";

@@ -1,7 +1,7 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
-import { HOST_PATH_NOTE } from "../../../compose/paths/places.ts";
+import { HOST_PATH_NOTE } from "../../../compose/paths/resolve.ts";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
 import { policyLine } from "../../../output/policy.ts";
@@ -42,7 +42,7 @@ async function dryRun(
   o: UpOptions,
 ): Promise<void> {
   const plan = await context.client.call("POST /creel/stacks/:name/plan", { params: { name }, body });
-  const Paths = prepared.places.map(({ shown, kind, note, record }) => ({
+  const Paths = prepared.resolvedPaths.map(({ shown, kind, note, record }) => ({
     Path: shown,
     Kind: kind,
     Is: record.Kind,
@@ -113,7 +113,7 @@ async function deploy(
 /** Prints where the images and bind mounts of the changed services come from. */
 function printSources(
   { warn }: Context,
-  { services, places, lookups, objects }: PreparedDeployment,
+  { services, resolvedPaths, lookups, objects }: PreparedDeployment,
   changes: StackChange[],
   { verbose }: UpOptions,
 ): void {
@@ -123,9 +123,9 @@ function printSources(
     const deployedImage = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate
       .ContainerSpec.Image;
     const hasTagMoved = deployedImage !== undefined && withoutDigest(deployedImage) === withoutDigest(Image);
-    if (Image !== deployedImage && (verbose || hasTagMoved)) lookups.tellSource(Image);
+    if (Image !== deployedImage && (verbose || hasTagMoved)) lookups.printSource(Image);
   }
-  for (const place of places) {
+  for (const place of resolvedPaths) {
     const isUsual = place.shown.startsWith("/") && place.note === HOST_PATH_NOTE;
     if (!isUsual && place.notices.length === 0 && changing.some(({ key }) => place.users.includes(key)))
       warn(`${place.shown}: ${place.note}`);

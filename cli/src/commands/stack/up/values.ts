@@ -1,4 +1,4 @@
-import type { Values } from "../../../compose/convert/places.ts";
+import type { Values } from "../../../compose/convert/bind-mounts.ts";
 import type { Context } from "../../../context.ts";
 
 /** The total size of the values that may be inlined in a deployment request. */

@@ -6,10 +6,10 @@ import { isSystemPath } from "@creel/shared/data-files";
 import { policyOfService } from "../../policy.ts";
 import type { MountedPath, StackMounts } from "./mounted.ts";
 
-/** The eligible nodes, and a warning (`doubt`) if the choice is ambiguous. */
+/** The eligible nodes, and a warning if the choice is ambiguous. */
 export interface DataNodes {
   ids: string[];
-  doubt?: string;
+  warning?: string;
 }
 
 /** Of the `nodes` that have the path, drops those where it is empty, unless the services control their own placement. */
@@ -39,14 +39,14 @@ export function findDataNodes(
   if (constraints.length > 0 && contents.has(""))
     return {
       ids,
-      doubt: `${shown} has files only on ${names}, but may be mounted on a node where it is empty. ${advice}`,
+      warning: `${shown} has files only on ${names}, but may be mounted on a node where it is empty. ${advice}`,
     };
   contents.delete("");
   return {
     ids: nonEmpty.map(({ ID }) => ID),
     ...(contents.size > 1 &&
       isWritten && {
-        doubt: `${shown} has different files on ${names}, and a task sees only those on its own node. ${advice}`,
+        warning: `${shown} has different files on ${names}, and a task sees only those on its own node. ${advice}`,
       }),
   };
 }

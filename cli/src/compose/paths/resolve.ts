@@ -1,4 +1,4 @@
-// Resolves a stack's bind mounts for a cluster: classifies each path (decide.ts), and collects the files to upload (send.ts).
+// Resolves a stack's bind mounts for a cluster: classifies each path (decide.ts), and collects the files to upload (upload.ts).
 
 import { posix, resolve } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
@@ -9,9 +9,9 @@ import { decidePath, type PathDecision } from "./decide.ts";
 import { type ClusterPaths, KnownData } from "./known.ts";
 import { newBudget } from "./local.ts";
 import { boundPaths, MountedPath, SEND_KEY, type StackMounts } from "./mounted.ts";
-import { type DataNotice, type PathUpload, planUpload, type SendOptions, WouldDestroy } from "./send.ts";
+import { DataLossError, type DataNotice, type PathUpload, planUpload, type UploadOptions } from "./upload.ts";
 
-const CANNOT_SEND = `add it to the image, or copy it to the nodes; if it is data, set ${SEND_KEY}: false on its mount`;
+const UPLOAD_HINT = `add it to the image, or copy it to the nodes; if it is data, set ${SEND_KEY}: false on its mount`;
 /** The note of an ordinary host path, which exists on all nodes. */
 export const HOST_PATH_NOTE = "mounting the host path";
 
@@ -70,11 +70,11 @@ export function resolveBindPaths(
       const decision = decidePath({ name, stack, cluster, known, reset }, each, decisions);
       if (decision) decisions.push(decision);
     } catch (error) {
-      if (isDeployed(each)) report(each, error, (error as NodeJS.ErrnoException).code ? CANNOT_SEND : "");
+      if (isDeployed(each)) report(each, error, (error as NodeJS.ErrnoException).code ? UPLOAD_HINT : "");
     }
   }
 
-  const options: SendOptions = { cluster, budget: newBudget(), decisions, overwrite };
+  const options: UploadOptions = { cluster, budget: newBudget(), decisions, overwrite };
   const needed = neededBy(decisions, isDeployed);
   const uploads = new Map<PathDecision, PathUpload>();
   for (const root of decisions.filter((each) => needed.has(each) && !each.outer && !each.record.NodePath)) {
@@ -89,7 +89,7 @@ export function resolveBindPaths(
           NodePath: root.mounted.path,
           NodeIDs: nodesWithPath.map(({ ID }) => ID),
         };
-      else report(root.mounted, error, error instanceof WouldDestroy ? "" : CANNOT_SEND);
+      else report(root.mounted, error, error instanceof DataLossError ? "" : UPLOAD_HINT);
     }
   }
   problems.throwIfAny();
@@ -157,7 +157,7 @@ function toResolvedPath(
 }
 
 function resolveNodePath(
-  { mounted, record, doubt }: PathDecision,
+  { mounted, record, warning }: PathDecision,
   cluster: ClusterPaths,
   isPart: boolean,
 ): Pick<ResolvedPath, "note" | "notices" | "constraints" | "isCreated"> {
@@ -190,7 +190,7 @@ function resolveNodePath(
   const notices: DataNotice[] = isUnsent
     ? [{ Kind: "not sent", Text: `${mounted.shown}: ${note}; local files are not uploaded` }]
     : [];
-  if (doubt) notices.push({ Kind: "unclear", Text: doubt });
+  if (warning) notices.push({ Kind: "unclear", Text: warning });
   // Recorded data needs no constraints: the managers place its tasks. An unresponsive node may have configuration, so it stays
   // eligible.
   const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));

@@ -1,7 +1,7 @@
 import { READ_CALLS } from "@creel/shared/api/dashboard";
 import { followLog } from "../../live/logs.ts";
+import { reconnectWatch } from "../../live/reconnect.ts";
 import { watchOnce } from "../../live/watch.ts";
-import { reconnectWatch } from "../../live/watch-again.ts";
 import { type Client, readText } from "../../rest/client.ts";
 import { applyAction, parseAction, planAction } from "./actions.ts";
 

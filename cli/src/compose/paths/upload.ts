@@ -33,9 +33,9 @@ export interface PathUpload {
 }
 
 /** Stops a deployment that would destroy data. */
-export class WouldDestroy extends Error {}
+export class DataLossError extends Error {}
 
-export interface SendOptions {
+export interface UploadOptions {
   cluster: ClusterPaths;
   budget: UploadBudget;
   /** All paths of the stack. */
@@ -45,19 +45,19 @@ export interface SendOptions {
 }
 
 /** Plans the upload of a path that is neither a node path nor stored inside another path. */
-export function planUpload(decision: PathDecision, o: SendOptions): PathUpload {
-  return new UploadPlanner(decision, o).send();
+export function planUpload(decision: PathDecision, o: UploadOptions): PathUpload {
+  return new UploadPlanner(decision, o).plan();
 }
 
 class UploadPlanner {
   readonly #decision: PathDecision;
-  readonly #options: SendOptions;
+  readonly #options: UploadOptions;
   readonly #shown: string;
   readonly #listing: SentListing | undefined;
   readonly #deployed: string[];
   readonly #overwrites: boolean;
 
-  constructor(decision: PathDecision, o: SendOptions) {
+  constructor(decision: PathDecision, o: UploadOptions) {
     const { mounted, record, isNew } = decision;
     this.#decision = decision;
     this.#options = o;
@@ -71,10 +71,10 @@ class UploadPlanner {
     this.#deployed = this.#listing?.Parts ?? (continues ? o.cluster.partsOf(record.Path) : undefined) ?? [];
   }
 
-  send(): PathUpload {
+  plan(): PathUpload {
     const { Kind, Volume } = this.#decision.record;
     if (Kind === "data" && this.#overwrites)
-      throw new WouldDestroy(
+      throw new DataLossError(
         `deployments never overwrite data: copy files into it with creel volume cp FILE ${Volume}:/`,
       );
     if (!Volume) return this.#planConfiguration();
@@ -102,7 +102,7 @@ class UploadPlanner {
     const { mounted, record, isNew } = this.#decision;
     const { Volume, Subpath } = record;
     const exists = this.#options.cluster.Volumes.includes(Volume ?? "");
-    if (Subpath === SENT_SUBPATH && !exists && mounted.maySend && mounted.hasContent) {
+    if (Subpath === SENT_SUBPATH && !exists && mounted.mayUpload && mounted.hasContent) {
       const entries = this.#read((name) => this.#isExcluded(name));
       const note = `${describeUpload(entries)} to volume ${Volume} as initial data; later deployments will not change it`;
       if (!this.#differs(entries, this.#listing?.Entries))
@@ -115,7 +115,7 @@ class UploadPlanner {
     const note = isNew
       ? `creating volume ${Volume} on the task's node${asFile}`
       : `using the data in volume ${Volume}`;
-    const isUnsent = mounted.uses.length > 0 && mounted.maySend && !mounted.declared && mounted.hasContent;
+    const isUnsent = mounted.uses.length > 0 && mounted.mayUpload && !mounted.declared && mounted.hasContent;
     const unsent = `${note}; local files are not uploaded (use creel volume cp)`;
     return {
       files: Subpath ? this.#deployed : [],
@@ -133,7 +133,7 @@ class UploadPlanner {
     const localType = mounted.isLocalFile ? "file" : "folder";
     const deployedType = this.#listing?.Entries[0]?.Digest.split(" ")[0] ?? localType;
     if (localType !== deployedType)
-      throw new WouldDestroy(
+      throw new DataLossError(
         `it is a ${localType} locally, but a ${deployedType} in volume ${record.Volume}`,
       );
     const isFirst = !Volumes.includes(record.Volume ?? "");
@@ -208,7 +208,7 @@ class UploadPlanner {
     const isNeeded = (path: string) => left.some((each) => isWithin(path, each));
     const conflict = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
     if (conflict)
-      throw new WouldDestroy(
+      throw new DataLossError(
         `${conflict.path} is a file locally, and would replace a directory with files that git did not track: to do that, use --overwrite ${this.#shown}`,
       );
     const remove = gone.map(({ Path }) => Path).filter((path) => !isNeeded(path));

@@ -6,7 +6,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { chunksOf } from "../paths/chunks.ts";
 import { pathWithin } from "../paths/local.ts";
-import type { ResolvedPath } from "../paths/places.ts";
+import type { ResolvedPath } from "../paths/resolve.ts";
 import type { MountSpec, StackServiceSpec } from "./specs.ts";
 
 /** The content-addressed blobs (secrets, configs, file chunks) that are uploaded with a deployment, by id. */

@@ -5,7 +5,7 @@ import { invalid } from "@creel/shared/errors";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { StackObjects } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import type { ResolvedPath } from "../../compose/paths/places.ts";
+import type { ResolvedPath } from "../../compose/paths/resolve.ts";
 import type { Context } from "../../context.ts";
 import { ENVIRONMENTS_FILE, findEnvironments, mayShareCluster } from "../../environments/file.ts";
 import {
@@ -31,9 +31,9 @@ export async function checkEnvironmentIsolation(
   { folder, model }: LoadedStack,
   {
     services,
-    places,
+    resolvedPaths,
     objects,
-  }: { services: DeployedService[]; places: ResolvedPath[]; objects: StackObjects },
+  }: { services: DeployedService[]; resolvedPaths: ResolvedPath[]; objects: StackObjects },
 ): Promise<void> {
   if (!environment) return;
   const networks = new Map(objects.networks.map(({ Id, Name }) => [Id, Name]));
@@ -43,7 +43,7 @@ export async function checkEnvironmentIsolation(
       networks,
     );
   // If the client runs on a node, an uploaded directory may be one that another environment writes to.
-  const sent = places
+  const sent = resolvedPaths
     .filter(({ kind }) => kind === "sent")
     .map(({ shown }): ResourceUse => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
   // A preview's other resources are either private to it or were allowed by an admin.

@@ -12,7 +12,7 @@ export interface NodeDirectory {
   service: string;
   path: string;
   /** The path as written in the compose file, if the stack's record of it pins the service to this node. */
-  tiedBy: string | undefined;
+  pinnedBy: string | undefined;
 }
 
 /**
@@ -36,7 +36,7 @@ export async function dataDirectoriesOn(client: Client, nodeId: string): Promise
     const runsThere = tasks.some(({ ServiceID }) => ServiceID === ID);
     for (const { Source, ReadOnly } of binds) {
       const path = Source ?? "";
-      const tiedBy = records
+      const pinnedBy = records
         .get(stack)
         ?.find(
           ({ Kind, NodePath, NodeIDs }) =>
@@ -45,8 +45,8 @@ export async function dataDirectoriesOn(client: Client, nodeId: string): Promise
             isWithin(NodePath, path) &&
             (runsThere || NodeIDs?.join() === nodeId),
         )?.Path;
-      if (tiedBy || (runsThere && !ReadOnly && !isSystemPath(path)))
-        found.push({ service: Spec.Name, path, tiedBy });
+      if (pinnedBy || (runsThere && !ReadOnly && !isSystemPath(path)))
+        found.push({ service: Spec.Name, path, pinnedBy });
     }
   }
   return found;
@@ -59,8 +59,8 @@ async function recordedPaths(client: Client, name: string): Promise<RecordedPath
 }
 
 /** Describes how draining the node affects the service that uses this directory. */
-export function describeDrainImpact({ service, path, tiedBy }: NodeDirectory, node: string): string {
-  return tiedBy
-    ? `${service} cannot run while ${node} is drained, as its data is in ${path} on ${node}: to move it, drain that node, copy the data to another one, and run creel up --reset-path ${tiedBy}`
+export function describeDrainImpact({ service, path, pinnedBy }: NodeDirectory, node: string): string {
+  return pinnedBy
+    ? `${service} cannot run while ${node} is drained, as its data is in ${path} on ${node}: to move it, drain that node, copy the data to another one, and run creel up --reset-path ${pinnedBy}`
     : `${service} writes to ${path} on ${node}, and that data is not moved: on another node, it sees that node's files at this path`;
 }
