@@ -1,4 +1,5 @@
 import { append, type Millis, minOf, newId } from "@creel/shared";
+import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
 import {
@@ -10,7 +11,7 @@ import {
 } from "@creel/shared/kinds/alerts";
 import type { Health } from "../../diagnostics/status/health.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { type ChangeSet, changesOf, type StoreView } from "../../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import { Decider } from "./decide.ts";
 import { Delivery } from "./delivery.ts";
 import type { CallWebhook } from "./webhook.ts";
@@ -39,11 +40,7 @@ export class Alerts implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    return (
-      this.#hasListeners ||
-      changesOf(ALERT_RECEIVERS, changes).length > 0 ||
-      changesOf(ALERT_SILENCES, changes).length > 0
-    );
+    return this.#hasListeners || hasChangesOf(changes, ALERT_RECEIVERS, ALERT_SILENCES);
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
@@ -53,7 +50,7 @@ export class Alerts implements Controller {
     if (Math.abs(now - this.#evaluatedAt) < MIN_INTERVAL_MS) return this.#evaluatedAt + MIN_INTERVAL_MS;
     this.#evaluatedAt = now;
     const writes = cleanupWrites(view, now);
-    const silences = view.of(ALERT_SILENCES).list();
+    const silences = view.list(ALERT_SILENCES);
     const times = silences.map(({ until }) => until).filter((until) => until > now);
     if (this.#hasListeners) {
       const { findings } = this.#health();
@@ -71,11 +68,9 @@ export class Alerts implements Controller {
   }
 }
 
-function listenersOf(view: StoreView) {
-  return view
-    .of(ALERT_RECEIVERS)
-    .list()
-    .filter(({ format }) => format !== "heartbeat");
+/** The receivers of alerts, as opposed to heartbeats. */
+export function listenersOf(view: StoreView): AlertReceiver[] {
+  return view.list(ALERT_RECEIVERS).filter(({ format }) => format !== "heartbeat");
 }
 
 /** Removes expired silences, delivered or overflowing messages, and all alert records once there is no receiver to notify. */
@@ -85,9 +80,9 @@ function cleanupWrites(view: StoreView, now: Millis): ObjectWrite[] {
     minOf(listeners.map(({ delivered }) => delivered)),
     lastMessageNumber(view) - MAX_QUEUED,
   );
-  const silences = view.of(ALERT_SILENCES).list();
-  const messages = view.of(ALERT_MESSAGES).list();
-  const alerts = listeners.length === 0 ? view.of(ALERTS).list() : [];
+  const silences = view.list(ALERT_SILENCES);
+  const messages = view.list(ALERT_MESSAGES);
+  const alerts = listeners.length === 0 ? view.list(ALERTS) : [];
   return [
     ...silences
       .filter(({ until }) => until <= now)

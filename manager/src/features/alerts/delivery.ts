@@ -36,7 +36,7 @@ export class Delivery {
 
   /** Starts a background send loop for each receiver that has none. A loop exits when nothing is left to send. */
   start(context: ControllerContext): void {
-    for (const receiver of context.view().of(ALERT_RECEIVERS).list()) {
+    for (const receiver of context.view().list(ALERT_RECEIVERS)) {
       const key = keyOf(receiver);
       if (this.#busy.has(key)) continue;
       this.#busy.add(key);
@@ -53,7 +53,7 @@ export class Delivery {
     let [delivered, refused, error, failures] = [first.delivered, first.refused ?? 0, first.error, 0];
     for (let receiver = current(); receiver && !signal.aborted; receiver = current()) {
       const isHeartbeat = receiver.format === "heartbeat";
-      const queued = context.view().of(ALERT_MESSAGES).list();
+      const queued = context.view().list(ALERT_MESSAGES);
       const next = queued.filter(({ number }) => number > delivered).sort((a, b) => a.number - b.number)[0];
       let failure: WebhookFailure | undefined;
       if (isHeartbeat || next) {

@@ -12,6 +12,7 @@ import {
   withUnresponsiveManagers,
 } from "../../diagnostics/status/unresponsive-managers.ts";
 import type { Replica } from "../../state/replica/replica.ts";
+import { listenersOf } from "./alerts.ts";
 import { isSilenced } from "./decide.ts";
 import { retryDelay, shouldGiveUp } from "./delivery.ts";
 import { alertMessage, webhookRequest } from "./formats.ts";
@@ -78,8 +79,7 @@ export class DirectAlerts {
       await sleep(clock, ALERT_DELAY_MS, leaderReturned);
       if (leaderReturned.aborted) return;
       const [view, raft] = [replica.view(), raftFacts()];
-      const all = view.of(ALERT_RECEIVERS).list();
-      const receivers = all.filter(({ format }) => format !== "heartbeat");
+      const receivers = listenersOf(view);
       if (receivers.length === 0 || isSilenced(view, noLeaderProblem(view, raft), clock.now())) continue;
       const [silent, isCutOff] = await Promise.all([
         unresponsiveManagers(view, raft.selfId, peers),

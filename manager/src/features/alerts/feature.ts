@@ -26,10 +26,7 @@ export const alerts = {
 } satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
 
 function refusedAlerts(view: StoreView): Risk[] {
-  const refusing = view
-    .of(ALERT_RECEIVERS)
-    .list()
-    .filter(({ refused }) => refused);
+  const refusing = view.list(ALERT_RECEIVERS).filter(({ refused }) => refused);
   return refusing.map(({ id, error }) => ({
     Kind: "alerts-refused",
     Subject: clusterSubject(view),
@@ -39,7 +36,7 @@ function refusedAlerts(view: StoreView): Risk[] {
 }
 
 function noHeartbeat(view: StoreView): Risk[] {
-  const receivers = view.of(ALERT_RECEIVERS).list();
+  const receivers = view.list(ALERT_RECEIVERS);
   if (receivers.length === 0 || receivers.some(({ format }) => format === "heartbeat")) return [];
   return [
     {

@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { conflict, invalid } from "@creel/shared";
 import type { AlertFormat } from "@creel/shared/api/alerts";
 import { EMAIL_ALERTS, requireFeatures } from "@creel/shared/features";
 import { ALERT_RECEIVERS, ALERT_SILENCES, MAX_SILENCE_DAYS } from "@creel/shared/kinds/alerts";
@@ -23,9 +23,9 @@ export const ALERT_WRITES: WriteCheck[] = [
     if (!FORMATS.includes(format)) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
     if (!NAME.test(id))
       throw invalid("a receiver's name has up to 63 letters, digits, dots, hyphens and underscores");
-    const receivers = view.of(ALERT_RECEIVERS).list();
+    const receivers = view.list(ALERT_RECEIVERS);
     const same = receivers.find((each) => each.url === url);
-    if (same) throw new CreelError("conflict", { message: `receiver ${same.id} has this URL already` });
+    if (same) throw conflict(`receiver ${same.id} has this URL already`);
     if (receivers.length >= MAX_RECEIVERS)
       throw invalid(`a cluster can have at most ${MAX_RECEIVERS} receivers`);
   }),

@@ -6,7 +6,7 @@ import type { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { type ChangeSet, changesOf, isDown } from "../../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, isDown } from "../../state/store/mod.ts";
 import { recordsDomainOf } from "../sites/dns-domains.ts";
 import { desiredAddresses } from "./desired.ts";
 import { isLeaderIsolated, nodeHealth } from "./health.ts";
@@ -48,7 +48,7 @@ export class DnsController implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    return changesOf(PUBLISHED_HOSTS, changes).length > 0;
+    return hasChangesOf(changes, PUBLISHED_HOSTS);
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {

@@ -75,7 +75,7 @@ export function explainRecords(view: StoreView, name: string, now: Millis): Host
 
 /** One problem for all hosts, as they usually share a provider. */
 export function dnsProblems({ view, now }: DiagnosticContext): DetectedProblem[] {
-  const hosts = view.of(PUBLISHED_HOSTS).list();
+  const hosts = view.list(PUBLISHED_HOSTS);
   if (hosts.length === 0 || isRehearsal(view)) return [];
   const health = nodeHealth(view, now);
   const failing = hosts.filter((host) => problemOf(view, host, health));

@@ -3,7 +3,7 @@ import { backoff, type Millis, minOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { write } from "@creel/shared/kind";
+import { writeIfAny } from "@creel/shared/kind";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
@@ -72,12 +72,12 @@ function impairments(view: StoreView): Map<string, string> {
   const found = new Map<string, string>();
   const port = routePorts(view).at(-1);
   if (port === undefined) return found;
-  for (const { id, confirmed, symptoms } of view.of(NODE_TROUBLES).list())
+  for (const { id, confirmed, symptoms } of view.list(NODE_TROUBLES))
     if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_OUT))
       found.set(id, "its proxy cannot reach other nodes");
     else if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_IN))
       found.set(id, "its proxy does not respond to other nodes");
-  for (const { id, ports } of view.of(CLOSED_PORTS).list())
+  for (const { id, ports } of view.list(CLOSED_PORTS))
     if (ports.includes(port)) found.set(id, `a firewall blocks its port ${port}`);
   for (const { nodeId, program } of holdersOf(view, port))
     if (program !== "") found.set(nodeId, `${program} is using its port ${port}`);
@@ -114,6 +114,5 @@ export const holdDowns: Loop = (view, _changed, { now }) => {
         writes.push(DNS_HOLD_DOWNS.put({ ...held, healthySince: Math.round(now) }));
     }
   }
-  const actions = writes.length > 0 ? [write(writes)] : [];
-  return expiries.length > 0 ? { actions, wakeAt: minOf(expiries) } : { actions };
+  return { actions: writeIfAny(writes), wakeAt: minOf(expiries) };
 };

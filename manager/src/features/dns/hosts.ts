@@ -16,10 +16,7 @@ export const isRehearsal = (view: StoreView): boolean =>
  * The hosts that this cluster updates. Hosts inherited from a backup are excluded, because the original cluster may still run.
  */
 export function activeHosts(view: StoreView): WithMeta<PublishedHost>[] {
-  return view
-    .of(PUBLISHED_HOSTS)
-    .list()
-    .filter(({ writer }) => writer === writerOf(view));
+  return view.list(PUBLISHED_HOSTS).filter(({ writer }) => writer === writerOf(view));
 }
 
 /** The name itself, and then each of its parents. */

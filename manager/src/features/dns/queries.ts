@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { conflict, invalid } from "@creel/shared";
 import type { DnsWithdrawal, PublishedHost } from "@creel/shared/api/dns";
 import type { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
@@ -26,8 +26,7 @@ export class DnsQueries {
     const view = await this.#dependencies.replica.linearizableView();
     const health = nodeHealth(view, this.#dependencies.clock.now());
     return view
-      .of(PUBLISHED_HOSTS)
-      .list()
+      .list(PUBLISHED_HOSTS)
       .map((host) => hostStatus(view, host, health))
       .sort((a, b) => (a.Name < b.Name ? -1 : 1));
   }
@@ -51,7 +50,6 @@ export class DnsQueries {
     });
     const own = ownAddresses(view, host);
     const foreign = records.map(({ address }) => address).filter((address) => !own.has(address));
-    if (foreign.length > 0)
-      throw new CreelError("conflict", { message: describeForeignRecords(host.id, addressSet(foreign)) });
+    if (foreign.length > 0) throw conflict(describeForeignRecords(host.id, addressSet(foreign)));
   }
 }

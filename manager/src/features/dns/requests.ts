@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, conflict, invalid } from "@creel/shared";
 import { PublishedHost, type PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -31,7 +31,7 @@ export function requestedHost(
   view: StoreView,
 ): { host: PublishedHost; domain: DnsDomain } {
   const id = hostName(request.host) ?? throwInvalid(request.host, "a host name");
-  if (isRehearsal(view)) throw new CreelError("conflict", { message: "a rehearsal changes no DNS records" });
+  if (isRehearsal(view)) throw conflict("a rehearsal changes no DNS records");
   const domain = recordsDomainOf(httpSettings(view), id);
   if (!domain)
     throw invalid(
@@ -73,10 +73,7 @@ export function publishHost(request: PublishHost, { view }: RequestContext): Pro
   const { host } = requestedHost(request, view);
   const lacksAddress = (node: Node): boolean => !isExcluded(node) && addressesOf(node, host).length === 0;
   const lacking = view.nodes().filter(lacksAddress).map(hostnameOf).sort();
-  const released = view
-    .of(DNS_HOLD_DOWNS)
-    .list()
-    .map(({ id }) => DNS_HOLD_DOWNS.remove(id));
+  const released = view.list(DNS_HOLD_DOWNS).map(({ id }) => DNS_HOLD_DOWNS.remove(id));
   return {
     actions: [write([PUBLISHED_HOSTS.put(host, host.meta?.version ?? ABSENT), ...released])],
     id: host.id,

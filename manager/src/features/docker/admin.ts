@@ -17,7 +17,7 @@ import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import type { ManagerContext } from "../../feature.ts";
-import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
 import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
 import { planCertificates, servedCertificates } from "./certificates.ts";
 import { checkDockerConflicts, type DockerNotices, guardQuery } from "./guard.ts";
@@ -76,7 +76,7 @@ export class DockerAdmin {
     const Procedure = migrationOf(view, stack)?.id;
     const Migrated =
       view.of(DOCKER_ORIGINS).get(stack)?.returned === false &&
-      view.services().some((each) => stackOf(each) === stack) &&
+      view.servicesOfStack(stack).length > 0 &&
       deploymentsOf(view, stack).some(({ state }) => state === "completed");
     const replicas =
       Procedure || Migrated ? [] : replicasIn(await this.survey(nodeId, { project, details: true }));
@@ -152,8 +152,8 @@ export class DockerAdmin {
     const view = this.#view;
     const deployed = contentOf(view, deploymentsOf(view, stack).at(-1)?.content ?? "").services;
     const services = view
-      .services()
-      .filter((each) => stackOf(each) === stack && factsIn(each.spec.labels).runOf === undefined)
+      .servicesOfStack(stack)
+      .filter((each) => factsIn(each.spec.labels).runOf === undefined)
       .map(({ spec }) =>
         StackService.fromPartial({ ...deployed.find((each) => each.spec.name === spec.name), spec }),
       );

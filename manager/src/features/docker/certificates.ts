@@ -65,8 +65,7 @@ export function adoptCertificates(peers: NodeConnector): Controller {
       const proxy = publisherOf(view(), HTTPS_PORT);
       if (!proxy) return undefined;
       const migrated = view()
-        .of(DOCKER_ORIGINS)
-        .list()
+        .list(DOCKER_ORIGINS)
         .flatMap(({ plan }) => plan?.sites ?? []);
       const hosts = [...new Set([...hostsWithHttps(view()), ...migrated.flatMap(({ host }) => host || [])])];
       if (hosts.length === 0) return undefined;

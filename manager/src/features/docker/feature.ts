@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { conflict, invalid } from "@creel/shared";
 import type { Migrate } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Migration, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -9,7 +9,7 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { type Proposal, type RequestContext, withWrites } from "../../control/proposal.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
-import { acceptsTraffic, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
 import { newProcedure } from "../procedures/procedure.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { stacks } from "../stacks/feature.ts";
@@ -31,10 +31,8 @@ function proposeDeployment({ stack, plan, deploy }: Migrate, context: RequestCon
   const { view } = context;
   if (!plan?.source) throw invalid("the migration has no plan");
   checkNotMigrating(view, stack);
-  if (currentDeployment(view, stack) || (deploy && view.services().some((each) => stackOf(each) === stack)))
-    throw new CreelError("conflict", {
-      message: `stack ${stack} is being deployed: see creel stack history ${stack}`,
-    });
+  if (currentDeployment(view, stack) || (deploy && view.servicesOfStack(stack).length > 0))
+    throw conflict(`stack ${stack} is being deployed: see creel stack history ${stack}`);
   if (!deploy?.content) return { actions: [], id: "", warnings: [] };
   return stacks.requests.deploy.propose(
     { ...deploy, content: applyDiscovery(deploy.content, plan) },
@@ -76,12 +74,8 @@ function migrate(request: Migrate, context: RequestContext): Proposal {
  */
 const forgetReturns: Loop = (view) => ({
   actions: view
-    .of(DOCKER_ORIGINS)
-    .list()
-    .filter(
-      ({ id, returned }) =>
-        returned && !migrationOf(view, id) && view.services().some((each) => stackOf(each) === id),
-    )
+    .list(DOCKER_ORIGINS)
+    .filter(({ id, returned }) => returned && !migrationOf(view, id) && view.servicesOfStack(id).length > 0)
     .map(({ id, meta }) => write([DOCKER_ORIGINS.remove(id, meta.version)])),
 });
 

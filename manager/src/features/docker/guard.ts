@@ -1,6 +1,6 @@
 // Detects conflicts between an ordinary deployment and Docker's containers and data on the same nodes.
 
-import { CreelError } from "@creel/shared";
+import { conflict } from "@creel/shared";
 import type {
   DatabaseWriter,
   DockerMount,
@@ -97,7 +97,7 @@ export function checkDockerConflicts(
       if (writer) {
         const [what, advice] = writerTexts(writer, name);
         const message = `service ${spec.name} would be a second writer, which corrupts data: ${what}.\nMigrate the project with creel up --from-docker, or ${advice}`;
-        throw new CreelError("conflict", { message });
+        throw conflict(message);
       }
       for (const { source } of mounts.filter((mount) => survey.sockets.includes(hostPathOf(mount) ?? "")))
         warnings.add(`WARNING: ${socketText(spec.name, source, name)}`);

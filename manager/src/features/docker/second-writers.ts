@@ -71,8 +71,7 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
 /** For `creel status` and alerts. */
 export function secondWriterProblems(view: StoreView): DetectedProblem[] {
   return view
-    .of(SECOND_WRITERS)
-    .list()
+    .list(SECOND_WRITERS)
     .flatMap(({ id, meta, serviceId, nodeId, writer }): DetectedProblem | [] => {
       const service = view.service(serviceId);
       if (!service) return [];

@@ -48,10 +48,7 @@ function usesIn(view: StoreView, services: { spec: ServiceSpec }[]): Use[] {
 }
 
 function usesOfStack(view: StoreView, stack: string): Use[] {
-  return usesIn(
-    view,
-    view.services().filter((each) => stackOf(each) === stack),
-  );
+  return usesIn(view, view.servicesOfStack(stack));
 }
 
 function check(
@@ -63,10 +60,7 @@ function check(
 ): void {
   // A client of release 0.4.0 does not send what its environments share, and checks that itself.
   if (wanted.length === 0 || (source?.environment && !source.sharing)) return;
-  const others = view
-    .of(STACK_RECORDS)
-    .list()
-    .filter((each) => each.id !== stack && each.source?.environment);
+  const others = view.list(STACK_RECORDS).filter((each) => each.id !== stack && each.source?.environment);
   if (others.length === 0) return;
   const present = new Set([...usesOfStack(view, stack), ...accepted()].map(keyOf));
   const added = wanted.filter(

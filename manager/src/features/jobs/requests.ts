@@ -1,4 +1,4 @@
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, conflict, invalid } from "@creel/shared";
 import { policyOf } from "@creel/shared/policy";
 import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -18,8 +18,7 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   if (isDormantJob(job)) status = { ...status, schedule: undefined, restingIteration: status.iteration };
   else if (!schedule || openRun(status)) {
     const end = resultOfTasks(view, job, now);
-    if (!end)
-      throw new CreelError("conflict", { message: `job ${name} is running: wait until it has finished` });
+    if (!end) throw conflict(`job ${name} is running: wait until it has finished`);
     if (schedule) status = withEndedRun(status, end.result, end.message, now);
   }
   status = withNewRun(status, 0, now);

@@ -1,4 +1,4 @@
-import { type Millis, maxOf } from "@creel/shared";
+import { type Millis, maxOf, minOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -42,8 +42,7 @@ export function schedules(): Loop {
       if (status !== job.jobStatus) actions.push(setJobStatus(job, status));
       if (schedule) due.set(id, dueAt(status, schedule, isSuspended(view, status)));
     }
-    const wakeAt = [...due.values()].reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+    return { actions, wakeAt: minOf([...due.values()]) };
   };
 }
 

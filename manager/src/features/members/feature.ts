@@ -12,9 +12,7 @@ const turns: Loop = (view, _changed, { now }) => {
     .filter(hasMembers)
     .map((service) => rosterOf(view, service))
     .filter(({ turns, settledAt }) => turns.length > 0 && settledAt > now);
-  return rosters.length > 0
-    ? { actions: [], wakeAt: minOf(rosters.map(({ settledAt }) => settledAt)) }
-    : { actions: [] };
+  return { actions: [], wakeAt: minOf(rosters.map(({ settledAt }) => settledAt)) };
 };
 
 /** Replicas that form a cluster of their own. The rule that the core's loops obey is in loops/member-turns.ts. */

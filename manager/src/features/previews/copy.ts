@@ -26,7 +26,7 @@ interface CopyProposal {
 
 /** Only a preview without services is seeded. */
 const wantsCopy = (view: StoreView, { stack, copyFrom }: OpenPreview): boolean =>
-  copyFrom !== "" && !view.services().some((each) => stackOf(each) === stack);
+  copyFrom !== "" && view.servicesOfStack(stack).length === 0;
 
 /** Throws unless an admin has allowed this preview prefix to copy the stack's backups. */
 export function checkMayCopy(view: StoreView, request: OpenPreview): void {
@@ -97,8 +97,8 @@ function lastBackup(
   { target, subpath }: Mount,
 ): RepositorySnapshot | undefined {
   const services = view
-    .services()
-    .filter((each) => stackOf(each) === stack && factsIn(each.spec.labels).runOf === undefined);
+    .servicesOfStack(stack)
+    .filter((each) => factsIn(each.spec.labels).runOf === undefined);
   const aliasesOf = ({ task }: ServiceSpec) => task.networks.flatMap(({ aliases }) => aliases);
   // a long name is shortened, but its key in the compose file is an alias too
   const service =

@@ -17,7 +17,7 @@ const LONGEST_WAIT_MS = 86_400_000;
 export const previewExpiry: Loop = (view, _changed, { now }) => {
   const actions: Action[] = [];
   let wakeAt = Number.POSITIVE_INFINITY;
-  for (const preview of view.of(PREVIEWS).list()) {
+  for (const preview of view.list(PREVIEWS)) {
     if (preview.state === "removing") continue;
     let due = expiryOf(view, preview);
     if (due <= now && currentDeployment(view, preview.id)) due += DEPLOYMENT_MS;
@@ -25,7 +25,7 @@ export const previewExpiry: Loop = (view, _changed, { now }) => {
     if (due <= now) actions.push(beginRemoval(view, preview));
     else wakeAt = Math.min(wakeAt, due, now + LONGEST_WAIT_MS);
   }
-  return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  return { actions, wakeAt };
 };
 
 /** Marks the preview for removal and deletes its deployments, recording its images while they are still known. */
@@ -43,8 +43,7 @@ export function imagesOf(view: StoreView, matches: (stack: string | undefined) =
   const specs: (ServiceSpec | undefined)[] = [
     ...view.services().flatMap((each) => (matches(stackOf(each)) ? [each.spec, each.previousSpec] : [])),
     ...view
-      .of(DEPLOYMENTS)
-      .list()
+      .list(DEPLOYMENTS)
       .flatMap(({ stack, content }) => (matches(stack) ? contentOf(view, content).services : []))
       .map(({ spec }) => spec),
   ];

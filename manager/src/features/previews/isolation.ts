@@ -1,6 +1,6 @@
 // A preview shares nothing with other stacks, whoever deploys it: an admin's files may name production's volumes and secrets.
 
-import { CreelError, invalid } from "@creel/shared";
+import { type CreelError, conflict, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
@@ -40,7 +40,7 @@ export function checkIsolation(
 
 /** The error for changing a preview during its removal. */
 export function beingRemoved({ id }: Preview): CreelError {
-  return new CreelError("conflict", { message: `the preview ${id} is being removed: see creel preview ls` });
+  return conflict(`the preview ${id} is being removed: see creel preview ls`);
 }
 
 function forbiddenIn(spec: ServiceSpec, stack: string, view: StoreView): string[] {

@@ -103,7 +103,7 @@ function withoutBackups(labels: Record<string, string>): Record<string, string> 
 export function checkTaskLimit(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   const stack = stackOf({ spec });
   if (!previewOf(view, stack) || (existing && maxTaskCount(spec) <= maxTaskCount(existing))) return;
-  const others = view.services().filter((each) => stackOf(each) === stack && each.spec.name !== spec.name);
+  const others = view.servicesOfStack(stack).filter((each) => each.spec.name !== spec.name);
   const count = others.reduce((sum, each) => sum + maxTaskCount(each.spec), maxTaskCount(spec));
   const { maxTasks } = previewLimits(view);
   if (count > maxTasks)

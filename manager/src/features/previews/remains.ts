@@ -110,10 +110,7 @@ export function forgetPreview({
 
 /** Deletes the ownership and env records, which outlive an ordinary stack. */
 function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
-  const owned = view
-    .of(OWNERSHIPS)
-    .list()
-    .filter((each) => each.stack === stack);
+  const owned = view.list(OWNERSHIPS).filter((each) => each.stack === stack);
   return [
     ...owned.map(({ id }) => OWNERSHIPS.remove(id)),
     ...envOf(view, stack).map(({ id }) => STACK_ENV.remove(id)),

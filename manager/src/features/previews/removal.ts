@@ -34,10 +34,7 @@ export const PREVIEW_REMOVAL: ProcedureType<"removal"> = {
 export const previewRemovals: Loop = (view) => {
   const isCovered = (stack: string) =>
     removalsOf(view, stack).some(({ removal }) => removal?.previewCreatedAt !== undefined);
-  const preview = view
-    .of(PREVIEWS)
-    .list()
-    .find(({ id, state }) => state === "removing" && !isCovered(id));
+  const preview = view.list(PREVIEWS).find(({ id, state }) => state === "removing" && !isCovered(id));
   if (!preview) return { actions: [] };
   const removal = StackRemoval.fromPartial({ previewCreatedAt: preview.meta.createdAt });
   const procedure = newProcedure(view, PREVIEW_REMOVAL, {

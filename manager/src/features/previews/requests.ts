@@ -1,5 +1,5 @@
 // Creates and renews previews. No other code creates a preview record, which causes the stack's data to be deleted on expiry.
-import { CreelError, invalid, type Millis } from "@creel/shared";
+import { CreelError, conflict, invalid, type Millis } from "@creel/shared";
 import { PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
 import { humanDuration } from "@creel/shared/duration";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -49,14 +49,12 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
   if (!requested || !content) {
     if (stored?.state === "removing") throw beingRemoved(stored);
     if (!stored || !content) return proposal;
-    throw new CreelError("conflict", {
-      message: `stack ${stack} is the preview ${stored.name}, and expires with its data: deploy it with --preview, or choose another stack`,
-    });
+    throw conflict(
+      `stack ${stack} is the preview ${stored.name}, and expires with its data: deploy it with --preview, or choose another stack`,
+    );
   }
   if (requested.mustExist && !stored)
-    throw new CreelError("conflict", {
-      message: `the preview ${requested.name} was removed while this deployment was being prepared`,
-    });
+    throw conflict(`the preview ${requested.name} was removed while this deployment was being prepared`);
   const specs = content.services.map(({ spec }) => spec);
   const built = specs.map(({ task }) => repositoryOf(task.container.image)).filter(isRepositoryOf(stack));
   const preview = resolvePreview(view, { ...requested, stack }, [...requested.repositories, ...built]);
@@ -113,9 +111,7 @@ function resolvePreview(
   const stored = previewOf(view, stack);
   if (stored?.state === "removing") throw beingRemoved(stored);
   if (stored && (stored.name !== name || stored.prefix !== prefix))
-    throw new CreelError("conflict", {
-      message: `stack ${stack} is the preview ${stored.name} of ${stored.prefix}: choose another name`,
-    });
+    throw conflict(`stack ${stack} is the preview ${stored.name} of ${stored.prefix}: choose another name`);
   if (!stored) checkNew(view, stack);
   const preview = stored ?? Preview.fromPartial({ id: stack, name, prefix, state: "active" });
   const all = [...new Set([...preview.repositories, ...repositories])];
@@ -132,15 +128,12 @@ export function checkPrefix(prefix: string): void {
 function checkNew(view: StoreView, stack: string): void {
   const found = findExistingObject(view, stack);
   if (found)
-    throw new CreelError("conflict", {
-      message: `stack ${stack} was not made as a preview, and cannot become one: it has ${found}. Choose another name`,
-    });
+    throw conflict(
+      `stack ${stack} was not made as a preview, and cannot become one: it has ${found}. Choose another name`,
+    );
   const { maxPreviews } = previewLimits(view);
   // Previews being removed do not count: they run nothing, and may be waiting for a down node.
-  const active = view
-    .of(PREVIEWS)
-    .list()
-    .filter(({ state }) => state === "active");
+  const active = view.list(PREVIEWS).filter(({ state }) => state === "active");
   if (active.length >= maxPreviews)
     throw new CreelError("preview_limit", {
       message: `the cluster allows ${maxPreviews} previews, and has ${active.length}: remove one`,

@@ -16,9 +16,7 @@ const ownersByView = new WeakMap<StoreView, Owners>();
 
 function stackOf(view: StoreView, spec: ServiceSpec): string | undefined {
   if (STACK_LABEL in spec.labels || !spec.name.includes("_")) return spec.labels[STACK_LABEL];
-  const owners = ownersByView.get(view) ?? new Owners(view);
-  ownersByView.set(view, owners);
-  return owners.stackOf(spec);
+  return ownersByView.getOrInsertComputed(view, () => new Owners(view)).stackOf(spec);
 }
 
 /**

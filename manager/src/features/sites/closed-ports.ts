@@ -42,25 +42,15 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
       const closed = found.filter(({ Cause }) => Cause);
       const puts = closed.flatMap(({ NodeID: id, Closed: ports, Cause: cause = "" }) => {
         if (!suspects.has(id) || stored.get(id)?.cause === cause) return [];
-        return CLOSED_PORTS.put({
-          id,
-          meta: undefined,
-          since: stored.get(id)?.since ?? clock.now(),
-          ports,
-          cause,
-        });
+        const since = stored.get(id)?.since ?? clock.now();
+        return CLOSED_PORTS.put({ id, meta: undefined, since, ports, cause });
       });
       const isResolved = ({ id }: ClosedPorts): boolean =>
         !isWatching ||
         !view.node(id) ||
         found.some(({ NodeID, Cause, Unchecked }) => NodeID === id && !Cause && !Unchecked);
-      const writes = [
-        ...puts,
-        ...stored
-          .list()
-          .filter(isResolved)
-          .map(({ id }) => CLOSED_PORTS.remove(id)),
-      ];
+      const resolved = stored.list().filter(isResolved);
+      const writes = [...puts, ...resolved.map(({ id }) => CLOSED_PORTS.remove(id))];
       const isUnconfirmed = closed.some(({ NodeID }) => !suspects.has(NodeID));
       suspects = new Set(closed.map(({ NodeID }) => NodeID));
       if (writes.length > 0) await context.propose([write(writes)]);
@@ -73,10 +63,7 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
 
 /** Reports a problem if every ready node blocks visitors. If any site uses HTTPS, only the HTTPS port counts. */
 export function firewallProblems(view: StoreView): DetectedProblem[] {
-  const records = view
-    .of(CLOSED_PORTS)
-    .list()
-    .filter(({ id }) => isReady(view.node(id)));
+  const records = view.list(CLOSED_PORTS).filter(({ id }) => isReady(view.node(id)));
   if (records.length === 0 || isBehindProxies(view)) return [];
   const port = routePorts(view).at(-1) ?? 0;
   if (records.filter(({ ports }) => ports.includes(port)).length < view.nodes().filter(isReady).length)
@@ -102,14 +89,11 @@ export function firewallProblems(view: StoreView): DetectedProblem[] {
 /** Ports that are closed on only some nodes are a risk, not a problem: they may be intended, as on a node that is not in DNS. */
 export function closedPortRisks(view: StoreView): Risk[] {
   if (firewallProblems(view).length > 0) return [];
-  return view
-    .of(CLOSED_PORTS)
-    .list()
-    .flatMap(({ id, ports, cause }): Risk[] => {
-      const node = view.node(id);
-      if (!node || !isReady(node)) return [];
-      const Subject = nodeSubject(node);
-      const Summary = `visitors cannot connect to ${ports.length > 0 ? portsText(ports) : "published ports"} of ${Subject.Name}`;
-      return [{ Kind: "closed-ports", Subject, Summary, Advice: cause }];
-    });
+  return view.list(CLOSED_PORTS).flatMap(({ id, ports, cause }): Risk[] => {
+    const node = view.node(id);
+    if (!node || !isReady(node)) return [];
+    const Subject = nodeSubject(node);
+    const Summary = `visitors cannot connect to ${ports.length > 0 ? portsText(ports) : "published ports"} of ${Subject.Name}`;
+    return [{ Kind: "closed-ports", Subject, Summary, Advice: cause }];
+  });
 }

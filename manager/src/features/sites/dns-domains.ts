@@ -1,6 +1,6 @@
 // The DNS providers of domains: for certificates by DNS-01, and for published records.
 
-import { CreelError, invalid } from "@creel/shared";
+import { CreelError, conflict, invalid } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import type { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -56,8 +56,7 @@ export function setDnsDomain(given: DnsDomain, { view }: RequestContext): Propos
   const after = { ...before, dnsDomains: [...others, domain] };
   checkPublishedHosts(view, after);
   const retried = view
-    .of(ACME_CERTIFICATES)
-    .list()
+    .list(ACME_CERTIFICATES)
     .filter(({ id, failure }) => failure && dnsDomainOf(after, id) === domain)
     .map((stored) => ACME_CERTIFICATES.put({ ...stored, failure: undefined }));
   const warnings =
@@ -79,14 +78,11 @@ export function removeDnsDomain(given: string, { view }: RequestContext): Propos
 }
 
 function checkPublishedHosts(view: StoreView, settings: HttpSettings): void {
-  const orphan = view
-    .of(PUBLISHED_HOSTS)
-    .list()
-    .find(({ id }) => !recordsDomainOf(settings, id));
+  const orphan = view.list(PUBLISHED_HOSTS).find(({ id }) => !recordsDomainOf(settings, id));
   if (orphan)
-    throw new CreelError("conflict", {
-      message: `no provider would be left for the records of ${orphan.id}: first run creel route dns unpublish ${orphan.id}`,
-    });
+    throw conflict(
+      `no provider would be left for the records of ${orphan.id}: first run creel route dns unpublish ${orphan.id}`,
+    );
 }
 
 /** Validates and normalizes a domain name. A leading `*.` is dropped. */

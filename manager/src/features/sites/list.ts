@@ -1,4 +1,6 @@
+import { compareIds } from "@creel/shared";
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
+import { timeText } from "@creel/shared/cron";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { lacksAddress } from "../../diagnostics/causes/members.ts";
@@ -24,8 +26,6 @@ const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
   [SiteFault.SITE_FAULT_UNREACHABLE]: "unreachable",
 };
 
-const time = (ms: number) => new Date(ms).toISOString();
-
 /** All routes as the REST API lists them, by host and path. */
 export function listRoutes(view: StoreView): HttpRoute[] {
   const { served, shadowed } = claimsOf(view);
@@ -43,7 +43,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
   return [
     ...[...served.values()].map((claim) => toRoute(view, claim, errorOf(claim))),
     ...shadowed.map((claim) => toRoute(view, claim, ownerText(claim))),
-  ].sort((a, b) => (a.ID < b.ID ? -1 : Number(a.ID > b.ID)));
+  ].sort((a, b) => compareIds(a.ID, b.ID));
 }
 
 const slotOf = ({ slot, nodeId }: TaskRecord) => slot || nodeId;
@@ -64,7 +64,10 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     ServiceName: service.spec.name,
     Stack: stackOf(service),
     Redirect: route.redirect || undefined,
-    Maintenance: maintenance && { Since: time(maintenance.meta?.createdAt ?? 0), Allow: maintenance.allow },
+    Maintenance: maintenance && {
+      Since: timeText(maintenance.meta?.createdAt ?? 0),
+      Allow: maintenance.allow,
+    },
     HostsInMaintenance: hosts.length > 0 ? hosts : undefined,
     Tasks: {
       // during an update, two tasks of a replica may serve
@@ -94,15 +97,15 @@ function toCertificate(view: StoreView, host: string): HostCertificate | undefin
     Host: host,
     Source: source,
     Issuer: signed.issuer,
-    NotBefore: time(signed.notBefore),
-    NotAfter: time(signed.notAfter),
-    RenewAt: source === "cluster" || (source === "acme" && isOrdered) ? time(signed.renewAt) : undefined,
+    NotBefore: timeText(signed.notBefore),
+    NotAfter: timeText(signed.notAfter),
+    RenewAt: source === "cluster" || (source === "acme" && isOrdered) ? timeText(signed.renewAt) : undefined,
     Renewing: isRequested || undefined,
     Failure: failure && {
       Message: failure.message,
-      Since: time(failure.since),
+      Since: timeText(failure.since),
       Attempts: failure.attempts,
-      RetryAt: time(failure.retryAt),
+      RetryAt: timeText(failure.retryAt),
     },
   };
 }

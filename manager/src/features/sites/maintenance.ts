@@ -30,10 +30,7 @@ export function setMaintenance(
       throw invalid(`at most ${MAX_HOSTS_OF_ROUTE} hosts of the route ${routeId} can be in maintenance`);
     return MAINTENANCES.put({ ...record, id, host, routeId });
   });
-  const obsolete = view
-    .of(MAINTENANCES)
-    .list()
-    .filter(({ serviceId }) => !view.service(serviceId));
+  const obsolete = view.list(MAINTENANCES).filter(({ serviceId }) => !view.service(serviceId));
   // removals come first, because a write may reuse one of their ids
   const removals = obsolete.map(({ id }) => MAINTENANCES.remove(id));
   return { actions: [write(removals), write(writes)], id: "", warnings: [] };
@@ -43,8 +40,7 @@ export function setMaintenance(
 export function hostMaintenancesOf(view: StoreView, { route, service }: Claim): Record<string, Maintenance> {
   if (!route.host.startsWith("*")) return {};
   const records = view
-    .of(MAINTENANCES)
-    .list()
+    .list(MAINTENANCES)
     .filter(({ routeId, serviceId }) => routeId === route.id && serviceId === service.id);
   return Object.fromEntries(records.map((record) => [record.host, record]));
 }

@@ -1,4 +1,4 @@
-import { messageOf, type Why } from "@creel/shared";
+import { compareIds, messageOf, type Why } from "@creel/shared";
 import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@creel/shared/api/http-routes";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -96,7 +96,7 @@ export class RouteQueries {
       ({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? [],
     );
     return {
-      Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
+      Entries: entries.sort((a, b) => compareIds(a.Time, b.Time)).slice(-lines),
       Missing: responses.filter(({ error }) => error).map(({ name }) => name),
     };
   }

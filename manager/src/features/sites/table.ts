@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { nodesWithout, STANDBY } from "@creel/shared/features";
-import { Availability, type Node, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import {
   ACME_CERTIFICATES,
@@ -19,7 +19,9 @@ import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/fe
 import {
   acceptsTraffic,
   type ChangeSet,
+  hasChangesOf,
   hasMembers,
+  isDrained,
   isReady,
   isShuttingDown,
   isWanted,
@@ -33,9 +35,6 @@ import { routeOf, rulesOf } from "./proxy-route.ts";
 import { secretsOf } from "./secrets.ts";
 
 type Kind = NonNullable<RoutingEntry["kind"]>;
-const KINDS = [HTTP_SETTINGS, CLUSTER_CERTIFICATES, ACME_CERTIFICATES, MAINTENANCES, NODE_PAUSES].map(
-  ({ name }) => name,
-);
 
 /** The configuration for all proxies, updated incrementally from the store. It is empty while there are no routes. */
 export class RoutingTable {
@@ -122,9 +121,16 @@ export class RoutingTable {
   }
 }
 
-function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boolean {
-  if (services.size + secrets.size + nodes.size > 0) return true;
-  return objects.values().some(({ before, after }) => KINDS.includes((after ?? before).kind));
+function concernsRoutes(changes: ChangeSet): boolean {
+  if (changes.services.size + changes.secrets.size + changes.nodes.size > 0) return true;
+  return hasChangesOf(
+    changes,
+    HTTP_SETTINGS,
+    CLUSTER_CERTIFICATES,
+    ACME_CERTIFICATES,
+    MAINTENANCES,
+    NODE_PAUSES,
+  );
 }
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
@@ -177,7 +183,6 @@ function earlierPorts(service: Service): Record<string, number> {
 function peerOf(node: Node, pausedUntil: number): Kind {
   const addr = proxyAddress(nodeAddress(node));
   const key = node.description?.proxyKey ?? "";
-  const isDrained =
-    node.spec?.availability === Availability.AVAILABILITY_DRAIN || (isReady(node) && isShuttingDown(node));
-  return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained, pausedUntil } };
+  const isLeaving = isDrained(node) || (isReady(node) && isShuttingDown(node));
+  return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained: isLeaving, pausedUntil } };
 }

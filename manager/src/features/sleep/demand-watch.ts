@@ -11,7 +11,7 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
 import { countsRequests } from "../../diagnostics/proxies/counters.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { type ChangeSet, changesOf, isDown } from "../../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, isDown } from "../../state/store/mod.ts";
 import { wake } from "./phases.ts";
 import { sleepersOf } from "./sleepers.ts";
 
@@ -37,7 +37,7 @@ export class DemandWatch implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    return changes.nodes.size > 0 || changesOf(SLEEPS, changes).length > 0;
+    return changes.nodes.size > 0 || hasChangesOf(changes, SLEEPS);
   }
 
   async run(context: ControllerContext): Promise<undefined> {

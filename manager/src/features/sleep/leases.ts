@@ -1,7 +1,6 @@
 // Commands such as `creel exec` keep a service awake by a lease, which expires once their client stops renewing it.
 import { type Millis, minOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { WakeLease } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -17,11 +16,7 @@ const MIN_RENEWAL_MS = 5_000;
 export function wakeService(id: string, { view, clock }: RequestContext): Proposal {
   const renewedAt = view.of(WAKE_LEASES).get(id)?.meta.updatedAt ?? -Infinity;
   const isDue = sleepersOf(view).has(id) && Math.abs(clock.now() - renewedAt) >= MIN_RENEWAL_MS;
-  return {
-    actions: isDue ? [write([WAKE_LEASES.put(WakeLease.fromPartial({ id }))])] : [],
-    id,
-    warnings: [],
-  };
+  return { actions: isDue ? [write([WAKE_LEASES.put({ id, meta: undefined })])] : [], id, warnings: [] };
 }
 
 /** A precondition that fails its batch of writes if the service has acquired a lease in the meantime. */
@@ -45,6 +40,6 @@ export function expireLeases(): Loop {
       expiresAt <= now ? [write([WAKE_LEASES.remove(id, version)])] : [],
     );
     const wakeAt = minOf([...seen.values()].map(({ expiresAt }) => expiresAt).filter((at) => at > now));
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+    return { actions, wakeAt };
   };
 }

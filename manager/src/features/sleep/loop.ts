@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, minOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
@@ -55,11 +55,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
       else if (!planning && sleeper.idleMs === undefined) steps.push(sleepAfterDependents(round, sleeper));
     }
     const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step].flat())] : []));
-    const wakeAt = steps.reduce<Millis>(
-      (at, step) => (typeof step === "number" ? Math.min(at, step) : at),
-      Infinity,
-    );
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+    return { actions, wakeAt: minOf(steps.filter((step) => typeof step === "number")) };
   };
 }
 

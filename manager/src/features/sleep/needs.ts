@@ -7,19 +7,11 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedDuringSleep, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { Progress } from "../../diagnostics/causes/progress.ts";
-import { lacksFirstTask } from "../../orchestration/loops/jobs/run.ts";
+import { lacksFirstTask, mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { isWokenByJob, sleepsEndedBy, wantedReplicas } from "../../state/feature-state/mod.ts";
 import { mountsData } from "../../state/locations/directories.ts";
 import { isActive } from "../../state/locations/mod.ts";
-import {
-  isDown,
-  isJob,
-  isLive,
-  isUpdating,
-  occupiesNode,
-  type StoreView,
-  stackOf,
-} from "../../state/store/mod.ts";
+import { isJob, isLive, isUpdating, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { isStopped } from "./phases.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 
@@ -37,7 +29,7 @@ export class WakeReasons {
 
   constructor(view: StoreView) {
     this.#view = view;
-    for (const deployment of view.of(DEPLOYMENTS).list()) {
+    for (const deployment of view.list(DEPLOYMENTS)) {
       const { stack, number, endedAt, changes } = deployment;
       if (changes.length > 0)
         this.#deployedAt.set(stack, Math.max(endedAt, this.#deployedAt.get(stack) ?? 0));
@@ -121,17 +113,14 @@ export class WakeReasons {
 
   #hasTasks({ service }: Sleeper): boolean {
     const view = this.#view;
-    return view
-      .recordsOfService(service.id)
-      .some((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
+    return view.recordsOfService(service.id).some((task) => mayStillBeRunning(view, task));
   }
 
   /** A backup may run a command in a task, and a move waits for the tasks to start. */
   #hasOperation({ id }: Service): boolean {
     const view = this.#view;
     const names = view
-      .of(OPERATIONS)
-      .list()
+      .list(OPERATIONS)
       .filter((operation) => isActive(operation) && operation.phase > Phase.PHASE_WAITING)
       .flatMap(({ volumes }) => volumes.map(({ name }) => name));
     return names.some((name) => view.recordsOfService(id).some((task) => mountsData(view, task, name)));

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, conflict } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { CancelDeployments, Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
@@ -34,7 +34,7 @@ export function cancelDeployments(
     number > 0
       ? `deployment ${number} of stack ${stack} has already finished`
       : `no deployment of stack ${stack} is in progress`;
-  throw new CreelError("conflict", { message: [what, ...warnings].join("; ") });
+  throw conflict([what, ...warnings].join("; "));
 }
 
 /** Stores the deployment as cancelled, unless it has ended or been cancelled already. */

@@ -2,7 +2,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import { ENV_NAME, MAX_ENV_VALUE_BYTES } from "@creel/shared/env-placeholders";
 import type { ChangeStackEnv, EnvAssignment } from "@creel/shared/gen/cluster/v1/stack_env.ts";
-import { write } from "@creel/shared/kind";
+import { writeIfAny } from "@creel/shared/kind";
 import { envOf, STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -35,7 +35,7 @@ export function changeStackEnv(
       STACK_ENV.put({ id: `${stack}/${name}`, meta: undefined, stack, name, value, author }),
     ),
   ];
-  return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
+  return { actions: writeIfAny(writes), id: stack, warnings: [] };
 }
 
 function checkValue({ name, value }: EnvAssignment): void {

@@ -51,7 +51,7 @@ export function keptImages(peers: NodeConnector): Controller {
     async run(context): Promise<Millis | undefined> {
       const view = context.view();
       const images = [
-        ...new Set([...imagesOf(view, view.of(DEPLOYMENTS).list()), ...imagesToWake(view.services())]),
+        ...new Set([...imagesOf(view, view.list(DEPLOYMENTS)), ...imagesToWake(view.services())]),
       ];
       if (images.length === 0 && !isUsed) return undefined;
       isUsed = images.length > 0;
@@ -93,7 +93,7 @@ function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
  * next.
  */
 async function removeOldImages(view: StoreView, peers: NodeConnector, signal: AbortSignal): Promise<void> {
-  const byStack = Map.groupBy(view.of(DEPLOYMENTS).list(), ({ stack }) => stack);
+  const byStack = Map.groupBy(view.list(DEPLOYMENTS), ({ stack }) => stack);
   const needed = {
     histories: [...byStack].map(([stack, history]) => ({ stack, images: imagesOf(view, history) })),
     inUse: serviceImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),

@@ -4,7 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { write } from "@creel/shared/kind";
+import { writeIfAny } from "@creel/shared/kind";
 import { deploymentsOf, hasEnded, MANUAL_CHANGES } from "@creel/shared/kinds/deployment";
 import { specDifferences } from "@creel/shared/spec-differences";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
@@ -22,7 +22,7 @@ export function recordManualChange(request: ControlRequest, actions: Action[], v
     .map(({ id }) =>
       MANUAL_CHANGES.put({ id: `${id}/${service.spec.name}`, meta: undefined, deployment: id }),
     );
-  return writes.length > 0 ? [write(writes)] : [];
+  return writeIfAny(writes);
 }
 
 /** Scaling, restarting and removing a job do not count, since they do not select a version. */

@@ -1,6 +1,6 @@
 // Deployment checks related to migrations from and to Docker.
 
-import { CreelError } from "@creel/shared";
+import { conflict } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DOCKER_ORIGINS, stacksOf } from "@creel/shared/kinds/docker";
@@ -20,9 +20,7 @@ export function migrationOf(view: StoreView, stack: string): Procedure | undefin
 export function checkNotMigrating(view: StoreView, stack: string): void {
   const { id, step } = migrationOf(view, stack) ?? {};
   if (id !== undefined && step !== "redeploy")
-    throw new CreelError("conflict", {
-      message: `stack ${stack} is being migrated from or to Docker: run creel operation wait ${id}`,
-    });
+    throw conflict(`stack ${stack} is being migrated from or to Docker: run creel operation wait ${id}`);
 }
 
 /** Rejects deploying a stack on the stale volumes that it left behind when it was migrated back to Docker. */
@@ -39,5 +37,5 @@ export function checkNotOutdated(view: StoreView, { stack, acceptOutdated }: Dep
     "To start on the outdated copy: creel up --accept-risks",
     "To delete that copy: creel down --volumes",
   ];
-  throw new CreelError("conflict", { message: lines.join("\n") });
+  throw conflict(lines.join("\n"));
 }

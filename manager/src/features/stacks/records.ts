@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, invalid } from "@creel/shared";
+import { conflict, invalid } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -9,7 +9,7 @@ import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-r
 import { expandedUsesOf } from "@creel/shared/owners";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { usersOfPath } from "../../state/locations/mod.ts";
-import { changesOf, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import { sourceAfter } from "../environments/target.ts";
 
 const MAX_PATHS = 4_000;
@@ -30,9 +30,9 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION) paths.set(given.path, { ...given, users: {} });
     else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
     else
-      throw new CreelError("conflict", {
-        message: `another deployment has just stored ${given.path} in ${old.volume || old.nodePath}: deploy again`,
-      });
+      throw conflict(
+        `another deployment has just stored ${given.path} in ${old.volume || old.nodePath}: deploy again`,
+      );
   }
   if (paths.size > MAX_PATHS) throw invalid(`a stack can have at most ${MAX_PATHS} paths`);
   const stored = view.of(STACK_RECORDS).get(stack);
@@ -54,8 +54,8 @@ function mountedVolumes(
   { services }: StackContent,
 ): Pick<StackRecord, "volumes" | "externalVolumes"> {
   const others = view
-    .services()
-    .filter((each) => stackOf(each) === stack && !services.some(({ spec }) => spec.name === each.spec.name));
+    .servicesOfStack(stack)
+    .filter((each) => !services.some(({ spec }) => spec.name === each.spec.name));
   const uses = [...services, ...others]
     .flatMap(({ spec }) => expandedUsesOf(view, spec))
     .filter(({ kind }) => kind === "volume");
@@ -70,7 +70,7 @@ function isSamePlace(a: StackPath, b: StackPath): boolean {
 
 /** Records which nodes hold a stack's data directories, and deletes the records of stacks that no longer exist. */
 export const stackRecords: Loop = (view, changed) => {
-  const hasNewRecords = changed.full || changesOf(STACK_RECORDS, changed).length > 0;
+  const hasNewRecords = changed.full || hasChangesOf(changed, STACK_RECORDS);
   const sources = [...changed.tasks.values()]
     .flatMap(({ after }) => after?.spec.container?.mounts ?? [])
     .flatMap(({ type, source }) => (type === "bind" ? source : []));
@@ -79,14 +79,11 @@ export const stackRecords: Loop = (view, changed) => {
     isNodeData(path) && (hasNewRecords || sources.some((source) => isWithin(path.nodePath, source)))
       ? { ...path, users: usersOfPath(view, stack, path, ({ containerId }) => containerId !== "") }
       : path;
-  const writes = view
-    .of(STACK_RECORDS)
-    .list()
-    .flatMap((record) => {
-      const version = record.meta?.version;
-      if (!recordOf(view, record.id)) return STACK_RECORDS.remove(record.id, version);
-      const paths = record.paths.map((path) => withUsers(record.id, path));
-      return isDeepStrictEqual(paths, record.paths) ? [] : STACK_RECORDS.put({ ...record, paths }, version);
-    });
+  const writes = view.list(STACK_RECORDS).flatMap((record) => {
+    const version = record.meta?.version;
+    if (!recordOf(view, record.id)) return STACK_RECORDS.remove(record.id, version);
+    const paths = record.paths.map((path) => withUsers(record.id, path));
+    return isDeepStrictEqual(paths, record.paths) ? [] : STACK_RECORDS.put({ ...record, paths }, version);
+  });
   return { actions: writes.map((each) => write([each])) };
 };

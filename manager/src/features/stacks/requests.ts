@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import { append, CreelError, conflict, invalid, messageOf } from "@creel/shared";
 import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -10,7 +10,7 @@ import {
   type StackService,
   type StackValue,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { ABSENT, write } from "@creel/shared/kind";
+import { ABSENT, write, writeIfAny } from "@creel/shared/kind";
 import {
   contentOf,
   contentValue,
@@ -128,9 +128,9 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     };
   }
   if (!isFirst && open.length >= MAX_OPEN)
-    throw new CreelError("conflict", {
-      message: `${MAX_OPEN} deployments of stack ${stack} are running or queued: see creel stack history ${stack}, or cancel them with creel stack cancel ${stack}`,
-    });
+    throw conflict(
+      `${MAX_OPEN} deployments of stack ${stack} are running or queued: see creel stack history ${stack}, or cancel them with creel stack cancel ${stack}`,
+    );
   const values = [stored, ...used.flatMap((id) => (view.of(STACK_VALUES).get(id) ? [] : sent.get(id)!))];
   const preempted = isFirst ? open : [];
   for (const each of preempted)
@@ -153,7 +153,7 @@ export function storeStackValue(value: StackValue): Proposal {
 /** Removes a stack's deployments, also those under way. */
 export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   const writes = deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id));
-  return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
+  return { actions: writeIfAny(writes), id: stack, warnings: [] };
 }
 
 /** Compares contents, ignoring compose line numbers, ignored keys and build inputs that changed no image. */

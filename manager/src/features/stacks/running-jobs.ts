@@ -6,7 +6,7 @@ import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
-import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { isJob, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
 
 /** A job with a task that is starting or running on a node. */
 export interface RunningJob {
@@ -18,15 +18,11 @@ export interface RunningJob {
 
 /** The stack's running unscheduled jobs. Jobs that may really be servers count only while their deployment waits for them. */
 export function runningJobs(view: StoreView, stack: string): RunningJob[] {
-  return view.services().flatMap((service) => {
-    if (!isJob(service) || stackOf(service) !== stack || hasSchedule(service.spec)) return [];
-    const tasks = view.recordsOfService(service.id);
-    if (
-      !tasks.some(
-        (task) => task.desiredState === TaskState.TASK_STATE_RUNNING && mayStillBeRunning(view, task),
-      )
-    )
-      return [];
+  return view.servicesOfStack(stack).flatMap((service) => {
+    if (!isJob(service) || hasSchedule(service.spec)) return [];
+    const isRunning = (task: TaskRecord): boolean =>
+      task.desiredState === TaskState.TASK_STATE_RUNNING && mayStillBeRunning(view, task);
+    if (!view.recordsOfService(service.id).some(isRunning)) return [];
     const { name } = service.spec;
     const stepIn = ({ steps }: Deployment) =>
       steps.find((step) => step.service === name && step.attempts > 0);

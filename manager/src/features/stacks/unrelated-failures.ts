@@ -14,7 +14,6 @@ import {
   hasFailed,
   isJob,
   type StoreView,
-  stackOf,
   type TaskRecord,
 } from "../../state/store/mod.ts";
 
@@ -35,8 +34,7 @@ export function lastNodeOutage(view: StoreView, { id, stack, startedAt }: Deploy
     .getOrInsertComputed(view, () => new Map())
     .getOrInsertComputed(id, () => {
       const times = view
-        .services()
-        .filter((service) => stackOf(service) === stack)
+        .servicesOfStack(stack)
         .flatMap((service) => view.recordsOfService(service.id))
         .filter((task) => task.updatedAt >= startedAt && endedWithNode(task))
         .map(({ updatedAt }) => updatedAt);

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { ABSENT, type Stored, write } from "@creel/shared/kind";
+import { ABSENT, type Stored, writeIfAny } from "@creel/shared/kind";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { OWNERSHIPS, outlivesStack, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import type { Loop } from "../../orchestration/loops/loop.ts";
-import { type ChangeSet, changesOf } from "../../state/store/mod.ts";
+import { type ChangeSet, changesOf, hasChangesOf } from "../../state/store/mod.ts";
 
 /** Grace period for a record whose object a deployer has not created yet. */
 const UNUSED_MS = 10 * 60_000;
@@ -17,8 +17,7 @@ export function owners(): Loop {
   let wakeAt = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
     if (!directoryOf(view)) return { actions: [] };
-    if (wakeAt > now && !concerns(changed))
-      return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
+    if (wakeAt > now && !concerns(changed)) return { actions: [], wakeAt };
     wakeAt = Number.POSITIVE_INFINITY;
     const isOld = ({ meta }: Stored): boolean => {
       const time = (meta?.updatedAt ?? 0) + UNUSED_MS;
@@ -26,27 +25,26 @@ export function owners(): Loop {
       return time <= now;
     };
     const found = new Owners(view);
-    const [records, limits] = [view.of(OWNERSHIPS), view.of(SERVICE_LIMITS)];
+    const records = view.of(OWNERSHIPS);
     const present = new Set(found.list().map(({ id }) => id));
     // A queued deployment has not created its objects yet.
-    const isIdle = view.of(DEPLOYMENTS).list().every(hasEnded);
+    const isIdle = view.list(DEPLOYMENTS).every(hasEnded);
     const writes = [
       ...found
         .unrecorded()
         .map((owner) =>
           OWNERSHIPS.put({ ...owner, meta: undefined }, records.get(owner.id)?.meta?.version ?? ABSENT),
         ),
-      ...records
-        .list()
+      ...view
+        .list(OWNERSHIPS)
         .filter((each) => isIdle && !present.has(each.id) && !outlivesStack(each.id) && isOld(each))
         .map(({ id, meta }) => OWNERSHIPS.remove(id, meta?.version)),
-      ...limits
-        .list()
+      ...view
+        .list(SERVICE_LIMITS)
         .filter((each) => isIdle && !view.serviceByName(each.id) && isOld(each))
         .map(({ id, meta }) => SERVICE_LIMITS.remove(id, meta?.version)),
     ];
-    const actions = writes.length > 0 ? [write(writes.slice(0, MAX_WRITES))] : [];
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+    return { actions: writeIfAny(writes.slice(0, MAX_WRITES)), wakeAt };
   };
 }
 
@@ -56,8 +54,7 @@ function concerns(changed: ChangeSet): boolean {
   return (
     full ||
     services.size + networks.size + secrets.size + configs.size > 0 ||
-    changesOf(USERS, changed).length + changesOf(OWNERSHIPS, changed).length > 0 ||
-    changesOf(SERVICE_LIMITS, changed).length > 0 ||
+    hasChangesOf(changed, USERS, OWNERSHIPS, SERVICE_LIMITS) ||
     changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after)) ||
     nodes.values().some(({ before, after }) => !isDeepStrictEqual(volumesOf(before), volumesOf(after)))
   );

@@ -28,9 +28,7 @@ import { type MigrationProgress, type MigrationTurn, runInDocker } from "./work.
 const PORTS_FREE_MS = 30_000;
 
 const servicesOf = (turn: MigrationTurn): Service[] =>
-  stackTurns(turn).flatMap(({ view, procedure }) =>
-    view.services().filter((each) => stackOf(each) === procedure.subject),
-  );
+  stackTurns(turn).flatMap(({ view, procedure }) => view.servicesOfStack(procedure.subject));
 
 /** Imports one image per call. */
 export async function importImages(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {

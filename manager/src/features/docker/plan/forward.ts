@@ -3,7 +3,6 @@
 import { maxOf } from "@creel/shared";
 import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
-import { stackOf } from "../../../state/store/mod.ts";
 import { sortByDependencies } from "../../stacks/requests.ts";
 import { writerTexts } from "../guard.ts";
 import { checkData, matchData, slotOf } from "./data.ts";
@@ -14,7 +13,7 @@ import { planNetworks, planPorts } from "./traffic.ts";
 /** Completes the draft. */
 export function planMigration(draft: MigrationDraft): MigrationDraft {
   const { plan, surveys, blockers } = draft;
-  if (draft.view.services().some((service) => stackOf(service) === draft.stack))
+  if (draft.view.servicesOfStack(draft.stack).length > 0)
     blockers.add(
       `stack ${draft.stack} is already deployed: remove it with creel down, which keeps its volumes`,
     );

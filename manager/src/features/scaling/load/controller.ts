@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { isCreelError, type Millis } from "@creel/shared";
+import { type Millis, unless } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoadValues } from "@creel/shared/gen/cluster/v1/load.ts";
 import { hasLoadTarget, type ScalingRule } from "@creel/shared/policy";
@@ -67,11 +67,9 @@ export class LoadScaler implements Controller {
       values,
     );
     this.#previousSamples = samples;
+    // On a concurrent service change, the next reading decides again.
     if (actions.length > 0)
-      await context.propose(actions).catch((error: unknown) => {
-        // On a concurrent service change, the next reading decides again.
-        if (!isCreelError(error, "out_of_sequence") && !isCreelError(error, "no_such_service")) throw error;
-      });
+      await context.propose(actions).catch(unless("out_of_sequence", "no_such_service"));
     return Math.max(
       startedAt + (hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS),
       samples.at + SURGE_INTERVAL_MS / 2,

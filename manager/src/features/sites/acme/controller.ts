@@ -97,8 +97,7 @@ export class AcmeController implements Controller {
    */
   async #prune({ view, propose, clock }: ControllerContext, hosts: Set<string>): Promise<void> {
     const writes = view()
-      .of(ACME_CERTIFICATES)
-      .list()
+      .list(ACME_CERTIFICATES)
       .filter(({ id }) => !this.#busy.has(id))
       .flatMap((stored) => {
         const signed = stored.signed && stored.signed.notAfter > clock.now() ? stored.signed : undefined;

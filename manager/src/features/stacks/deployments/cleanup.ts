@@ -19,6 +19,7 @@ import type { Loop } from "../../../orchestration/loops/mod.ts";
 import {
   type ChangeSet,
   changesOf,
+  hasChangesOf,
   isFinished,
   isLive,
   type StoreView,
@@ -41,13 +42,13 @@ export function leftovers({ planning }: LoopOptions): Loop {
     const deployments = view.of(DEPLOYMENTS);
     const actions = endedRollouts(view, timer);
     // A failed deployment's site watch is retained, to report whether the rollback restored the sites.
-    for (const { id, meta, deployment } of view.of(SITE_WATCHES).list())
+    for (const { id, meta, deployment } of view.list(SITE_WATCHES))
       if ((deployments.get(deployment)?.state ?? "completed") === "completed")
         actions.push(write([SITE_WATCHES.remove(id, meta.version)]));
     // Remove a killed job's service, since a task that was only stopped would be replaced.
     for (const id of new Set(deployments.list().flatMap(({ killedJobs }) => killedJobs)))
       if (view.service(id)) actions.push({ kind: { $case: "removeService", value: id } });
-    for (const { id, deployment } of view.of(MANUAL_CHANGES).list())
+    for (const { id, deployment } of view.list(MANUAL_CHANGES))
       if (!isOpen(deployments.get(deployment))) actions.push(write([MANUAL_CHANGES.remove(id)]));
     return { actions, wakeAt: planning ? Infinity : timer.wakeAt };
   };
@@ -58,7 +59,7 @@ const isOpen = (deployment: Deployment | undefined): boolean => !!deployment && 
 /** Removes the rollouts whose steps have ended, and those that have kept a task for long enough. */
 function endedRollouts(view: StoreView, timer: Timer): Action[] {
   const actions: Action[] = [];
-  for (const rollout of view.of(ROLLOUTS).list()) {
+  for (const rollout of view.list(ROLLOUTS)) {
     const deployment = view.of(DEPLOYMENTS).get(rollout.deployment);
     const name = view.service(rollout.id)?.spec.name;
     const state = deployment?.steps.find(({ service }) => service === name)?.state;
@@ -90,7 +91,7 @@ export function cleanup(): Loop {
 }
 
 function concerns(view: StoreView, changed: ChangeSet): boolean {
-  if (changed.full || changesOf(STACK_VALUES, changed).length > 0) return true;
+  if (changed.full || hasChangesOf(changed, STACK_VALUES)) return true;
   if (changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after))) return true;
   for (const { after } of changed.services.values())
     if (!after || factsIn(after.spec.labels).runOf !== undefined) return true;
@@ -101,10 +102,7 @@ function concerns(view: StoreView, changed: ChangeSet): boolean {
 
 /** The last completed deployment stays, however many have failed since. */
 function oldDeployments(view: StoreView, timer: Timer): Deployment[] {
-  const all = view
-    .of(DEPLOYMENTS)
-    .list()
-    .sort((a, b) => a.number - b.number);
+  const all = view.list(DEPLOYMENTS).sort((a, b) => a.number - b.number);
   const stacks = new Set(all.length > 0 ? view.services().map(stackOf) : []);
   return [...Map.groupBy(all, ({ stack }) => stack)].flatMap(([stack, history]) => {
     if (!stacks.has(stack) && history.every(hasEnded) && isDue(timer, history.at(-1)!.endedAt + RESULT_MS))
@@ -118,12 +116,9 @@ function oldDeployments(view: StoreView, timer: Timer): Deployment[] {
 }
 
 function unusedValues(view: StoreView, timer: Timer) {
-  const values = view.of(STACK_VALUES).list();
+  const values = view.list(STACK_VALUES);
   if (values.length === 0) return [];
-  const contents = view
-    .of(DEPLOYMENTS)
-    .list()
-    .flatMap(({ content, before }) => [content, before]);
+  const contents = view.list(DEPLOYMENTS).flatMap(({ content, before }) => [content, before]);
   const specs = view.services().flatMap(({ id, spec, previousSpec }) => [
     spec?.task,
     previousSpec?.task,

@@ -19,8 +19,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
     leadsSince ??= now;
     const common = { view, now, leadsSince, planning, requests: requestContext(view, context, checks) };
     const open = view
-      .of(DEPLOYMENTS)
-      .list()
+      .list(DEPLOYMENTS)
       .filter(
         (each) =>
           !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn),

@@ -7,7 +7,8 @@ import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../../state/store/mod.ts";
+import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
+import { isJob, stackOf, withRequestedPorts } from "../../../state/store/mod.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { actionFor, isDue, type Round, request, serviceIn } from "../round.ts";
@@ -75,7 +76,7 @@ export function isStillStopping(round: Round, step: DeploymentStep): boolean {
   const end = step.appliedAt + STOPPING_MS + grace;
   const isStopping = removed
     .flatMap(({ id }) => (view.service(id) ? [] : view.recordsOfService(id)))
-    .some((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
+    .some((task) => mayStillBeRunning(view, task));
   return isStopping && !isDue(round, end);
 }
 

@@ -2,7 +2,7 @@
 import { messageOf } from "@creel/shared";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { changesOf } from "../../../state/store/mod.ts";
+import { hasChangesOf } from "../../../state/store/mod.ts";
 import type { ProbeClient } from "./nodes.ts";
 import { PageLoader } from "./page.ts";
 import { type ProbeContext, TICK_MS } from "./probe.ts";
@@ -27,8 +27,8 @@ export function probes(connect: (context: ControllerContext) => ProbeClient): Co
   let tickAt = 0;
   return {
     concerns: (changes) =>
-      changesOf(ROLLOUTS, changes).length + changesOf(SITE_WATCHES, changes).length + changes.services.size >
-        0 ||
+      hasChangesOf(changes, ROLLOUTS, SITE_WATCHES) ||
+      changes.services.size > 0 ||
       (deployments.size > 0 && changes.tasks.size + changes.objects.size > 0),
     async run(context) {
       const { clock, logger, signal } = context;
@@ -57,7 +57,7 @@ export function probes(connect: (context: ControllerContext) => ProbeClient): Co
 
       const isTick = clock.now() >= tickAt;
       if (isTick) tickAt = clock.now() + TICK_MS;
-      for (const { id, deployment } of view.of(ROLLOUTS).list()) {
+      for (const { id, deployment } of view.list(ROLLOUTS)) {
         const state = probedRollout(view, id);
         if (!state) continue;
         const own = probesOf(deployment);
@@ -65,7 +65,7 @@ export function probes(connect: (context: ControllerContext) => ProbeClient): Co
         start(`${deployment} tasks of ${id}`, () => probe.checkTasks(state));
         if (isTick) start(`${deployment} visitors of ${id}`, () => probe.checkVisitors(state, "early"));
       }
-      for (const watch of view.of(SITE_WATCHES).list()) {
+      for (const watch of view.list(SITE_WATCHES)) {
         const deployment = watchedDeployment(view, watch);
         if (!deployment) continue;
         const own = probesOf(deployment.id);

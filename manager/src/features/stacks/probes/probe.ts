@@ -1,6 +1,6 @@
 // Probes only send requests and store their results. The rollout state machine makes the decisions.
 import { isDeepStrictEqual } from "node:util";
-import { isCreelError } from "@creel/shared";
+import { retryOutOfSequence } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
@@ -32,13 +32,9 @@ export async function report<T extends Stored & { deployment: string }>(
   { id, deployment }: T,
   results: Partial<T>,
 ): Promise<void> {
-  for (;;) {
+  await retryOutOfSequence(async () => {
     const stored = context.view().of(kind).get(id);
     if (stored?.deployment !== deployment || isDeepStrictEqual({ ...stored, ...results }, stored)) return;
-    try {
-      return await context.propose([write([kind.put({ ...stored, ...results }, stored.meta.version)])]);
-    } catch (error) {
-      if (!isCreelError(error, "out_of_sequence")) throw error;
-    }
-  }
+    await context.propose([write([kind.put({ ...stored, ...results }, stored.meta.version)])]);
+  }, Infinity);
 }

@@ -22,7 +22,6 @@ import {
   isUpdating,
   mayServePort,
   type StoreView,
-  stackOf,
 } from "../../../state/store/mod.ts";
 import { dependenciesOf } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
@@ -189,8 +188,8 @@ export class SiteProbe {
   ): Promise<{ errors: SiteError[]; warnings: string[] }> {
     const [view, now] = [this.#context.view(), this.#context.clock.now()];
     const sites = view
-      .services()
-      .filter((each) => stackOf(each) === deployment.stack && policyOf(each.spec).routes.length > 0);
+      .servicesOfStack(deployment.stack)
+      .filter((each) => policyOf(each.spec).routes.length > 0);
     const tasks = sites.flatMap(({ id }) => view.recordsOfService(id).filter(acceptsTraffic));
     const counts = [...(await visitsOf(view, this.#context.nodes, tasks))];
     const [errors, warnings]: [SiteError[], string[]] = [[], []];

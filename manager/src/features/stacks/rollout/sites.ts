@@ -1,14 +1,14 @@
 // A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
 // stack. probes/site-probe.ts sends the requests.
 
-import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type Check, type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { servingTasks } from "../../../state/feature-state/mod.ts";
-import { canProbeTasks, isJob, stackOf } from "../../../state/store/mod.ts";
+import { canProbeTasks, isJob } from "../../../state/store/mod.ts";
 import { HTTP_PORT } from "../../sites/claims.ts";
 import { brokenBefore, isAffectedByOthers, pageKey } from "../probes/site-probe.ts";
 import { dependenciesOf, isDue, type Round } from "../round.ts";
@@ -40,23 +40,16 @@ export function watchSites(round: Round): boolean {
 function newWatch(round: Round): SiteWatch {
   const { view, deployment } = round;
   const hasUpdates = deployment.changes.some(({ kind, action }) => kind === "service" && action === "update");
-  const pages = (hasUpdates ? view.services() : [])
-    .filter(
-      (service) =>
-        stackOf(service) === deployment.stack &&
-        !isJob(service) &&
-        !deployment.remove.includes(service.spec.name),
-    )
+  const pages = (hasUpdates ? view.servicesOfStack(deployment.stack) : [])
+    .filter((service) => !isJob(service) && !deployment.remove.includes(service.spec.name))
     .filter((service) => servingTasks(view, service).some(({ nodeId }) => canProbeTasks(view.node(nodeId))))
-    .flatMap(({ spec }) =>
-      policyOf(spec)
-        .checks // a database on a published port would log each request as an attack
-        .filter(
-          ({ isRoute, port }) =>
-            isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1,
-        )
-        .map((check) => ({ service: spec.name, check: pageKey(check) })),
-    );
+    .flatMap(({ spec }) => {
+      // a database on a published port would log each request as an attack
+      const isSite = ({ isRoute, port }: Check): boolean =>
+        isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1;
+      const checks = policyOf(spec).checks.filter(isSite);
+      return checks.map((check) => ({ service: spec.name, check: pageKey(check) }));
+    });
   return SiteWatch.fromPartial({
     id: deployment.stack,
     deployment: deployment.id,
