@@ -1,8 +1,8 @@
 // HTTP proxy selection and credential redaction for a manager's outbound connections, such as webhooks and ACME.
-import { Agent as HttpAgent } from "node:http";
-import { Agent as HttpsAgent } from "node:https";
+import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from "node:http";
+import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from "node:https";
 import { BlockList, isIP } from "node:net";
-import { CreelError } from "@creel/shared";
+import { CreelError, type Millis } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 
 /** The node's outbound HTTP proxy settings. */
@@ -19,6 +19,32 @@ export function agentFor(url: URL, proxies: Proxies, ca?: string): HttpAgent {
     });
   const options = { proxyEnv: { HTTP_PROXY: proxy, HTTPS_PROXY: proxy }, ...(ca && { ca }) };
   return url.protocol === "https:" ? new HttpsAgent(options) : new HttpAgent(options);
+}
+
+/** Resolves when the response's headers have arrived. Does not follow redirects. */
+export function sendRequest(url: URL, options: RequestOptions, body?: string): Promise<IncomingMessage> {
+  const request = url.protocol === "https:" ? httpsRequest : httpRequest;
+  return new Promise((resolve, reject) => {
+    request(url, options, resolve)
+      .on("error", reject)
+      .on("close", () => reject(new Error("it closed the connection without a response")))
+      .end(body);
+  });
+}
+
+/** `Retry-After` holds seconds or a date. A date is compared with the response's `Date` header, if any, to cancel clock skew. */
+export function retryAfterMs(
+  headers: { "retry-after"?: string; date?: string },
+  now: Millis,
+): Millis | undefined {
+  const { "retry-after": value = "", date = "" } = headers;
+  const ms = /^[\d.]+$/.test(value) ? Number(value) * 1000 : Date.parse(value) - (Date.parse(date) || now);
+  return Number.isNaN(ms) ? undefined : Math.max(ms, 0);
+}
+
+/** The base environment of a program that makes outbound connections. */
+export function proxyEnvironment({ httpProxy, httpsProxy, noProxy }: Proxies): NodeJS.ProcessEnv {
+  return { PATH: process.env.PATH, HTTP_PROXY: httpProxy, HTTPS_PROXY: httpsProxy, NO_PROXY: noProxy };
 }
 
 /** The URL of the proxy, by the engine's rules, which differ from Node's; empty if there is none. */

@@ -1,6 +1,12 @@
-import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { type Millis, messageOf } from "@creel/shared";
-import { agentFor, type Proxies, withoutPasswords } from "../../cluster/outbound.ts";
+import {
+  agentFor,
+  type Proxies,
+  retryAfterMs,
+  sendRequest,
+  withoutPasswords,
+} from "../../cluster/outbound.ts";
 
 const TIMEOUT_MS = 10_000;
 const MAX_RETRY_AFTER_MS = 60 * 60_000;
@@ -34,59 +40,37 @@ export type CallWebhook = (
 
 /** Sends webhooks over HTTP, without following redirects or reading the response body. */
 export function webhookCaller(proxies: () => Proxies): CallWebhook {
-  return (request, signal) => callWebhook(request, signal, proxies());
-}
-
-async function callWebhook(
-  { url, headers, body }: WebhookRequest,
-  signal: AbortSignal,
-  proxies: Proxies,
-): Promise<WebhookFailure | undefined> {
-  const timeout = AbortSignal.timeout(TIMEOUT_MS);
-  try {
-    const target = new URL(url);
-    const { request } = process.getBuiltinModule(target.protocol === "https:" ? "node:https" : "node:http");
-    const reply = await new Promise<IncomingMessage>((resolve, reject) => {
+  return async ({ url, headers, body }, signal) => {
+    const timeout = AbortSignal.timeout(TIMEOUT_MS);
+    try {
+      const target = new URL(url);
       const options = {
         method: body === undefined ? "GET" : "POST",
         headers: { "user-agent": "Creel", ...headers },
-        agent: agentFor(target, proxies),
+        agent: agentFor(target, proxies()),
         signal: AbortSignal.any([signal, timeout]),
       };
-      request(target, options, (response) => {
-        resolve(response);
-        response.destroy();
-      })
-        .on("error", reject)
-        .on("close", () => reject(new Error("it closed the connection without a response")))
-        .end(body);
-    });
-    return failureOf(reply);
-  } catch (error) {
-    if (timeout.aborted) return { message: `no response within ${TIMEOUT_MS / 1000} s` };
-    // for a name with several addresses, the error has only a code
-    const text = messageOf(error) || String((error as NodeJS.ErrnoException).code);
-    return { message: withoutPasswords(text).trim().slice(0, 300) };
-  }
+      const response = await sendRequest(target, options, body);
+      response.destroy();
+      return failureOf(response);
+    } catch (error) {
+      if (timeout.aborted) return { message: `no response within ${TIMEOUT_MS / 1000} s` };
+      // for a name with several addresses, the error has only a code
+      const text = messageOf(error) || String((error as NodeJS.ErrnoException).code);
+      return { message: withoutPasswords(text).trim().slice(0, 300) };
+    }
+  };
 }
 
 function failureOf({ statusCode: status = 0, headers }: IncomingMessage): WebhookFailure | undefined {
   if (status >= 200 && status < 300) return undefined;
   const redirects = status >= 300 && status < 400;
-  const retryAfterMs = retryAfterOf(headers);
+  const waitMs = Math.min(retryAfterMs(headers, Date.now()) ?? 0, MAX_RETRY_AFTER_MS);
   return {
     message: redirects
       ? `it redirects (status ${status}): use the redirect's target URL`
       : `it responded with status ${status}`,
-    isPermanent: status >= 400 && status < 500 && !RETRYABLE_STATUSES.includes(status) && retryAfterMs === 0,
-    retryAfterMs,
+    isPermanent: status >= 400 && status < 500 && !RETRYABLE_STATUSES.includes(status) && waitMs === 0,
+    retryAfterMs: waitMs,
   };
-}
-
-/** `Retry-After` holds seconds or a date. A date is compared with the response's `Date` header, if any, to cancel clock skew. */
-function retryAfterOf({ "retry-after": value = "", date = "" }: IncomingHttpHeaders): Millis {
-  const ms = /^[\d.]+$/.test(value)
-    ? Number(value) * 1000
-    : Date.parse(value) - (Date.parse(date) || Date.now());
-  return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
 }

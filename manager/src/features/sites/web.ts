@@ -1,8 +1,7 @@
 import { lookup } from "node:dns/promises";
-import { request as httpRequest, type IncomingMessage } from "node:http";
-import { request as httpsRequest } from "node:https";
+import type { IncomingMessage } from "node:http";
 import { CreelError } from "@creel/shared";
-import { agentFor, type Proxies, withoutPasswords } from "../../cluster/outbound.ts";
+import { agentFor, type Proxies, sendRequest, withoutPasswords } from "../../cluster/outbound.ts";
 
 const MAX_BODY_BYTES = 1 << 20;
 
@@ -40,16 +39,11 @@ export const systemWeb = (proxies: () => Proxies): Web => ({
     const timeout = AbortSignal.timeout(timeoutMs);
     const options = { method, headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout };
     try {
-      const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        const tls = () =>
-          isCheck
-            ? { agent: false, servername: headers.host, rejectUnauthorized: false }
-            : { agent: agentFor(new URL(url), proxies(), ca) };
-        const request = url.startsWith("https:")
-          ? httpsRequest(url, { ...options, ...tls() }, resolve)
-          : httpRequest(url, { ...options, agent: false }, resolve);
-        request.on("error", reject).end(body);
-      });
+      const target = new URL(url);
+      const connection =
+        url.startsWith("https:") && !isCheck ? { agent: agentFor(target, proxies(), ca) } : { agent: false };
+      const tls = isCheck && { servername: headers.host, rejectUnauthorized: false };
+      const response = await sendRequest(target, { ...options, ...connection, ...tls }, body);
       const fields = Object.entries(response.headers).map(([name, value]) => [name, String(value)]);
       return {
         status: response.statusCode!,
@@ -64,6 +58,16 @@ export const systemWeb = (proxies: () => Proxies): Web => ({
     }
   },
 });
+
+/** Undefined if the body is not JSON. */
+export function jsonBody<T>({ body }: WebResponse): T | undefined {
+  try {
+    return JSON.parse(body);
+  } catch {
+    // the error page of a gateway, which the caller reports by its status
+    return undefined;
+  }
+}
 
 async function bodyOf(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];

@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { isAbsolute } from "node:path";
 import { promisify } from "node:util";
+import { proxyEnvironment } from "../../../cluster/outbound.ts";
 import { ofType } from "../addresses.ts";
 import { type DnsProvider, missing, type ProviderContext, type RecordChange } from "./provider.ts";
 
@@ -12,14 +13,7 @@ export function program({ environment, proxies, signal }: ProviderContext): DnsP
   if (!isAbsolute(path)) throw new Error("DNS_PROGRAM must be an absolute path");
 
   async function run(host: string, { addresses, ttl }: RecordChange): Promise<void> {
-    const { httpProxy, httpsProxy, noProxy } = proxies();
-    const env = {
-      PATH: process.env.PATH,
-      HTTP_PROXY: httpProxy,
-      HTTPS_PROXY: httpsProxy,
-      NO_PROXY: noProxy,
-      ...environment,
-    };
+    const env = { ...proxyEnvironment(proxies()), ...environment };
     const args = [host, String(ttl), ...ofType(addresses, "A"), ...ofType(addresses, "AAAA")];
     const running = promisify(execFile)(path, args, {
       cwd: "/",

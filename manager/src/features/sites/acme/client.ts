@@ -2,7 +2,8 @@
 import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 import type { Clock, Millis } from "@creel/shared";
 import { x509 } from "../../../cluster/ca/signing-keys.ts";
-import type { Web, WebRequest, WebResponse } from "../web.ts";
+import { retryAfterMs } from "../../../cluster/outbound.ts";
+import { jsonBody, type Web, type WebRequest, type WebResponse } from "../web.ts";
 
 const TIMEOUT_MS = 30_000;
 const NONCE_ATTEMPTS = 10;
@@ -72,6 +73,13 @@ export interface AcmeClientOptions {
 
 const base64url = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
+/** A JSON Web Signature in flattened form (RFC 7515). */
+function jws(header: object, content: object | undefined, signatureOf: (data: Buffer) => Buffer): object {
+  const parts = { protected: base64url(header), payload: content ? base64url(content) : "" };
+  const signature = signatureOf(Buffer.from(`${parts.protected}.${parts.payload}`));
+  return { ...parts, signature: signature.toString("base64url") };
+}
+
 /** A client for one CA. Only `badNonce` errors are retried. */
 export class AcmeClient {
   readonly #options: AcmeClientOptions;
@@ -92,22 +100,15 @@ export class AcmeClient {
   /** Sends a signed request. Without a payload, this is a POST-as-GET. */
   async post<T>(signer: Signer, url: string, payload?: object): Promise<AcmeResponse<T>> {
     const key = createPrivateKey(signer.key);
+    const es256 = (data: Buffer): Buffer => sign("sha256", data, { key, dsaEncoding: "ieee-p1363" });
     for (let attempt = 1; ; attempt++) {
       if (!this.#nonce)
         this.#read(await this.#send({ url: (await this.directory()).newNonce, method: "HEAD" }));
       const identity = signer.url === "" ? { jwk: jwkOf(key) } : { kid: signer.url };
-      const header = base64url({ alg: "ES256", nonce: this.#nonce, url, ...identity });
+      const body = JSON.stringify(
+        jws({ alg: "ES256", nonce: this.#nonce, url, ...identity }, payload, es256),
+      );
       this.#nonce = undefined;
-      const content = payload ? base64url(payload) : "";
-      const signature = sign("sha256", Buffer.from(`${header}.${content}`), {
-        key,
-        dsaEncoding: "ieee-p1363",
-      });
-      const body = JSON.stringify({
-        protected: header,
-        payload: content,
-        signature: signature.toString("base64url"),
-      });
       try {
         return this.#read<T>(await this.#send({ url, method: "POST", body }));
       } catch (error) {
@@ -123,11 +124,9 @@ export class AcmeClient {
    */
   async revoke({ chain, key }: { chain: string; key: string }): Promise<void> {
     const certificate = Buffer.from(x509.PemConverter.decodeFirst(chain)).toString("base64url");
+    const { revokeCert } = await this.directory();
     try {
-      await this.post({ key, url: "" }, (await this.directory()).revokeCert, {
-        certificate,
-        reason: KEY_COMPROMISE,
-      });
+      await this.post({ key, url: "" }, revokeCert, { certificate, reason: KEY_COMPROMISE });
     } catch (error) {
       if (!(error instanceof AcmeError && error.type === "alreadyRevoked")) throw error;
     }
@@ -137,15 +136,11 @@ export class AcmeClient {
   async renewalWindow(chain: string): Promise<{ start: Millis; end: Millis; retryAt: Millis } | undefined> {
     const { renewalInfo } = await this.directory();
     if (!renewalInfo) return undefined;
-    const response = await this.#send({
-      url: `${renewalInfo.replace(/\/$/, "")}/${certificateId(chain)}`,
-      method: "GET",
-    });
+    const url = `${renewalInfo.replace(/\/$/, "")}/${certificateId(chain)}`;
+    const response = await this.#send({ url, method: "GET" });
     const { value, retryAt } = this.#read<{ suggestedWindow?: { start: string; end: string } }>(response);
-    const [start, end] = [
-      Date.parse(value.suggestedWindow?.start ?? ""),
-      Date.parse(value.suggestedWindow?.end ?? ""),
-    ];
+    const start = Date.parse(value.suggestedWindow?.start ?? "");
+    const end = Date.parse(value.suggestedWindow?.end ?? "");
     return start < end ? { start, end, retryAt } : undefined;
   }
 
@@ -162,23 +157,14 @@ export class AcmeClient {
     return response;
   }
 
-  #read<T>({ status, headers, body }: WebResponse): AcmeResponse<T> {
-    const after = headers["retry-after"] ?? "";
-    const retryAt = /^\d+$/.test(after)
-      ? this.#options.clock.now() + Number(after) * 1000
-      : Date.parse(after) || 0;
-    const value = parse(body);
+  #read<T>(response: WebResponse): AcmeResponse<T> {
+    const { status, headers, body } = response;
+    const now = this.#options.clock.now();
+    const waitMs = retryAfterMs(headers, now);
+    const retryAt = waitMs === undefined ? 0 : now + waitMs;
+    const value: object = Object(jsonBody(response));
     if (status >= 300) throw new AcmeError(value, status, retryAt);
     return { value: value as T, text: body, location: headers.location ?? "", retryAt };
-  }
-}
-
-function parse(text: string): object {
-  try {
-    return Object(JSON.parse(text));
-  } catch {
-    // the caller interprets a non-JSON response by its status
-    return {};
   }
 }
 
@@ -190,10 +176,9 @@ function jwkOf(key: KeyObject): object {
 
 /** Builds the external account binding, which links an ACME key to the user's account at the CA (RFC 8555, 7.3.4). */
 export function accountBinding(id: string, macKey: string, accountKey: string, url: string): object {
-  const header = base64url({ alg: "HS256", kid: id, url });
-  const payload = base64url(jwkOf(createPrivateKey(accountKey)));
-  const mac = createHmac("sha256", Buffer.from(macKey, "base64url")).update(`${header}.${payload}`);
-  return { protected: header, payload, signature: mac.digest("base64url") };
+  const hs256 = (data: Buffer) =>
+    createHmac("sha256", Buffer.from(macKey, "base64url")).update(data).digest();
+  return jws({ alg: "HS256", kid: id, url }, jwkOf(createPrivateKey(accountKey)), hs256);
 }
 
 /** The response body that nodes serve for an HTTP-01 challenge. */

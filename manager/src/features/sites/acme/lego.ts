@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { type Proxies, withoutCredentials } from "../../../cluster/outbound.ts";
+import { type Proxies, proxyEnvironment, withoutCredentials } from "../../../cluster/outbound.ts";
 import { AcmeError } from "./client.ts";
 
 /** Some providers take a quarter of an hour to publish a record, and a wildcard with its apex needs two. */
@@ -39,10 +39,10 @@ export const legoOrders =
   async (order) => {
     const { domain, directory, ca, email, signal } = order;
     const dir = await mkdtemp(join(existsSync(TMPFS_DIR) ? TMPFS_DIR : tmpdir(), "creel-lego-"));
-    const { httpProxy, httpsProxy, noProxy } = proxies();
     const env = {
-      ...{ PATH: process.env.PATH, HOME: dir, LEGO_LOG_FORMAT: "text" },
-      ...{ HTTP_PROXY: httpProxy, HTTPS_PROXY: httpsProxy, NO_PROXY: noProxy },
+      ...proxyEnvironment(proxies()),
+      HOME: dir,
+      LEGO_LOG_FORMAT: "text",
       ...domain.environment,
       ...(ca && { LEGO_CA_CERTIFICATES: join(dir, "ca.pem") }),
     };
