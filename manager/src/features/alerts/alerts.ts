@@ -13,7 +13,7 @@ import type { Health } from "../../diagnostics/status/health.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import { Decider } from "./decide.ts";
-import { Delivery } from "./delivery.ts";
+import { delivery } from "./delivery.ts";
 import type { CallWebhook } from "./webhook.ts";
 
 /** Minimum time between health evaluations. */
@@ -30,13 +30,13 @@ const MAX_QUEUED = 100;
 export class Alerts implements Controller {
   readonly #health: () => Health;
   readonly #decider = new Decider();
-  readonly #delivery: Delivery;
+  readonly #startDelivery: (context: ControllerContext) => void;
   #hasListeners = false;
   #evaluatedAt = 0;
 
   constructor(health: () => Health, callWebhook: CallWebhook) {
     this.#health = health;
-    this.#delivery = new Delivery(callWebhook);
+    this.#startDelivery = delivery(callWebhook);
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -45,7 +45,7 @@ export class Alerts implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const [view, now] = [context.view(), context.clock.now()];
-    this.#delivery.start(context);
+    this.#startDelivery(context);
     this.#hasListeners = listenersOf(view).length > 0;
     if (Math.abs(now - this.#evaluatedAt) < MIN_INTERVAL_MS) return this.#evaluatedAt + MIN_INTERVAL_MS;
     this.#evaluatedAt = now;

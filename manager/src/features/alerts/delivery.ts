@@ -25,26 +25,13 @@ export function shouldGiveUp(failures: number, { isPermanent = false, isPartial 
 }
 
 /** Runs one send loop per receiver, for its messages (in order) or heartbeats, so that a hanging receiver delays no other. */
-export class Delivery {
-  readonly #callWebhook: CallWebhook;
+export function delivery(callWebhook: CallWebhook): (context: ControllerContext) => void {
   /** Keys of the receivers whose send loop is running. */
-  readonly #busy = new Set<string>();
+  const busy = new Set<string>();
 
-  constructor(callWebhook: CallWebhook) {
-    this.#callWebhook = callWebhook;
-  }
-
-  /** Starts a background send loop for each receiver that has none. A loop exits when nothing is left to send. */
-  start(context: ControllerContext): void {
-    for (const receiver of context.view().list(ALERT_RECEIVERS)) {
-      const key = keyOf(receiver);
-      if (this.#busy.has(key)) continue;
-      this.#busy.add(key);
-      void this.#sendLoop(receiver, context);
-    }
-  }
-
-  async #sendLoop(first: AlertReceiver, context: ControllerContext): Promise<void> {
+  /** Exits when nothing is left to send. */
+  async function sendLoop(first: AlertReceiver, context: ControllerContext): Promise<void> {
+    busy.add(keyOf(first));
     const { clock, signal, logger } = context;
     const current = () => {
       const receiver = context.view().of(ALERT_RECEIVERS).get(first.id);
@@ -59,7 +46,7 @@ export class Delivery {
       if (isHeartbeat || next) {
         const message = next && alertMessage(context.view(), next, next.number - delivered - 1 + refused);
         const request = message ? webhookRequest(receiver, message) : { url: receiver.url, headers: {} };
-        failure = await this.#callWebhook(request, signal);
+        failure = await callWebhook(request, signal);
         error = failure?.message ?? "";
       } else if (receiver.delivered === delivered) break;
       if (signal.aborted) break;
@@ -81,8 +68,13 @@ export class Delivery {
       }
       await sleep(clock, pause, signal);
     }
-    this.#busy.delete(keyOf(first));
+    busy.delete(keyOf(first));
   }
+
+  return (context) => {
+    for (const receiver of context.view().list(ALERT_RECEIVERS))
+      if (!busy.has(keyOf(receiver))) void sendLoop(receiver, context);
+  };
 }
 
 /** Distinguishes a receiver from one that is recreated under the same name. */

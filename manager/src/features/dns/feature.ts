@@ -4,7 +4,7 @@ import { DnsController } from "./controller.ts";
 import { dnsProblems, explainRecords } from "./describe.ts";
 import { holdDowns } from "./health.ts";
 import type { OpenDnsProvider } from "./providers/choice.ts";
-import { DnsQueries } from "./queries.ts";
+import { dnsQueries } from "./queries.ts";
 import { publishHost, unpublishHost } from "./requests.ts";
 import { holdForDns } from "./withdrawal.ts";
 
@@ -19,5 +19,5 @@ export const dns = {
   controllers: ({ openDnsProvider }) => ({ "DNS records": new DnsController(openDnsProvider) }),
   findings: dnsProblems,
   explainHost: explainRecords,
-  serve: (parts) => new DnsQueries(parts),
+  serve: dnsQueries,
 } satisfies ManagerFeature<{ openDnsProvider: OpenDnsProvider }>;

@@ -33,10 +33,7 @@ export function coveringHost(view: StoreView, name: string): WithMeta<PublishedH
 }
 
 /** The active published host that covers a name, if any. `ttl` is in seconds; `error` is non-empty while the provider fails. */
-export function followedHost(
-  view: StoreView,
-  name: string,
-): Pick<PublishedHost, "id" | "ttl" | "addresses" | "error"> | undefined {
+export function followedHost(view: StoreView, name: string): PublishedHost | undefined {
   const host = coveringHost(view, name);
   return host?.writer === writerOf(view) ? host : undefined;
 }

@@ -1,4 +1,4 @@
-import { conflict, invalid } from "@creel/shared";
+import { compareIds, conflict, invalid } from "@creel/shared";
 import type { DnsWithdrawal, PublishedHost } from "@creel/shared/api/dns";
 import type { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
@@ -10,38 +10,23 @@ import { failureText, type OpenDnsProvider } from "./providers/choice.ts";
 import { requestedHost } from "./requests.ts";
 import { withdrawalOf } from "./withdrawal.ts";
 
-type DnsQueriesDependencies = Pick<ManagerContext, "replica" | "clock" | "stopped"> & {
-  openDnsProvider: OpenDnsProvider;
-};
+type Dependencies = ManagerContext & { openDnsProvider: OpenDnsProvider };
 
 /** Serves the REST routes about DNS records. */
-export class DnsQueries {
-  readonly #dependencies: DnsQueriesDependencies;
-
-  constructor(dependencies: DnsQueriesDependencies) {
-    this.#dependencies = dependencies;
-  }
-
+export const dnsQueries = ({ replica, clock, stopped, openDnsProvider }: Dependencies) => ({
   async list(): Promise<PublishedHost[]> {
-    const view = await this.#dependencies.replica.linearizableView();
-    const health = nodeHealth(view, this.#dependencies.clock.now());
-    return view
-      .list(PUBLISHED_HOSTS)
-      .map((host) => hostStatus(view, host, health))
-      .sort((a, b) => (a.Name < b.Name ? -1 : 1));
-  }
+    const view = await replica.linearizableView();
+    const health = nodeHealth(view, clock.now());
+    const hosts = view.list(PUBLISHED_HOSTS).map((host) => hostStatus(view, host, health));
+    return hosts.sort((a, b) => compareIds(a.Name, b.Name));
+  },
 
   async withdrawal(nodeId: string): Promise<DnsWithdrawal> {
-    return withdrawalOf(
-      await this.#dependencies.replica.linearizableView(),
-      nodeId,
-      this.#dependencies.clock.now(),
-    );
-  }
+    return withdrawalOf(await replica.linearizableView(), nodeId, clock.now());
+  },
 
   /** Rejects a name whose existing records cannot be read, or point outside the cluster. */
   async checkExisting(request: PublishHost): Promise<void> {
-    const { replica, clock, stopped, openDnsProvider } = this.#dependencies;
     const view = await replica.linearizableView();
     const { host, domain } = requestedHost(request, view);
     const read = async () => await openDnsProvider(domain, { clock, signal: stopped }).read(host.id);
@@ -51,5 +36,5 @@ export class DnsQueries {
     const own = ownAddresses(view, host);
     const foreign = records.map(({ address }) => address).filter((address) => !own.has(address));
     if (foreign.length > 0) throw conflict(describeForeignRecords(host.id, addressSet(foreign)));
-  }
-}
+  },
+});

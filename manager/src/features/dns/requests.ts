@@ -11,6 +11,7 @@ import { canonicalAddress, PUBLIC_ADDRESS_LABEL } from "@creel/shared/public-add
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { recordsDomainOf } from "../sites/dns-domains.ts";
+import { throwInvalid } from "../sites/writes.ts";
 import { addressesOf, addressSet, isExcluded } from "./addresses.ts";
 import { isRehearsal, writerOf } from "./hosts.ts";
 import { minimumTtl } from "./providers/choice.ts";
@@ -20,10 +21,6 @@ const MAX_REPLACED = 200;
 const DEFAULT_TTL = 60;
 const MAX_TTL = 3_600;
 const LABEL_ADVICE = `creel node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS NODE`;
-
-function throwInvalid(text: string, expected: string): never {
-  throw invalid(`${JSON.stringify(text.slice(0, 100))} is not ${expected}`);
-}
 
 /** Checks a request, and returns the host as it would be stored, with the domain that has its provider. */
 export function requestedHost(

@@ -4,7 +4,7 @@ import type { Risk, Subject } from "@creel/shared/api/status";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
-import { type Labels, labelErrors } from "@creel/shared/labels";
+import { labelErrors } from "@creel/shared/labels";
 import { hostnameOf } from "@creel/shared/node-name";
 import { mountText, nameCandidates, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { hostPathOf } from "@creel/shared/volume-mounts";
@@ -21,10 +21,7 @@ import { clusterBlocker, specBlocker } from "../failover/readiness.ts";
 const MAX_RISKS = 20;
 const NO_COPY = "creel.failover needs creel.standby or creel.backup.continuous";
 
-interface Named {
-  name: string;
-  labels: Labels;
-}
+type Named = Pick<ServiceSpec, "name" | "labels">;
 
 const prefixWithService = ({ name }: ServiceSpec, text: string): string =>
   text.startsWith(`service ${name} `) ? text : `service ${name}: ${text}`;

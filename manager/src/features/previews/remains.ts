@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import type { StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
@@ -99,22 +98,18 @@ function reportsVolumes(
   );
 }
 
-/** Removes the preview's record last, which frees its name. */
-export function forgetPreview({
-  view,
-  procedure: { subject: stack },
-}: Turn<StackRemoval>): Progress<StackRemoval> {
+/** Removes the preview's record last, which frees its name. Unlike an ordinary stack, it also loses its ownership and env records. */
+export function forgetPreview({ view, procedure }: Turn<StackRemoval>): Progress<StackRemoval> {
+  const stack = procedure.subject;
   const actions = lostVolumes(view, stack);
-  return actions.length > 0 ? { actions } : { writes: [PREVIEWS.remove(stack), ...recordsOf(view, stack)] };
-}
-
-/** Deletes the ownership and env records, which outlive an ordinary stack. */
-function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
+  if (actions.length > 0) return { actions };
   const owned = view.list(OWNERSHIPS).filter((each) => each.stack === stack);
-  return [
+  const writes = [
+    PREVIEWS.remove(stack),
     ...owned.map(({ id }) => OWNERSHIPS.remove(id)),
     ...envOf(view, stack).map(({ id }) => STACK_ENV.remove(id)),
   ];
+  return { writes };
 }
 
 /** Deletes the records of the preview's volumes on removed nodes, which would block reuse of its name. */

@@ -35,7 +35,7 @@ const MAX_RESERVED = 500;
 /** Makes a preview without services, or keeps one from expiring before its next deployment. */
 export function openPreview(request: OpenPreview, { view, clock }: RequestContext): Proposal {
   const now = clock.now();
-  const preview = resolvePreview(view, request, request.repositories);
+  const preview = resolvePreview(view, request);
   checkMayCopy(view, request);
   const isKept = expiryOf(view, preview) >= now + BUILD_MS;
   const next = isKept ? preview : { ...preview, renewedAt: now, lifetime: BUILD_MS };
@@ -57,9 +57,10 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
     throw conflict(`the preview ${requested.name} was removed while this deployment was being prepared`);
   const specs = content.services.map(({ spec }) => spec);
   const built = specs.map(({ task }) => repositoryOf(task.container.image)).filter(isRepositoryOf(stack));
-  const preview = resolvePreview(view, { ...requested, stack }, [...requested.repositories, ...built]);
+  const wanted = { ...requested, stack, repositories: [...requested.repositories, ...built] };
+  const preview = resolvePreview(view, wanted);
   const now = clock.now();
-  const copy = copyFor(view, preview, { ...requested, stack }, specs, now);
+  const copy = copyFor(view, preview, wanted, specs, now);
   const next = { ...copy.preview, renewedAt: now, lifetime: requested.lifetime || DEFAULT_LIFETIME_MS };
   return {
     ...withWrites(proposal, [...copy.writes, ...writesOf(view, next)]),
@@ -76,11 +77,8 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
 export function removePreview(stack: string, { view }: RequestContext): Proposal {
   const preview = previewOf(view, stack);
   if (!preview) throw new CreelError("no_such_preview", { stack });
-  return {
-    actions: preview.state === "removing" ? [] : [beginRemoval(view, preview)],
-    id: stack,
-    warnings: [],
-  };
+  const actions = preview.state === "removing" ? [] : [beginRemoval(view, preview)];
+  return { actions, id: stack, warnings: [] };
 }
 
 const isRepositoryOf = (stack: string) => (name: string) =>
@@ -90,11 +88,7 @@ const isRepositoryOf = (stack: string) => (name: string) =>
  * Returns the stored or a new preview record, with `repositories` added. Throws unless the stack is, or can become, this
  * preview.
  */
-function resolvePreview(
-  view: StoreView,
-  { stack, name, prefix }: OpenPreview,
-  repositories: string[],
-): Preview {
+function resolvePreview(view: StoreView, { stack, name, prefix, repositories }: OpenPreview): Preview {
   checkPrefix(prefix);
   if (
     !STACK_NAME.test(stack) ||

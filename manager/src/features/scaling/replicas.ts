@@ -46,10 +46,6 @@ export function setScalingStatus({ service }: AutoscaledService, notes: Partial<
 }
 
 function scaleService({ id, meta }: Service, replicas: number | undefined, scaling: Scaling): Action {
-  return {
-    kind: {
-      $case: "scaleService",
-      value: { serviceId: id, ifVersion: meta?.version ?? 0, replicas, scaling },
-    },
-  };
+  const value = { serviceId: id, ifVersion: meta?.version ?? 0, replicas, scaling };
+  return { kind: { $case: "scaleService", value } };
 }

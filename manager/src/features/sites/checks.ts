@@ -8,7 +8,15 @@ import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@cr
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
-import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, publishes } from "./claims.ts";
+import {
+  type Claim,
+  claimsOf,
+  HTTP_PORT,
+  HTTPS_PORT,
+  publisherOf,
+  publishes,
+  servedClaims,
+} from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
 import { describePortConflict, holdersOf } from "./port-holders.ts";
 import { findRedirectLoop } from "./redirect-loops.ts";
@@ -72,9 +80,7 @@ export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
 function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): string[] {
   const redirecting = routes.filter(({ redirect }) => redirect !== "");
   if (redirecting.length === 0) return [];
-  const others = [...claimsOf(view).served.values()].flatMap(({ route, service }) =>
-    service.id === id ? [] : [route],
-  );
+  const others = servedClaims(view).flatMap(({ route, service }) => (service.id === id ? [] : [route]));
   const byHost = Map.groupBy([...routes, ...others], ({ host }) => host);
   const [own, before] = [new Set(routes), new Set(policyOf(view.service(id)?.spec).routes.map(redirectOf))];
   return redirecting.flatMap((route) => {
@@ -107,7 +113,7 @@ function unroutableReason(
 function checkProxyPorts(id: string, spec: ServiceSpec, view: StoreView): void {
   for (const port of [HTTP_PORT, HTTPS_PORT]) {
     if (!publishes(spec, port) || publisherOf(view, port)) continue;
-    const claim = [...claimsOf(view).served.values()].find(({ service }) => service.id !== id);
+    const claim = servedClaims(view).find(({ service }) => service.id !== id);
     if (claim) throw new CreelError("port_of_routes", { port, route: claim.route.id });
   }
 }
@@ -135,7 +141,7 @@ function wildcardWarnings(routes: LabelledRoute[], view: StoreView): string[] {
 }
 
 function readersOf(secretId: string, view: StoreView): Claim[] {
-  return [...claimsOf(view).served.values()].filter(({ route, service }) =>
+  return servedClaims(view).filter(({ route, service }) =>
     secretsOfRoute(route).some((name) => secretNamed(view, service.spec, name)?.id === secretId),
   );
 }

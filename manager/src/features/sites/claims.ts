@@ -47,6 +47,9 @@ function collect(view: StoreView): Claims {
   return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
 }
 
+/** The routes that get requests. */
+export const servedClaims = (view: StoreView): Claim[] => [...claimsOf(view).served.values()];
+
 /** Undefined unless the route is in maintenance. */
 export function maintenanceOf(view: StoreView, { route, service }: Claim): Maintenance | undefined {
   const record = view.of(MAINTENANCES).get(route.id);

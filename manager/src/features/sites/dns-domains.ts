@@ -9,19 +9,22 @@ import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/ki
 import { hostName } from "@creel/shared/policy";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { throwInvalid } from "./writes.ts";
 
 const MAX_DOMAINS = 100;
 const MAX_ENVIRONMENT_BYTES = 16_000;
 /** Variables that could make lego do anything other than order the certificate. */
 const RESERVED = /^(PATH|HOME|LD_.*|LEGO_(?!DISABLE_CNAME_SUPPORT$|EXPERIMENTAL_|DEBUG_).*)$/;
 
-const isWithin = (host: string, domain: string): boolean => `.${host}`.endsWith(`.${domain}`);
+function closestDomain(domains: DnsDomain[], host: string): DnsDomain | undefined {
+  const enclosing = domains.filter(({ name }) => `.${host}`.endsWith(`.${name}`));
+  return enclosing.sort((a, b) => b.name.length - a.name.length)[0];
+}
 
 /** The most specific domain that contains the host and is configured for DNS-01. */
 export function dnsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
-  return dnsDomains
-    .filter(({ name, recordsOnly }) => !recordsOnly && isWithin(host, name))
-    .sort((a, b) => b.name.length - a.name.length)[0];
+  const forCertificates = dnsDomains.filter(({ recordsOnly }) => !recordsOnly);
+  return closestDomain(forCertificates, host);
 }
 
 /** Apart from `program`, these are lego's codes, so that one setting serves certificates and records. */
@@ -36,9 +39,7 @@ export function recordProviderOf({ provider, environment }: DnsDomain): RecordPr
 
 /** The most specific domain that contains the host and whose records Creel can change. */
 export function recordsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
-  return dnsDomains
-    .filter((domain) => recordProviderOf(domain) && isWithin(host, domain.name))
-    .sort((a, b) => b.name.length - a.name.length)[0];
+  return closestDomain(dnsDomains.filter(recordProviderOf), host);
 }
 
 /** Adds or replaces a domain. Failed orders for its hosts are retried immediately. */
@@ -88,8 +89,7 @@ function checkPublishedHosts(view: StoreView, settings: HttpSettings): void {
 /** Validates and normalizes a domain name. A leading `*.` is dropped. */
 function domainName(text: string): string {
   const name = hostName(text.replace(/^\*\./, ""));
-  if (name === undefined || name.startsWith("*"))
-    throw invalid(`${JSON.stringify(text.slice(0, 100))} is not a domain such as shop.example`);
+  if (name === undefined || name.startsWith("*")) throwInvalid(text, "a domain such as shop.example");
   return name;
 }
 
@@ -106,5 +106,5 @@ function check({ provider, environment, resolvers }: DnsDomain): void {
   if (JSON.stringify([environment, resolvers]).length > MAX_ENVIRONMENT_BYTES)
     throw invalid(`the provider's variables have more than ${MAX_ENVIRONMENT_BYTES} characters`);
   const wrong = resolvers.find((each) => !/^([\w.-]+|\[[\da-fA-F:]+\])(:\d{1,5})?$/.test(each));
-  if (wrong !== undefined) throw invalid(`${JSON.stringify(wrong.slice(0, 100))} is not HOST or HOST:PORT`);
+  if (wrong !== undefined) throwInvalid(wrong, "HOST or HOST:PORT");
 }

@@ -14,6 +14,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress, openNode, peerHost } from "../../cluster/grpc/addresses.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { hostsWithHttps } from "./certificates.ts";
 import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf } from "./claims.ts";
 
 const TIMEOUT_MS = 15_000;
@@ -22,9 +23,8 @@ type Inspected = InspectFirewallReply & { node: Node };
 
 /** The ports on which the proxies serve the present routes. */
 export function routePorts(view: StoreView): number[] {
-  const claims = [...claimsOf(view).served.values()];
-  if (claims.length === 0) return [];
-  const hasHttps = claims.some(({ route }) => route.https !== "off");
+  if (claimsOf(view).served.size === 0) return [];
+  const hasHttps = hostsWithHttps(view).length > 0;
   return [HTTP_PORT, ...(hasHttps ? [HTTPS_PORT] : [])].filter((port) => !publisherOf(view, port));
 }
 

@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHealth } from "../../diagnostics/status/services.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
-import { claimsOf } from "./claims.ts";
+import { servedClaims } from "./claims.ts";
 import { routeFailure } from "./failures.ts";
 import { changeBefore } from "./last-change.ts";
 
@@ -21,7 +21,7 @@ const ALERT_DELAY_MS = 30_000;
 export function siteProblems(view: StoreView, services: ServiceHealth[], now: Millis): DetectedProblem[] {
   const byId = new Map(services.map((each) => [each.service.id, each]));
   const advised = new Set<DetectedProblem>();
-  return [...claimsOf(view).served.values()].flatMap((claim): DetectedProblem[] => {
+  return servedClaims(view).flatMap((claim): DetectedProblem[] => {
     const { route, service } = claim;
     const [health, failure] = [byId.get(service.id), routeFailure(view, claim, now)];
     if (!health || !failure) return [];

@@ -19,7 +19,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
+import { type Claim, maintenanceOf, servedClaims } from "./claims.ts";
 import { ErrorStreak } from "./error-streak.ts";
 import { type Interval, Traffic } from "./traffic.ts";
 
@@ -110,7 +110,7 @@ export function currentFailure(view: StoreView, { route, service }: Claim): Site
 }
 
 const watchedClaims = (view: StoreView): Claim[] =>
-  [...claimsOf(view).served.values()].filter(
+  servedClaims(view).filter(
     (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && isAwake(view, claim.service),
   );
 

@@ -1,5 +1,6 @@
 import { compareIds, messageOf, type Why } from "@creel/shared";
 import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@creel/shared/api/http-routes";
+import { timeText } from "@creel/shared/cron";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { accessLog, routeCounter } from "../../diagnostics/proxies/counters.ts";
@@ -93,7 +94,7 @@ export class RouteQueries {
   async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
     const responses = await this.#queryProxies(accessLog({ host, lines }));
     const entries = responses.flatMap(
-      ({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? [],
+      ({ name, value }) => value?.flatMap((line) => toEntry(line, name) ?? []) ?? [],
     );
     return {
       Entries: entries.sort((a, b) => compareIds(a.Time, b.Time)).slice(-lines),
@@ -126,31 +127,25 @@ export class RouteQueries {
   }
 }
 
-/** Parses an access log line into zero or one entries. */
-function toEntry(line: string, node: string): AccessLogEntry[] {
+/** Parses an access log line. */
+function toEntry(line: string, node: string): AccessLogEntry | undefined {
   try {
     const { time, client, method, host, path, status, microseconds, route, cause, task } = JSON.parse(line);
-    const Time = new Date(time).toISOString();
-    const request = {
+    return {
+      Time: timeText(time),
+      Node: node,
       Client: String(client),
       Method: String(method),
       Host: String(host),
       Path: String(path),
+      Status: Number(status),
+      Milliseconds: microseconds / 1000,
+      Route: String(route),
+      ...(cause && { Cause: String(cause) }),
+      ...(task && { Task: String(task) }),
     };
-    return [
-      {
-        Time,
-        Node: node,
-        ...request,
-        Status: Number(status),
-        Milliseconds: microseconds / 1000,
-        Route: String(route),
-        ...(cause && { Cause: String(cause) }),
-        ...(task && { Task: String(task) }),
-      },
-    ];
   } catch {
     // skip truncated lines
-    return [];
+    return undefined;
   }
 }

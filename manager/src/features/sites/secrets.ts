@@ -22,11 +22,7 @@ export const currentValue: ValueOf = ({ revisions, revision }) =>
   revisions.find(({ number }) => number === revision)?.data ?? new Uint8Array();
 
 /** Resolves a secret name from a service's label. */
-export function secretNamed(
-  view: StoreView,
-  spec: ServiceSpec | undefined,
-  name: string,
-): Secret | undefined {
+export function secretNamed(view: StoreView, spec: ServiceSpec, name: string): Secret | undefined {
   return nameCandidates(spec, name)
     .map((candidate) => view.secretByName(candidate))
     .find(Boolean);
@@ -44,11 +40,7 @@ const NONE: RouteSecrets = { users: [], certificate: undefined, error: "" };
 const cache = new WeakMap<LabelledRoute, { secrets: (Secret | undefined)[]; read: RouteSecrets }>();
 
 /** Cached: returns the same object until the route or its secrets change. */
-export function secretsOf(
-  view: StoreView,
-  spec: ServiceSpec | undefined,
-  route: LabelledRoute,
-): RouteSecrets {
+export function secretsOf(view: StoreView, spec: ServiceSpec, route: LabelledRoute): RouteSecrets {
   if (route.basicAuth === "" && route.certificate.length === 0) return NONE;
   const secrets = [route.basicAuth, ...route.certificate].map((name) => secretNamed(view, spec, name));
   const before = cache.get(route);
@@ -60,7 +52,7 @@ export function secretsOf(
 
 export function readSecrets(
   view: StoreView,
-  spec: ServiceSpec | undefined,
+  spec: ServiceSpec,
   route: LabelledRoute,
   value: ValueOf,
 ): RouteSecrets {

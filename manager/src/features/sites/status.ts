@@ -29,11 +29,9 @@ export function routeProblems(view: StoreView, now: Millis): DetectedProblem[] {
   return [...new Map(problems.map((each) => [each.ID, each])).values()];
 }
 
-function misconfiguredRoute(
-  { ID, ServiceName }: HttpRoute,
-  error: string,
-  since: Millis,
-): Omit<DetectedProblem, "Subject"> {
+type RouteProblem = Omit<DetectedProblem, "Subject">;
+
+function misconfiguredRoute({ ID, ServiceName }: HttpRoute, error: string, since: Millis): RouteProblem {
   return {
     ID: `route/${ServiceName}/${ID}`,
     Kind: "route-failed",
@@ -45,10 +43,7 @@ function misconfiguredRoute(
   };
 }
 
-function failingCertificate(
-  certificate: HostCertificate,
-  now: Millis,
-): Omit<DetectedProblem, "Subject"> | undefined {
+function failingCertificate(certificate: HostCertificate, now: Millis): RouteProblem | undefined {
   const { Host, Source, NotBefore, NotAfter, Failure } = certificate;
   const end = Date.parse(NotAfter);
   const expiringFrom = end - Math.min(EXPIRING_MS, (end - Date.parse(NotBefore)) / 6);

@@ -1,7 +1,7 @@
 import type { Millis, Why, WhyCause } from "@creel/shared";
 import { CreelError } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
-import type { HttpRoute } from "@creel/shared/api/http-routes";
+import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { ANY_HOST, hostName } from "@creel/shared/policy";
 import { nearest } from "@creel/shared/text";
@@ -46,6 +46,7 @@ export function whyRoute(
   now: Millis,
 ): Omit<Why, "kind"> {
   const routes = listRoutes(view).filter(({ Host }) => Host === host);
+  const certificate = routes.map(({ Certificate }) => Certificate).find(Boolean);
   const services = new Set(routes.filter(({ Redirect }) => !Redirect).map(({ ServiceID }) => ServiceID));
   const problems = diagnostics.problems.filter(
     ({ serviceId }) => serviceId === "" || services.has(serviceId),
@@ -56,7 +57,7 @@ export function whyRoute(
     ...[...routes.map(({ Error: error }) => error), ...problems.map(({ text }) => text)].map((text) =>
       newCause("route", 0, text ?? ""),
     ),
-    ...certificateCauses(view, routes, now),
+    ...certificateCauses(view, certificate, now),
     newCause("dns", 0, diagnostics.name),
   ];
   const isFirst = (cause: WhyCause, i: number) => causes.findIndex(({ text }) => text === cause.text) === i;
@@ -64,7 +65,7 @@ export function whyRoute(
     id: host,
     name: host,
     now,
-    summary: [...routes.map(routeText), certificateText(routes)].join("; "),
+    summary: [...routes.map(routeText), certificateText(certificate)].join("; "),
     stuck: "",
     causes: causes.filter((cause, i) => cause.text !== "" && isFirst(cause, i)),
   };
@@ -81,18 +82,15 @@ function routeText(route: HttpRoute): string {
   return `${ID} routes to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${maintenanceNote}`;
 }
 
-function certificateText(routes: HttpRoute[]): string {
-  const certificate = routes.map(({ Certificate }) => Certificate).find(Boolean);
+function certificateText(certificate: HostCertificate | undefined): string {
   if (!certificate) return "it has no certificate";
-  const from = { acme: certificate.Issuer, secret: "a secret", cluster: "the cluster's CA" }[
-    certificate.Source
-  ];
-  return `its certificate is from ${from}, valid until ${certificate.NotAfter.slice(0, 10)}`;
+  const issuers = { acme: certificate.Issuer, secret: "a secret", cluster: "the cluster's CA" };
+  return `its certificate is from ${issuers[certificate.Source]}, valid until ${certificate.NotAfter.slice(0, 10)}`;
 }
 
 /** The failures that the proxies observed, each with the change that preceded it. */
 function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
-  const claims = [...claimsOf(view).served.values()].filter(({ route }) => route.host === host);
+  const claims = claimsOf(view).byHost.get(host) ?? [];
   return claims.flatMap((claim) => {
     const failure = routeFailure(view, claim, now);
     if (!failure) return [];
@@ -126,8 +124,11 @@ function taskCauses(
   ];
 }
 
-function certificateCauses(view: StoreView, routes: HttpRoute[], now: Millis): WhyCause[] {
-  const certificate = routes.map(({ Certificate }) => Certificate).find(Boolean);
+function certificateCauses(
+  view: StoreView,
+  certificate: HostCertificate | undefined,
+  now: Millis,
+): WhyCause[] {
   if (!certificate) return [];
   const { Host: host, Source, Failure, NotAfter, RenewAt } = certificate;
   const cause = (text: string, at = 0, until = 0) => [newCause("certificate", at, text, { until })];

@@ -30,6 +30,6 @@ export function checkSubnets(list: string[], stored: string[] = []): void {
     if (!subnet(each) && !stored.includes(each)) throwInvalid(each, "an address or a subnet");
 }
 
-function throwInvalid(value: string, expected: string): never {
+export function throwInvalid(value: string, expected: string): never {
   throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
 }

@@ -4,6 +4,7 @@ import {
   type Demand,
   type NodeActivityServer,
   NodeActivityService,
+  type Sleep,
 } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
@@ -45,15 +46,11 @@ export class DemandWatch implements Controller {
     const sleeps = view.of(SLEEPS);
     const nodes = sleeps.size > 0 ? view.nodes().filter((node) => !isDown(node) && countsRequests(node)) : [];
     this.#listenTo(nodes, context);
-    const demanded = new Set(
-      [...this.#listeners.values()].flatMap(({ demand }) =>
-        Object.keys(demand.sleeps).filter((id) => demand.sleeps[id] === sleeps.get(id)?.number),
-      ),
-    );
-    const actions = [...demanded].flatMap((id) => {
-      const record = sleeps.get(id);
-      if (record?.phase !== "dozing" && record?.phase !== "asleep") return [];
-      const sleeper = sleepersOf(view).get(id);
+    const isDemanded = ({ id, number }: Sleep): boolean =>
+      this.#listeners.values().some(({ demand }) => demand.sleeps[id] === number);
+    const actions = sleeps.list().flatMap((record) => {
+      if (record.phase !== "dozing" && record.phase !== "asleep") return [];
+      const sleeper = isDemanded(record) && sleepersOf(view).get(record.id);
       return sleeper ? [write([wake(view, sleeper, record, "a request arrived", context.clock.now())])] : [];
     });
     // Ignore conflicts: the conflicting change triggers another run immediately.
@@ -81,10 +78,15 @@ export class DemandWatch implements Controller {
     const pauses = new Backoff(RETRY_MS.first, RETRY_MS.longest);
     while (!signal.aborted) {
       try {
-        await this.#poll(node, listener, signal, () => {
+        using peer = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
+        while (!signal.aborted) {
+          listener.demand = await peer.calls.awaitDemand(
+            { known: listener.demand, wait: WAIT_MS },
+            { signal },
+          );
           pauses.reset();
           context.wake();
-        });
+        }
       } catch (error) {
         if (signal.aborted) return;
         context.logger.debug(
@@ -93,18 +95,6 @@ export class DemandWatch implements Controller {
         );
         await sleep(context.clock, pauses.next(), signal);
       }
-    }
-  }
-
-  async #poll(node: Node, listener: Listener, signal: AbortSignal, onResponse: () => void): Promise<void> {
-    const { calls, close } = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
-    try {
-      while (!signal.aborted) {
-        listener.demand = await calls.awaitDemand({ known: listener.demand, wait: WAIT_MS }, { signal });
-        onResponse();
-      }
-    } finally {
-      close();
     }
   }
 }

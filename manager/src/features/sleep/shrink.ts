@@ -3,6 +3,7 @@ import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
 import { minAwakeReplicas } from "@creel/shared/policy";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { scaledOf, setReplicas } from "../scaling/replicas.ts";
+import { updateSleep } from "./phases.ts";
 
 /** Scales sleeping services down to their rule's minimum, so that they wake with few replicas. */
 export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
@@ -13,7 +14,7 @@ export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
     // Rewrite the sleep record too: a service change newer than the record would wake the service.
     return [
       setReplicas(scaled, minAwakeReplicas(scaled.rule), { cause: "sleep" }, now),
-      write([SLEEPS.put(sleep, sleep.meta.version)]),
+      write([updateSleep(sleep, {})]),
     ];
   }),
 });
