@@ -14,7 +14,6 @@ import {
 import { StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
-import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import type { ManagerContext } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -52,10 +51,6 @@ export class DockerAdmin {
 
   constructor(parts: ManagerContext) {
     this.#parts = parts;
-  }
-
-  get #supportsGroups(): boolean {
-    return nodesWithout(MIGRATING_GROUPS, this.#view.nodes()).length === 0;
   }
 
   get #view(): StoreView {
@@ -96,20 +91,21 @@ export class DockerAdmin {
   async planMigration(wanted: StackMigrationRequest[], checksSites: boolean): Promise<PlannedMigration> {
     const { peers, clock } = this.#parts;
     const drafts = await this.#drafts(wanted);
-    for (const draft of drafts.map((each) => planMigration(each)))
+    for (const draft of drafts.map(planMigration))
       planCertificates(
         draft,
         await servedCertificates(peers, draft.view, draft.plan.certificates, clock.now()),
       );
     planGroup(drafts);
     planSpace(drafts);
-    planDiscovery(drafts, this.#supportsGroups);
+    const supportsGroups = nodesWithout(MIGRATING_GROUPS, this.#view.nodes()).length === 0;
+    planDiscovery(drafts, supportsGroups);
     const [first] = drafts;
     if (!first) throw invalid("the migration has no stack");
     const { plan, replicas, surveys } = first;
-    const routes = drafts.flatMap(({ specs }) => specs).flatMap((spec) => policyOf(spec).routes);
+    const routes = drafts.flatMap((draft) => draft.routes);
     const search = { project: plan.source.project, pages: routes.map(({ host, path }) => host + path) };
-    if (checksSites && this.#supportsGroups)
+    if (checksSites && supportsGroups)
       for (const nodeId of new Set(replicas.map((each) => each.nodeId)))
         await this.#planSites(drafts, nodeId, search);
     return { drafts, connected: [...surveys.byNode.values()].flatMap(({ connected }) => connected) };
@@ -127,7 +123,7 @@ export class DockerAdmin {
     const others = options.withConnected
       ? companions.map((each) => this.#deployed(each, { project: "", nodeId: "" }))
       : [];
-    const drafts = (await this.#drafts([first, ...others])).map((each) => planReturn(each));
+    const drafts = (await this.#drafts([first, ...others])).map(planReturn);
     planGroup(drafts);
     const sites = (options.checksSites && originOf(this.#view, stack)?.sites) || [];
     for (const [nodeId, known] of Map.groupBy(sites, (site) => site.nodeId))
@@ -244,11 +240,7 @@ export class DockerAdmin {
   }
 
   survey(nodeId: string, query: Partial<DockerQuery>): Promise<DockerSurveys> {
-    return surveyNodes(
-      this.#parts.peers,
-      nodeId ? [this.#node(nodeId)] : this.#view.nodes(),
-      query,
-      this.#parts.stopped,
-    );
+    const nodes = nodeId ? [this.#node(nodeId)] : this.#view.nodes();
+    return surveyNodes(this.#parts.peers, nodes, query, this.#parts.stopped);
   }
 }

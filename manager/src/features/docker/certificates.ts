@@ -8,7 +8,6 @@ import { AcmeCertificate, type SignedCertificate } from "@creel/shared/gen/clust
 import { write } from "@creel/shared/kind";
 import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
@@ -96,7 +95,7 @@ export function certificateWrites(found: Map<string, SignedCertificate>, view: S
 
 /** Adds each host's certificate, or the risk of having none, to the plan. */
 export function planCertificates(
-  { view, plan, lines, risks, specs }: MigrationDraft,
+  { view, plan, lines, risks, routes }: MigrationDraft,
   found: Map<string, SignedCertificate>,
 ): void {
   const hasAcme = httpSettings(view).acmeEmail !== "";
@@ -104,6 +103,7 @@ export function planCertificates(
   for (const host of new Set(Object.values(plan.certificates).flatMap(({ hosts }) => hosts))) {
     if (view.of(ACME_CERTIFICATES).get(host)?.signed) continue;
     const signed = found.get(host);
+    const isRedirected = routes.some((route) => route.host === host && route.https === "redirect");
     if (signed)
       lines.add(
         `copy the certificate of ${host}, valid until ${new Date(signed.notAfter).toISOString().slice(0, 10)}${hasAcme ? "" : `; to have it renewed, ${advice}`}`,
@@ -112,13 +112,7 @@ export function planCertificates(
       risks.add(
         `the certificate and key of ${host} were not found, so browsers warn until ${hasAcme ? "a new one is issued" : `you ${advice}`}`,
       );
-    else if (
-      !hasAcme &&
-      plan.ports.includes("80/tcp") &&
-      specs.some((spec) =>
-        policyOf(spec).routes.some((route) => route.host === host && route.https === "redirect"),
-      )
-    )
+    else if (!hasAcme && plan.ports.includes("80/tcp") && isRedirected)
       risks.add(
         `${host} has plain HTTP, and Creel would redirect it to HTTPS without a trusted certificate: ${advice}, or set the label creel.http.https=off`,
       );

@@ -13,7 +13,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isNamedVolume } from "@creel/shared/volume-mounts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
-import { createdOn, Locations } from "../../state/locations/mod.ts";
+import { existsOnAnyNode, Locations } from "../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
 import { isSystemPath } from "../backups/folders.ts";
 import type { DockerSurveys } from "./nodes.ts";
@@ -127,7 +127,6 @@ function missedData(
   const volume = theirs ? theirs.volume : volumes.find((each) => each.name === name && each.hasContent)?.name;
   if (volume === undefined) return undefined;
   const what = `data in ${volume ? `its volume ${volume}` : theirs?.path}`;
-  if (!view.nodes().some((node) => createdOn(node, name) !== undefined))
-    return `${what}, and Creel's volume ${name} starts without it`;
+  if (!existsOnAnyNode(view, name)) return `${what}, and Creel's volume ${name} starts without it`;
   return container?.running ? `${what} in use, and Creel's volume ${name} may be outdated` : undefined;
 }

@@ -43,15 +43,11 @@ export async function surveyNodes(
 ): Promise<DockerSurveys> {
   const errors = new Map<string, string>();
   const options = { signal, timeoutMs: query.details ? TIMEOUT_MS.details : TIMEOUT_MS.quick };
+  const value = DockerQuery.fromPartial(query);
   const surveyNode = async (node: Node): Promise<[string, DockerSurvey][]> => {
     try {
       if (isDown(node)) throw invalid("it is down");
-      const { survey } = await callDocker(
-        peers,
-        node,
-        { $case: "survey", value: DockerQuery.fromPartial(query) },
-        options,
-      );
+      const { survey } = await callDocker(peers, node, { $case: "survey", value }, options);
       return survey ? [[node.id, survey]] : [];
     } catch (error) {
       errors.set(node.id, messageOf(error));

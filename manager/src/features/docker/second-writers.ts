@@ -29,23 +29,14 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
       const stored = view().of(SECOND_WRITERS);
       const found = new Map<string, SecondWriter>();
       const checkService = async (service: Service): Promise<void> => {
-        const ids = new Set(
-          view()
-            .recordsOfService(service.id)
-            .filter(occupiesNode)
-            .map(({ nodeId }) => nodeId),
-        );
+        const tasks = view().recordsOfService(service.id).filter(occupiesNode);
+        const nodes = [...new Set(tasks.flatMap(({ nodeId }) => view().node(nodeId) ?? []))];
         const query = {
           project: stackOf(service),
           writtenPaths: writtenPaths(service.spec),
           allWriters: true,
         };
-        const { byNode, errors } = await surveyNodes(
-          peers,
-          [...ids].flatMap((id) => view().node(id) ?? []),
-          query,
-          signal,
-        );
+        const { byNode, errors } = await surveyNodes(peers, nodes, query, signal);
         for (const each of stored.list())
           if (each.serviceId === service.id && errors.has(each.nodeId)) found.set(each.id, each);
         for (const [nodeId, { writers }] of byNode)

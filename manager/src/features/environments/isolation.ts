@@ -10,7 +10,7 @@ import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf, matchesStack, ownersOf, type Use } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
 import { isPreview } from "../../state/feature-state/mod.ts";
-import { createdOn } from "../../state/locations/mod.ts";
+import { existsOnAnyNode } from "../../state/locations/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { sourceAfter } from "./target.ts";
 
@@ -101,7 +101,7 @@ function areSiblings(a: StackSource | undefined, b: StackSource | undefined): bo
 
 /** An environment that is down still has its volumes. */
 function usesOfEnvironment(view: StoreView, { id, volumes }: StackRecord): Use[] {
-  const existing = volumes.filter((name) => view.nodes().some((node) => createdOn(node, name) !== undefined));
+  const existing = volumes.filter((name) => existsOnAnyNode(view, name));
   return [...usesOfStack(view, id), ...existing.map((name): Use => ({ kind: "volume", name }))];
 }
 

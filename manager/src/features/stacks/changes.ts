@@ -31,10 +31,10 @@ type DiffInput = Pick<Round, "view" | "deployment" | "content">;
 type DeploymentDiff = Pick<Deployment, "changes" | "steps" | "warnings">;
 type ReadValue = (id: string) => Buffer;
 
+type NamedFile = { kind: SecretOrConfigKind; file: StackFile; name: string };
+
 /** The secrets and configs of a stack, each with its kind. */
-export function filesOf(
-  content: StackContent,
-): { kind: SecretOrConfigKind; file: StackFile; name: string }[] {
+export function filesOf(content: StackContent): NamedFile[] {
   const of = (kind: SecretOrConfigKind) => (file: StackFile) => ({ kind, file, name: file.spec.name });
   return [...content.secrets.map(of(SECRETS)), ...content.configs.map(of(CONFIGS))];
 }

@@ -1,5 +1,4 @@
 import { CANCELLING } from "@creel/shared/features";
-import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { withWrites } from "../../control/proposal.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { cancelDeployments } from "./cancel.ts";
@@ -9,7 +8,7 @@ import { changeStackEnv } from "./env.ts";
 import { exitedServerProblems } from "./exited-servers.ts";
 import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
-import { compareVolumes, findPaths } from "./node-resources.ts";
+import { nodeResourceQueries } from "./node-resources.ts";
 import { probes } from "./probes/controller.ts";
 import { grpcProbeClient } from "./probes/nodes.ts";
 import { recordWrites, stackRecords } from "./records.ts";
@@ -48,8 +47,5 @@ export const stacks = {
   serviceCauses: deploymentCauses,
   firstFindings: deploymentProblems,
   findings: exitedServerProblems,
-  serve: ({ replica, peers }) => ({
-    findPaths: (paths: string[]) => findPaths(replica.view(), peers, paths),
-    compareVolumes: (volumes: WantedVolume[]) => compareVolumes(replica.view(), peers, volumes),
-  }),
+  serve: nodeResourceQueries,
 } satisfies ManagerFeature;

@@ -4,7 +4,7 @@ import { conflict } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DOCKER_ORIGINS, stacksOf } from "@creel/shared/kinds/docker";
-import { createdOn } from "../../state/locations/mod.ts";
+import { existsOnAnyNode } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { runningProcedures } from "../procedures/procedure.ts";
 
@@ -28,7 +28,7 @@ export function checkNotOutdated(view: StoreView, { stack, acceptOutdated }: Dep
   const origin = view.of(DOCKER_ORIGINS).get(stack);
   if (!origin?.returned || acceptOutdated) return;
   const names = (origin.plan?.volumes ?? [])
-    .filter(({ name }) => view.nodes().some((node) => createdOn(node, name) !== undefined))
+    .filter(({ name }) => existsOnAnyNode(view, name))
     .map(({ name }) => name);
   if (names.length === 0) return;
   const lines = [

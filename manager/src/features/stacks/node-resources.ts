@@ -16,6 +16,7 @@ import {
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import type { ServiceDefinition } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
+import type { ManagerContext } from "../../feature.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
 
 const QUERY_TIMEOUT_MS = 10_000;
@@ -40,27 +41,21 @@ export function nodeCaller<Server>(
   };
 }
 
-/** Which of the paths each node has. */
-export function findPaths(
-  view: StoreView,
-  peers: NodeConnector,
-  paths: string[],
-): Promise<Map<string, PathList>> {
-  const call = nodeCaller<NodeStacksServer>({ peers }, NodeStacksService, QUERY_TIMEOUT_MS);
-  return byNode(view, (node) => call(node, (calls) => calls.findPaths({ paths, contents: {} })));
-}
+export const nodeResourceQueries = ({ replica, peers }: ManagerContext) => ({
+  /** Which of the paths each node has. */
+  findPaths(paths: string[]): Promise<Map<string, PathList>> {
+    const call = nodeCaller<NodeStacksServer>({ peers }, NodeStacksService, QUERY_TIMEOUT_MS);
+    return byNode(replica.view(), (node) => call(node, (calls) => calls.findPaths({ paths, contents: {} })));
+  },
 
-/** How the volumes of these names differ on each node. */
-export function compareVolumes(
-  view: StoreView,
-  peers: NodeConnector,
-  volumes: WantedVolume[],
-): Promise<Map<string, VolumeComparison[]>> {
-  const call = nodeCaller<StackResourcesServer>({ peers }, StackResourcesService, QUERY_TIMEOUT_MS);
-  return byNode(view, (node) =>
-    call(node, async (calls) => (await calls.compareVolumes({ volumes })).volumes),
-  );
-}
+  /** How the volumes of these names differ on each node. */
+  compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>> {
+    const call = nodeCaller<StackResourcesServer>({ peers }, StackResourcesService, QUERY_TIMEOUT_MS);
+    return byNode(replica.view(), (node) =>
+      call(node, async (calls) => (await calls.compareVolumes({ volumes })).volumes),
+    );
+  },
+});
 
 /** The results by node id. Nodes without one are missing. */
 async function byNode<T>(

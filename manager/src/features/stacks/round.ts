@@ -1,6 +1,7 @@
-import type { Clock, Millis, Random } from "@creel/shared";
+import { type Clock, CreelError, type Millis, messageOf, type Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   Dependency,
   Deployment,
@@ -61,6 +62,27 @@ export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>)
   for (const action of actions) round.actions.push(action);
   for (const warning of warnings) round.warnings.push(warning);
   return id;
+}
+
+/** Runs `attempt`, and returns the error message if the managers reject one of its requests. */
+export function rejectionOf(attempt: () => void): string | undefined {
+  try {
+    attempt();
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    return messageOf(error);
+  }
+}
+
+/** Removes a service without the checks of a request. */
+export const serviceRemoval = (id: string): Action => ({ kind: { $case: "removeService", value: id } });
+
+export function requestUpdate(round: Round, { id, meta }: Service, spec: ServiceSpec): void {
+  request(round, {
+    $case: "updateService",
+    value: { id, version: meta?.version ?? 0, spec, rollback: false },
+  });
 }
 
 const byName = new WeakMap<StackContent, Map<string, StackService>>();

@@ -27,6 +27,11 @@ export function createdOn({ description }: Node, name: string): number | undefin
   return creationTimeCache.getOrInsertComputed(description, read).get(name);
 }
 
+/** Whether any node reports a volume of this name. */
+export function existsOnAnyNode(view: StoreView, name: string): boolean {
+  return view.nodes().some((node) => createdOn(node, name) !== undefined);
+}
+
 /** Whether the node may have volumes that it does not report. */
 export function hasUnreportedVolumes({ description }: Node): boolean {
   return (description?.volumes.length ?? 0) >= MAX_REPORTED_VOLUMES;

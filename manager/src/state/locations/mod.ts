@@ -1,4 +1,4 @@
-export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
+export { createdOn, existsOnAnyNode, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { isFenced, leasesOn } from "./leases.ts";

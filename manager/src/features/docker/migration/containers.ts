@@ -8,22 +8,23 @@ import { surveyNodes } from "../nodes.ts";
 import { replicasIn } from "../plan/draft.ts";
 import { type MigrationProgress, type MigrationTurn, runInDocker, settleAllOrThrow } from "./work.ts";
 
-/** Groups the service keys by start order. Services that are not in the stack, such as a reverse proxy, come last. */
-function stagesOf({ containers, services, order }: MigrationPlan): string[][] {
-  const keys = new Set([...containers, ...services].map(({ service }) => service));
-  const stages = Map.groupBy(keys, (key) =>
-    Object.hasOwn(order, key) ? (order[key] ?? 0) : Number.MAX_SAFE_INTEGER,
-  );
-  return [...stages].sort(([a], [b]) => a - b).map(([, stage]) => stage);
+type Stage = Pick<MigrationPlan, "containers" | "services">;
+
+/** Groups the containers and services by start order. Services that are not in the stack, such as a reverse proxy, come last. */
+function stagesOf({ containers, services, order }: MigrationPlan): Stage[] {
+  const rankOf = ({ service }: { service: string }): number =>
+    Object.hasOwn(order, service) ? (order[service] ?? 0) : Number.MAX_SAFE_INTEGER;
+  const ranks = [...new Set([...containers, ...services].map(rankOf))].sort((a, b) => a - b);
+  return ranks.map((rank) => ({
+    containers: containers.filter((each) => rankOf(each) === rank),
+    services: services.filter((each) => rankOf(each) === rank),
+  }));
 }
 
 /** The plan names containers and their volumes, so it is void if Docker has started others during the copy. */
 export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const {
-    view,
-    procedure,
-    data: { plan },
-  } = turn;
+  const { view, procedure } = turn;
+  const { plan } = turn.data;
   const nodes = view
     .nodes()
     .filter(({ id }) => plan.services.length > 0 || plan.containers.some(({ nodeId }) => nodeId === id));
@@ -48,17 +49,12 @@ export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<Migr
 /** Services stop before those that they depend on. */
 export async function stopDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { plan } = turn.data;
-  for (const stage of stagesOf(plan).reverse()) {
-    const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
+  for (const { containers, services } of stagesOf(plan).reverse()) {
     await settleAllOrThrow(
-      plan.services
-        .filter(isDue)
-        .map((value) => runInDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
+      services.map((value) => runInDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
     );
     await settleAllOrThrow(
-      plan.containers
-        .filter(isDue)
-        .map((value) => runInDocker(turn, io, value.nodeId, { $case: "stop", value })),
+      containers.map((value) => runInDocker(turn, io, value.nodeId, { $case: "stop", value })),
     );
   }
   return {};
@@ -72,14 +68,11 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
     runInDocker(turn, io, nodeId, kind).catch((error: unknown) =>
       errors.push(`${name}: ${messageOf(error)}`),
     );
-  for (const stage of stagesOf(plan)) {
-    const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
+  for (const { containers, services } of stagesOf(plan)) {
     await Promise.all([
-      ...plan.services
-        .filter(isDue)
-        .map((value) => start(value.service, plan.swarmManagerId, { $case: "startService", value })),
-      ...plan.containers
-        .filter((each) => isDue(each) && !each.isTask)
+      ...services.map((value) => start(value.service, plan.swarmManagerId, { $case: "startService", value })),
+      ...containers
+        .filter((each) => !each.isTask)
         .map((value) => start(value.name, value.nodeId, { $case: "start", value })),
     ]);
   }

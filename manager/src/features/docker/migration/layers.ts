@@ -4,10 +4,10 @@ import { messageOf } from "@creel/shared";
 import type { LayerStep, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { replacedAt } from "../../backups/operations/replacements.ts";
 import type { ProcedureStep } from "../../procedures/procedure.ts";
-import { runInDocker, settleAllOrThrow } from "./work.ts";
+import { plansOf, runInDocker, settleAllOrThrow } from "./work.ts";
 
 const containersOf = (data: Migration) =>
-  [data, ...data.connected].flatMap(({ plan }) => plan.containers.filter(({ layer }) => layer));
+  plansOf(data).flatMap((plan) => plan.containers.filter(({ layer }) => layer));
 
 /** A step that applies `action` to every container's layer. */
 export function layerStep(
@@ -19,7 +19,7 @@ export function layerStep(
     applies: (data) => applies(data) && containersOf(data).length > 0,
     async perform(turn, io) {
       const { data, procedure } = turn;
-      const images = [data, ...data.connected].flatMap(({ plan }) => plan.images);
+      const images = plansOf(data).flatMap((plan) => plan.images);
       const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
       const outcome = {
         isForward: data.direction === "forward",

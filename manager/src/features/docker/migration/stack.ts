@@ -1,7 +1,6 @@
 // Creel's side of a migration: its images, certificates, deployment and services.
 
 import { isWithin } from "@creel/shared/data-files";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -19,11 +18,20 @@ import { policyOf } from "@creel/shared/policy";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { defaultHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isOnEachNode, newCopy, putVolume } from "../../../state/locations/mod.ts";
-import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from "../../../state/store/mod.ts";
+import {
+  isDown,
+  isIngress,
+  listenersOn,
+  occupiesNode,
+  portName,
+  stackOf,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
+import { serviceRemoval } from "../../stacks/round.ts";
 import { certificateWrites, servedCertificates } from "../certificates.ts";
 import { stackTurns } from "./group.ts";
-import { type MigrationProgress, type MigrationTurn, runInDocker } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, plansOf, runInDocker } from "./work.ts";
 
 const PORTS_FREE_MS = 30_000;
 
@@ -70,12 +78,8 @@ export async function importCertificates(turn: MigrationTurn, io: StepIo): Promi
 }
 
 /** Pins each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
-export function recordDataLocations({
-  view,
-  procedure,
-  data: { plan, deploymentId },
-  now,
-}: MigrationTurn): MigrationProgress {
+export function recordDataLocations({ view, procedure, data, now }: MigrationTurn): MigrationProgress {
+  const { plan, deploymentId } = data;
   const actions = [...Map.groupBy(plan.volumes, ({ name }) => name)].flatMap(([name, volumes]) => {
     const copies = volumes.flatMap(({ nodeId, users }) => {
       const node = view.node(nodeId);
@@ -146,8 +150,7 @@ export function awaitDeployment(turn: MigrationTurn): MigrationProgress {
 /** Removes the services, and waits until their tasks have ended. That includes nodes that are down, whose tasks may still write. */
 export function stopStacks(turn: MigrationTurn): MigrationProgress {
   const { view, data } = turn;
-  const stacks = stackTurns(turn);
-  const open = stacks
+  const open = stackTurns(turn)
     .flatMap(({ procedure }) => deploymentsOf(view, procedure.subject))
     .filter((each) => !hasEnded(each));
   const ids = servicesOf(turn).map(({ id }) => id);
@@ -157,47 +160,33 @@ export function stopStacks(turn: MigrationTurn): MigrationProgress {
       data: { hasWrites: hasServed(turn), serviceIds: [...new Set([...data.serviceIds, ...ids])] },
       writes: open.map(({ id }) => DEPLOYMENTS.remove(id)),
       // Remove services only after their ids are stored, so that their tasks can still be found.
-      actions: ids
-        .filter((id) => data.serviceIds.includes(id))
-        .map((value): Action => ({ kind: { $case: "removeService", value } })),
+      actions: ids.filter((id) => data.serviceIds.includes(id)).map(serviceRemoval),
     };
-  const hasData = (id: string): boolean =>
-    stacks
-      .flatMap(({ data: { plan } }) => [...plan.volumes, ...plan.folders])
-      .some(({ nodeId }) => nodeId === id);
-  const task = data.serviceIds
-    .flatMap((id) => view.recordsOfService(id))
-    .find(
-      (each) =>
-        occupiesNode(each) &&
-        view.node(each.nodeId) &&
-        (hasData(each.nodeId) || !isDown(view.node(each.nodeId))),
-    );
+  const places = plansOf(data).flatMap(({ volumes, folders }) => [...volumes, ...folders]);
+  const mayWrite = (task: TaskRecord): boolean => {
+    const node = view.node(task.nodeId);
+    if (!node || !occupiesNode(task)) return false;
+    return !isDown(node) || places.some(({ nodeId }) => nodeId === node.id);
+  };
+  const task = data.serviceIds.flatMap((id) => view.recordsOfService(id)).find(mayWrite);
   return task
     ? { waiting: `waiting for ${task.group.serviceName} to stop on ${nodeName(view, task.nodeId)}` }
     : {};
 }
 
 /** Redeploys the stack on Creel after a failed migration back to Docker. */
-export async function redeploy(
-  { view, procedure: { subject: stack } }: MigrationTurn,
-  { control }: StepIo,
-): Promise<MigrationProgress> {
+export async function redeploy({ view, procedure }: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const stack = procedure.subject;
   const last = deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
   if (!last) return {};
-  await control({
-    kind: { $case: "deploy", value: Deploy.fromPartial({ stack, rollbackTo: last.number, skipJobs: true }) },
-  });
+  const value = Deploy.fromPartial({ stack, rollbackTo: last.number, skipJobs: true });
+  await io.control({ kind: { $case: "deploy", value } });
   return { notes: [`Deploying stack ${stack} on Creel again`] };
 }
 
 /** Removes the stack's networks, secrets and history. */
-export async function removeStackObjects(
-  { procedure }: MigrationTurn,
-  { control }: StepIo,
-): Promise<MigrationProgress> {
-  await control({
-    kind: { $case: "removeStack", value: RemoveStack.fromPartial({ stack: procedure.subject }) },
-  });
+export async function removeStackObjects(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const value = RemoveStack.fromPartial({ stack: turn.procedure.subject });
+  await io.control({ kind: { $case: "removeStack", value } });
   return {};
 }

@@ -9,6 +9,7 @@ import type { StepIo } from "../../procedures/procedure.ts";
 import {
   type MigrationProgress,
   type MigrationTurn,
+  plansOf,
   runInDocker,
   runOnNode,
   settleAllOrThrow,
@@ -22,7 +23,7 @@ const isSame = (a: MigratedVolume, b: MigratedVolume): boolean => a.nodeId === b
 
 /** The volumes of all migrating stacks, without duplicates. */
 function volumesOf({ data }: MigrationTurn): MigratedVolume[] {
-  const all = [data, ...data.connected].flatMap(({ plan }) => plan.volumes);
+  const all = plansOf(data).flatMap((plan) => plan.volumes);
   return all.filter((volume) => all.find((each) => isSame(each, volume)) === volume);
 }
 
@@ -45,11 +46,12 @@ async function copyPass(
     direction === "forward"
       ? { from: path, to: name, labels: volume.labels }
       : { from: name, to: path, labels: {} };
+  const value = { ...ends, changedSince, last };
   const { copiedAt } = await runInDocker(
     turn,
     io,
     nodeId,
-    { $case: "copy", value: { ...ends, changedSince, last } },
+    { $case: "copy", value },
     laneOf(direction, index),
   );
   return { ...volume, copiedAt };
@@ -94,13 +96,8 @@ export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<M
   const notes = await settleAllOrThrow(
     volumesOf(turn).map(async (volume, i) => {
       const value = { volumes: [targetOf(data, volume)], suffix, labels: {}, take: {} };
-      const { message } = await runOnNode(
-        turn,
-        io,
-        volume.nodeId,
-        { $case: "install", value },
-        laneOf(data.direction, i),
-      );
+      const lane = laneOf(data.direction, i);
+      const { message } = await runOnNode(turn, io, volume.nodeId, { $case: "install", value }, lane);
       return message
         ? [`The former content of ${volume.name} is kept in ${message} on ${nodeName(view, volume.nodeId)}`]
         : [];
@@ -114,14 +111,8 @@ export async function removeScratch(turn: MigrationTurn, io: StepIo): Promise<Mi
   const warnings = new Set<string>();
   const remove = async ({ nodeId }: MigratedVolume, index: number): Promise<void> => {
     try {
-      for (const direction of ["forward", "back"] as const)
-        await runOnNode(
-          turn,
-          io,
-          nodeId,
-          { $case: "tidy", value: { uninstall: [] } },
-          laneOf(direction, index),
-        );
+      for (const lane of [laneOf("forward", index), laneOf("back", index)])
+        await runOnNode(turn, io, nodeId, { $case: "tidy", value: { uninstall: [] } }, lane);
     } catch (error) {
       warnings.add(
         `${nodeName(turn.view, nodeId)} may have kept a scratch volume (${messageOf(error)}): see creel volume ls there`,

@@ -16,6 +16,10 @@ const RETRIES = { forMs: 60_000, pauseMs: 500 };
 export type MigrationTurn = Turn<Migration>;
 export type MigrationProgress = Progress<Migration>;
 
+/** The plans of all migrating stacks. */
+export const plansOf = (data: Migration): MigrationPlan[] =>
+  [data, ...data.connected].map(({ plan }) => plan);
+
 /** Maps each stack's plan. `index` is as in `stacksOf`. */
 export function withPlans(
   { plan, connected }: Migration,
@@ -44,12 +48,8 @@ export async function runOnNode(
       return await runVolumeStep(peers, node, kind, { operationId, version, signal });
     } catch (error) {
       failingSince ??= elapsed(clock);
-      if (
-        signal.aborted ||
-        isCreelError(error, "operation_failed") ||
-        elapsed(clock) > failingSince + RETRIES.forMs
-      )
-        throw error;
+      const hasTimedOut = elapsed(clock) > failingSince + RETRIES.forMs;
+      if (signal.aborted || hasTimedOut || isCreelError(error, "operation_failed")) throw error;
     }
   }
 }
@@ -62,10 +62,8 @@ export async function runInDocker(
   kind: DockerStep["kind"],
   lane?: string,
 ): Promise<DockerResult> {
-  return (
-    (await runOnNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane)).docker ??
-    DockerResult.fromPartial({})
-  );
+  const { docker } = await runOnNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane);
+  return docker ?? DockerResult.fromPartial({});
 }
 
 /** Like `Promise.all`, but waits for all promises to settle before it throws. */

@@ -48,12 +48,11 @@ export function planReturn(draft: MigrationDraft): MigrationDraft {
     blockers.add(`Docker's container ${name} is running, and may have newer data: stop it first`);
   if (blockers.size > 0) return draft;
 
-  for (const other of stacksMigratedWith(view, stack).filter(
-    (each) => !Object.hasOwn(plan.source.together, each),
-  ))
-    risks.add(
-      `stack ${other} was migrated with ${stack}, and stays on Creel: add --with-connected to take it along`,
-    );
+  for (const other of stacksMigratedWith(view, stack))
+    if (!Object.hasOwn(plan.source.together, other))
+      risks.add(
+        `stack ${other} was migrated with ${stack}, and stays on Creel: add --with-connected to take it along`,
+      );
   if (draft.specs.length === 0 && origin?.volumes.length)
     risks.add(
       `stack ${stack} is no longer deployed, so Docker starts it with its volumes from before the migration`,
@@ -95,21 +94,14 @@ function planStart(draft: MigrationDraft, origin: MigrationPlan | undefined): vo
   const wasStopped = !origin?.containers.some(({ running }) => running);
   const wanted = (key: string): number => {
     const mode = draft.specOf(key)?.mode;
-    return mode?.$case === "replicated"
-      ? mode.value.replicas
-      : Number(
-          mode
-            ? mode.$case === "global"
-            : wasStopped && draft.specs.some((spec) => policyOf(spec).routes.length > 0),
-        );
+    if (!mode) return Number(wasStopped && draft.routes.length > 0);
+    return mode.$case === "replicated" ? mode.value.replicas : Number(mode.$case === "global");
   };
+  const fixedSize = draft.specs.filter(
+    (spec) => spec.mode?.$case === "replicated" && !policyOf(spec).scaling,
+  );
   const isReplicated = (key: string): boolean =>
-    draft.specs.some(
-      (spec) =>
-        plan.source.services[spec.name] === key &&
-        spec.mode?.$case === "replicated" &&
-        !policyOf(spec).scaling,
-    );
+    fixedSize.some(({ name }) => plan.source.services[name] === key);
   plan.containers = draft.replicas
     .filter(({ isTask }) => !isTask)
     .map((each) => {

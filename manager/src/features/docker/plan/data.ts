@@ -11,7 +11,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
 import { EPHEMERAL_PATH, hostPathOf, PATH_LABEL } from "@creel/shared/volume-mounts";
-import { createdOn, Locations, replacementOf } from "../../../state/locations/mod.ts";
+import { createdOn, existsOnAnyNode, Locations, replacementOf } from "../../../state/locations/mod.ts";
 import { isJob, isPerNode } from "../../../state/store/mod.ts";
 import { isSystemPath } from "../../backups/folders.ts";
 import { type MigrationDraft, megabytes, type NodeContainer, nameInDocker } from "./draft.ts";
@@ -40,15 +40,11 @@ function volumeName({ name, labels }: ServiceSpec, { source }: Mount, slot: numb
 
 /** The names of all volumes with the services' data. */
 export function volumeNames(specs: ServiceSpec[]): string[] {
-  return [
-    ...new Set(
-      specs.flatMap((spec) =>
-        policyOf(spec).data.volumes.flatMap((mount) =>
-          slotsOf(spec).map((slot) => volumeName(spec, mount, slot)),
-        ),
-      ),
-    ),
-  ];
+  const namesOf = (spec: ServiceSpec): string[] =>
+    policyOf(spec).data.volumes.flatMap((mount) =>
+      slotsOf(spec).map((slot) => volumeName(spec, mount, slot)),
+    );
+  return [...new Set(specs.flatMap(namesOf))];
 }
 
 /** A container's slot in Creel. Docker's numbers may have gaps, and running containers come first. */
@@ -100,13 +96,9 @@ export function matchData(draft: MigrationDraft): void {
           add(draft, draft.plan.folders, { nodeId, name: theirs.path, path: theirs.path, users: [user] });
         if (!policyOf(spec).data.volumes.includes(mount) || PATH_LABEL in mount.volumeLabels) continue;
         const ours = { name: volumeName(spec, mount, slot), labels: mount.volumeLabels, users: [user] };
-        if (!theirs) unmatched.push(ours);
-        else
-          addVolume(
-            draft,
-            { ...ours, nodeId },
-            draft.volumeOn(nodeId, theirs.volume) ?? { path: theirs.path, bytes: 0 },
-          );
+        const volume = theirs && (draft.volumeOn(nodeId, theirs.volume) ?? { path: theirs.path, bytes: 0 });
+        if (volume) addVolume(draft, { ...ours, nodeId }, volume);
+        else unmatched.push(ours);
       }
   for (const ours of unmatched) {
     if (draft.plan.volumes.some(({ name }) => name === ours.name)) continue;
@@ -114,12 +106,8 @@ export function matchData(draft: MigrationDraft): void {
       const volume =
         draft.volumeOn(nodeId, nameInDocker(ours.name, draft.stack, draft.plan.source)) ??
         draft.volumeOn(nodeId, ours.name);
-      const isUsed = draft.replicas.some(
-        (each) =>
-          each.nodeId === nodeId &&
-          each.running &&
-          each.mounts.some((mount) => mount.volume === volume?.name),
-      );
+      const running = draft.replicas.filter((each) => each.nodeId === nodeId && each.running);
+      const isUsed = running.some(({ mounts }) => mounts.some((mount) => mount.volume === volume?.name));
       return volume ? { nodeId, volume, rank: 2 * Number(isUsed) + Number(volume.hasContent) } : [];
     });
     const [best, next] = all.sort((a, b) => b.rank - a.rank);
@@ -168,15 +156,12 @@ export function checkData(draft: MigrationDraft): void {
   }
   for (const { path, nodeId } of plan.folders) lines.add(`keep using ${path} on ${draft.hostname(nodeId)}`);
   for (const name of volumeNames(draft.specs)) {
-    if (
-      plan.volumes.some((each) => each.name === name) ||
-      view.nodes().some((node) => createdOn(node, name) !== undefined)
-    )
-      continue;
+    if (plan.volumes.some((each) => each.name === name) || existsOnAnyNode(view, name)) continue;
     if (plan.source.externalVolumes.includes(name))
       blockers.add(`neither Docker nor Creel has the external volume ${name}`);
     else lines.add(`create volume ${name}, for which Docker has no data`);
   }
+  const jobs = draft.content.services.filter(isJob).map(({ spec }) => plan.source.services[spec.name]);
   const taken = [...plan.volumes, ...plan.folders];
   for (const { service, name, nodeId, mounts } of draft.replicas)
     for (const { path, target, volume, writable, hasContent } of draft.deploys(service) ? mounts : []) {
@@ -184,12 +169,10 @@ export function checkData(draft: MigrationDraft): void {
       const isData = theirs
         ? theirs.path !== "" && !(theirs.anonymous && EPHEMERAL_PATH.test(target))
         : writable && !isSystemPath(path) && !isUploaded(draft, service, target);
-      if (
-        isData &&
-        hasContent &&
-        !taken.some((each) => each.nodeId === nodeId && each.path === path) &&
-        !isJobScratchVolume(draft, service, theirs)
-      )
+      const isTaken = taken.some((each) => each.nodeId === nodeId && each.path === path);
+      // the anonymous volumes of a job last for one run
+      const isScratch = theirs?.anonymous && jobs.includes(service);
+      if (isData && hasContent && !isTaken && !isScratch)
         risks.add(
           `${name} on ${draft.hostname(nodeId)} has data at ${target} (${volume || path}) that no task of Creel would get`,
         );
@@ -200,18 +183,6 @@ export function checkData(draft: MigrationDraft): void {
 function isUploaded(draft: MigrationDraft, key: string, target: string): boolean {
   const sent = draft.specOf(key)?.task.container.sent?.files ?? [];
   return sent.some((each) => each.target === target && each.parts.length > 0);
-}
-
-/** The anonymous volumes of a job last for one run. */
-function isJobScratchVolume(
-  { specs, plan }: MigrationDraft,
-  key: string,
-  volume: DockerVolume | undefined,
-): boolean {
-  return (
-    Boolean(volume?.anonymous) &&
-    specs.some((spec) => plan.source.services[spec.name] === key && isJob(Service.fromPartial({ spec })))
-  );
 }
 
 function checkReplaced(draft: MigrationDraft, { name }: MigratedVolume): void {

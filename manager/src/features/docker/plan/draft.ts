@@ -9,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { type LabelledRoute, policyOf } from "@creel/shared/policy";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import type { DockerSurveys } from "../nodes.ts";
@@ -16,18 +17,16 @@ import type { DockerSurveys } from "../nodes.ts";
 /** A container of Docker, with the node that has it. */
 export type NodeContainer = DockerContainer & { nodeId: string };
 
+const containersIn = ({ byNode }: DockerSurveys): NodeContainer[] =>
+  [...byNode].flatMap(([nodeId, { containers }]) => containers.map((each) => ({ ...each, nodeId })));
+
 /**
  * The current container of each replica: the running one, or else the newest. Swarm also retains the containers of earlier
  * tasks.
  */
-export function replicasIn({ byNode }: DockerSurveys): NodeContainer[] {
-  const all = [...byNode].flatMap(([nodeId, { containers }]) =>
-    containers.map((each) => ({ ...each, nodeId })),
-  );
-  const services = Map.groupBy(
-    all.filter(({ service }) => service),
-    ({ service }) => service,
-  );
+export function replicasIn(surveys: DockerSurveys): NodeContainer[] {
+  const ofProject = containersIn(surveys).filter(({ service }) => service);
+  const services = Map.groupBy(ofProject, ({ service }) => service);
   return [...services.values()].flatMap((containers) => {
     const hasTasks = containers.some(({ isTask, running }) => isTask && running);
     const slots = Map.groupBy(
@@ -79,11 +78,13 @@ export class MigrationDraft {
     return this.content.services.map(({ spec }) => spec);
   }
 
+  get routes(): LabelledRoute[] {
+    return this.specs.flatMap((spec) => policyOf(spec).routes);
+  }
+
   /** Running containers outside the project. */
   get others(): NodeContainer[] {
-    return [...this.surveys.byNode].flatMap(([nodeId, { containers }]) =>
-      containers.flatMap((each) => (each.service ? [] : { ...each, nodeId })),
-    );
+    return containersIn(this.surveys).filter(({ service }) => !service);
   }
 
   /** The spec of the service with this key in the compose file. */

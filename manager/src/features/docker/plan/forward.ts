@@ -2,10 +2,10 @@
 
 import { maxOf } from "@creel/shared";
 import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/v1/docker.ts";
-import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { sortByDependencies } from "../../stacks/requests.ts";
 import { writerTexts } from "../guard.ts";
 import { checkData, matchData, slotOf } from "./data.ts";
+import { originOf } from "./discovery.ts";
 import type { MigrationDraft } from "./draft.ts";
 import { planFiles, planImages, planNodes } from "./settings.ts";
 import { planNetworks, planPorts } from "./traffic.ts";
@@ -23,13 +23,9 @@ export function planMigration(draft: MigrationDraft): MigrationDraft {
   for (const part of [planImages, checkData, planFiles, planNodes, planNetworks, planContainers, planPorts])
     part(draft);
   for (const [nodeId, { writers }] of surveys.byNode) {
-    const node = draft.hostname(nodeId);
-    for (const writer of writers)
-      if (
-        !draft.replicas.some(({ name }) => name === writer.container) &&
-        plan.folders.some((each) => each.nodeId === nodeId)
-      )
-        blockers.add(writerTexts(writer, node).join("; "));
+    if (!plan.folders.some((each) => each.nodeId === nodeId)) continue;
+    const foreign = writers.filter(({ container }) => !draft.replicas.some(({ name }) => name === container));
+    for (const writer of foreign) blockers.add(writerTexts(writer, draft.hostname(nodeId)).join("; "));
   }
   return draft;
 }
@@ -79,10 +75,7 @@ export function checkSource(draft: MigrationDraft): void {
 export function planOrder({ content, plan }: MigrationDraft): void {
   const depths = new Map<string, number>();
   for (const { spec, dependsOn } of sortByDependencies(content.services)) {
-    const depth = maxOf(
-      dependsOn.map(({ service }) => (depths.get(service) ?? 0) + 1),
-      0,
-    );
+    const depth = maxOf([0, ...dependsOn.map(({ service }) => (depths.get(service) ?? 0) + 1)]);
     depths.set(spec.name, depth);
     plan.order[plan.source.services[spec.name] ?? spec.name] = depth;
   }
@@ -92,8 +85,7 @@ function planContainers(draft: MigrationDraft): void {
   const { plan, replicas, swarm } = draft;
   planOrder(draft);
   // an earlier migration may have stopped them
-  const earlier = draft.view.of(DOCKER_ORIGINS).get(draft.stack);
-  const origin = earlier?.returned ? undefined : earlier?.plan;
+  const origin = originOf(draft.view, draft.stack);
   plan.containers = replicas.map((each) => {
     const before = each.running ? undefined : origin?.containers.find(({ id }) => id === each.id);
     return MigratedContainer.fromPartial({

@@ -2,7 +2,6 @@
 
 import type { MigratedSite } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
-import { policyOf } from "@creel/shared/policy";
 import { portName } from "../../../state/store/mod.ts";
 import type { MigrationDraft, NodeContainer } from "./draft.ts";
 
@@ -14,12 +13,14 @@ function portsOf({ swarm }: MigrationDraft, { service, ports }: NodeContainer): 
   return [...ports, ...(swarm?.services.find((each) => each.service === service)?.ports ?? [])];
 }
 
+const publishedPorts = ({ specs }: MigrationDraft): string[] =>
+  specs.flatMap(({ endpoint }) => endpoint?.ports.map(portName) ?? []);
+
 /** Plans the port takeover, and reports Docker services missing from the compose files. Routes may replace a reverse proxy. */
 export function planPorts(draft: MigrationDraft): void {
-  const { plan, lines, risks } = draft;
+  const { plan, lines, risks, routes } = draft;
   const running = draft.replicas.filter((each) => each.running);
-  const routes = draft.specs.flatMap((spec) => policyOf(spec).routes);
-  const published = draft.specs.flatMap(({ endpoint }) => endpoint?.ports.map(portName) ?? []);
+  const published = publishedPorts(draft);
   const routed = routes.length > 0 ? WEB_PORTS.filter((port) => !published.includes(port)) : [];
   plan.ports = [...new Set(running.flatMap((each) => portsOf(draft, each)))].sort();
   for (const port of plan.ports)
@@ -38,13 +39,10 @@ export function planPorts(draft: MigrationDraft): void {
       `Docker's container ${name} keeps port 80 or 443 of ${draft.hostname(nodeId)}, so no routes are served there until you stop it`,
     );
 
-  const hosts = [
-    ...new Set(
-      routes
-        .filter(({ https, certificate }) => https !== "off" && certificate.length === 0)
-        .map((route) => route.host),
-    ),
-  ].filter((host) => host !== "*");
+  const needCertificate = routes.filter(
+    ({ https, certificate }) => https !== "off" && certificate.length === 0,
+  );
+  const hosts = [...new Set(needCertificate.map(({ host }) => host))].filter((host) => host !== "*");
   if (hosts.length === 0) return;
   const proxies = [...running, ...draft.others].filter(isProxy);
   for (const nodeId of new Set([...running, ...proxies].map((each) => each.nodeId)))
@@ -59,13 +57,9 @@ export function keepsSite(drafts: MigrationDraft[], { host, port }: MigratedSite
   const name = `${port}/tcp`;
   if (!drafts.some(({ plan }) => plan.ports.includes(name))) return true;
   const mayBeRouted = host !== "" && WEB_PORTS.includes(name);
-  return drafts
-    .flatMap(({ specs }) => specs)
-    .some(
-      (spec) =>
-        spec.endpoint?.ports.map(portName).includes(name) ||
-        (mayBeRouted && policyOf(spec).routes.length > 0),
-    );
+  return drafts.some(
+    (each) => publishedPorts(each).includes(name) || (mayBeRouted && each.routes.length > 0),
+  );
 }
 
 /**

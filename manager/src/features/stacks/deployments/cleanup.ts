@@ -2,7 +2,7 @@ import { append, type Millis, maxOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { write } from "@creel/shared/kind";
+import { write, writeIfAny } from "@creel/shared/kind";
 import {
   contentOf,
   DEPLOYMENTS,
@@ -27,7 +27,7 @@ import {
 } from "../../../state/store/mod.ts";
 import { valuesOf } from "../changes.ts";
 import { keptUntil, stopKeptTask } from "../rollout/keep-old.ts";
-import { isDue, type Timer } from "../round.ts";
+import { isDue, serviceRemoval, type Timer } from "../round.ts";
 
 const HISTORY = 10;
 /** How long an uploaded value is retained before a deployment references it. */
@@ -47,7 +47,7 @@ export function leftovers({ planning }: LoopOptions): Loop {
         actions.push(write([SITE_WATCHES.remove(id, meta.version)]));
     // Remove a killed job's service, since a task that was only stopped would be replaced.
     for (const id of new Set(deployments.list().flatMap(({ killedJobs }) => killedJobs)))
-      if (view.service(id)) actions.push({ kind: { $case: "removeService", value: id } });
+      if (view.service(id)) actions.push(serviceRemoval(id));
     for (const { id, deployment } of view.list(MANUAL_CHANGES))
       if (!isOpen(deployments.get(deployment))) actions.push(write([MANUAL_CHANGES.remove(id)]));
     return { actions, wakeAt: planning ? Infinity : timer.wakeAt };
@@ -82,9 +82,7 @@ export function cleanup(): Loop {
         ...oldDeployments(view, timer).map(({ id }) => DEPLOYMENTS.remove(id)),
         ...unusedValues(view, timer).map(({ id, meta }) => STACK_VALUES.remove(id, meta.version)),
       ];
-      if (writes.length > 0) actions.push(write(writes));
-      for (const id of abandonedRuns(view, timer))
-        actions.push({ kind: { $case: "removeService", value: id } });
+      append(actions, [...writeIfAny(writes), ...abandonedRuns(view, timer).map(serviceRemoval)]);
     }
     return { actions, wakeAt: timer.wakeAt };
   };
@@ -119,16 +117,10 @@ function unusedValues(view: StoreView, timer: Timer) {
   const values = view.list(STACK_VALUES);
   if (values.length === 0) return [];
   const contents = view.list(DEPLOYMENTS).flatMap(({ content, before }) => [content, before]);
-  const specs = view.services().flatMap(({ id, spec, previousSpec }) => [
-    spec?.task,
-    previousSpec?.task,
-    ...new Set(
-      view
-        .recordsOfService(id)
-        .filter((task) => !isFinished(task))
-        .map((task) => task.spec),
-    ),
-  ]);
+  const specs = view.services().flatMap(({ id, spec, previousSpec }) => {
+    const unfinished = view.recordsOfService(id).filter((task) => !isFinished(task));
+    return [spec.task, previousSpec?.task, ...new Set(unfinished.map((task) => task.spec))];
+  });
   const used = new Set([
     ...contents.flatMap((id) => [id, ...valuesOf(contentOf(view, id))]),
     ...specs.flatMap((spec) => sentParts(spec?.container)),

@@ -1,4 +1,3 @@
-import { CreelError, messageOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { terminationCause } from "../../../diagnostics/causes/cause.ts";
@@ -6,7 +5,7 @@ import { currentTasks, Progress } from "../../../diagnostics/causes/progress.ts"
 import { exitedOnItsOwn, mayRestart, restartsBefore } from "../../../orchestration/loops/restart-policy.ts";
 import { isJob, isLive } from "../../../state/store/mod.ts";
 import { setState } from "../rollout/state.ts";
-import { dependenciesOf, type Round, request } from "../round.ts";
+import { dependenciesOf, type Round, rejectionOf, requestUpdate } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
 import { targetFor } from "./steps.ts";
 
@@ -57,15 +56,10 @@ function rollForwardIfDown(round: Round, step: DeploymentStep, service: Service)
   if (restartsBefore(last) + 1 < MAX_EXITS && mayRestart(service, tasks, last, now)) return;
   step.mayReturn = undefined;
   const cause = `the previous version cannot start (${terminationCause(view, last).text})`;
-  try {
-    const { spec } = targetFor(round, step);
-    const value = { id: service.id, version: service.meta?.version ?? 0, spec, rollback: false };
-    request(round, { $case: "updateService", value });
+  const error = rejectionOf(() => requestUpdate(round, service, targetFor(round, step).spec));
+  if (error === undefined) {
     setState(step, { state: "failed" }, now);
     step.note = `returned to the new version, which may have migrated its data, because ${cause}`;
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    step.note = `${cause}, and the new one cannot be restored: ${messageOf(error)}`;
-  }
+  } else step.note = `${cause}, and the new one cannot be restored: ${error}`;
   deployment.error += `\nservice ${step.service}: ${step.note}`;
 }

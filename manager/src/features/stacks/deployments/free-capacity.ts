@@ -3,8 +3,7 @@
 
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
-import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { newCause, setDesiredState } from "../../../orchestration/loops/actions.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { explainTask, fitsSpec } from "../../../orchestration/scheduler/mod.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import {
@@ -17,6 +16,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
+import { stopOldVersion } from "../rollout/keep-old.ts";
 import type { CapacityOutlook } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
 import { isStillStopping, obsoleteServices, removeFirst } from "./removals.ts";
@@ -52,12 +52,8 @@ function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
     const full = refused.flatMap(({ filter, nodes }) =>
       ["resources", "devices"].includes(filter) ? nodes : [],
     );
-    const holder = capacityHolder(
-      view,
-      task,
-      full.flatMap(({ id }) => view.node(id) ?? []),
-      obsoleteServices(round),
-    );
+    const nodes = full.flatMap(({ id }) => view.node(id) ?? []);
+    const holder = capacityHolder(round, task, nodes);
     if (!holder) continue;
     removeFirst(round, holder, step.service, "reserved resources");
     return true;
@@ -65,13 +61,9 @@ function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
   return false;
 }
 
-/** One of `services` whose removal helps the task fit on one of `nodes`. */
-function capacityHolder(
-  view: StoreView,
-  task: TaskRecord,
-  nodes: Node[],
-  services: Service[],
-): Service | undefined {
+/** An obsolete service whose removal helps the task fit on one of `nodes`. */
+function capacityHolder(round: Round, task: TaskRecord, nodes: Node[]): Service | undefined {
+  const [view, services] = [round.view, obsoleteServices(round)];
   const kindsOf = ({ spec }: TaskRecord) =>
     Object.keys(spec.reservations?.generic ?? {}).map((kind) => (kind.endsWith("/gpu") ? ANY_GPU : kind));
   for (const node of nodes) {
@@ -125,10 +117,7 @@ function stopOldTask(round: Round): CapacityOutlook {
         candidates.find((each) => !last.includes(each)) ?? (hasPlacedTask ? undefined : candidates[0]);
       if (!chosen && candidates.length > 0) capacity.deferred.push(task);
       if (!chosen || capacity.isComing) continue;
-      append(
-        round.actions,
-        setDesiredState([chosen.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
-      );
+      append(round.actions, stopOldVersion(chosen));
       capacity.isComing = true;
     }
   }

@@ -1,7 +1,7 @@
 // Applies a deployment's networks, secrets and configs before its services, and propagates or reverts new values afterwards.
 
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import { append, invalid } from "@creel/shared";
 import type { Secret } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
@@ -14,7 +14,7 @@ import {
 } from "../../../state/secrets-and-configs.ts";
 import { filesOf, NEW_VALUE } from "../changes.ts";
 import { updatedNetwork } from "../networks.ts";
-import { type Round, request } from "../round.ts";
+import { type Round, rejectionOf, request } from "../round.ts";
 import { dataOf, outdatedValues } from "../target.ts";
 
 /** The content of one of the stack's files. */
@@ -30,12 +30,9 @@ export function prepare(round: Round): boolean {
   // Commit this round's earlier actions first.
   if (round.actions.length > 0) return false;
   for (const change of round.deployment.changes) {
-    try {
-      applyChange(round, change);
-    } catch (error) {
-      if (!(error instanceof CreelError)) throw error;
-      throw invalid(`failed to ${change.action} ${change.kind} ${change.name}: ${messageOf(error)}`);
-    }
+    const error = rejectionOf(() => applyChange(round, change));
+    if (error !== undefined)
+      throw invalid(`failed to ${change.action} ${change.kind} ${change.name}: ${error}`);
     // one at a time, so that each is checked against those before it
     if (round.actions.length > 0) return false;
   }
@@ -73,11 +70,8 @@ function applyChange(round: Round, { kind, name, details }: StackChange): void {
 }
 
 /** The secrets and configs that have the value which this deployment gave them, each with the revision before it. */
-function renewed({
-  view,
-  content,
-  deployment,
-}: Round): { kind: SecretOrConfigKind; object: Secret; from: number }[] {
+function renewed(round: Round): { kind: SecretOrConfigKind; object: Secret; from: number }[] {
+  const { view, content, deployment } = round;
   return filesOf(content).flatMap(({ kind, name }) => {
     const from = deployment.changes.find(
       (each) => each.kind === kind.name && each.name === name,
@@ -103,14 +97,8 @@ export function propagateValues(round: Round): void {
     if (!servicesUsing(view, kind, object.id).some(({ spec }) => outdatedValues(view, spec).includes(name)))
       continue;
     const rotation = { ...object.rotation!, state: "rotating", completedAt: 0 } as const;
-    const value = {
-      id: object.id,
-      revision: object.revision,
-      add: undefined,
-      forget: [],
-      rotation,
-      ifVersion: 0,
-    };
+    const { id, revision } = object;
+    const value = { id, revision, add: undefined, forget: [], rotation, ifVersion: 0 };
     round.actions.push({ kind: { $case: "setRevision", value } });
     append(round.actions, keepCompletedTasks(view, kind, object.id));
   }

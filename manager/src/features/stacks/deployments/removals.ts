@@ -1,7 +1,7 @@
 // A deployment removes obsolete services last, so that a failure causes no outage. A service that conflicts with a new spec is
 // "displaced": removed just before that spec is applied, and recreated if the deployment fails.
 
-import { CreelError, maxOf, messageOf } from "@creel/shared";
+import { maxOf } from "@creel/shared";
 import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
@@ -11,7 +11,7 @@ import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
 import { isJob, stackOf, withRequestedPorts } from "../../../state/store/mod.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isChangedManually } from "../manual-changes.ts";
-import { actionFor, isDue, type Round, request, serviceIn } from "../round.ts";
+import { actionFor, isDue, type Round, rejectionOf, request, serviceIn, serviceRemoval } from "../round.ts";
 import { targetOf } from "../target.ts";
 import { convertedData } from "./converted-data.ts";
 
@@ -44,10 +44,7 @@ export function obsoleteServices({ view, deployment }: Round): Service[] {
 export function displace(round: Round, step: DeploymentStep): boolean {
   const { spec: wanted } = serviceIn(round, step.service);
   for (const old of obsoleteServices(round)) {
-    const what =
-      old.spec &&
-      wanted &&
-      conflictingResource(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
+    const what = conflictingResource(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
     if (!what) continue;
     removeFirst(round, old, step.service, what);
     return false;
@@ -150,15 +147,13 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
   const kept =
     successor?.spec &&
     (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "reserved resources" : undefined));
-  try {
+  const error = rejectionOf(() => {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
     else if (isNew && !convertedData(view, deployment, successor, spec))
-      round.actions.push({ kind: { $case: "removeService", value: successor.id } });
+      round.actions.push(serviceRemoval(successor.id));
     else warnings.push(`service ${spec.name} was not restored: ${by} still uses its ${kept}`);
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    warnings.push(`service ${spec.name} cannot be restored: ${messageOf(error)}`);
-  }
+  });
+  if (error !== undefined) warnings.push(`service ${spec.name} cannot be restored: ${error}`);
   return round.actions.length === 0;
 }

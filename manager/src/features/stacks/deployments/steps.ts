@@ -1,4 +1,4 @@
-import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import { append, invalid } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
@@ -19,7 +19,7 @@ import { type Observation, observe, phaseOf } from "../rollout/observation.ts";
 import { type Probation, probationOf } from "../rollout/probation.ts";
 import { fixesSite, siteWatchOf } from "../rollout/sites.ts";
 import { rolloutWrites, setState } from "../rollout/state.ts";
-import { type Round, request, serviceIn } from "../round.ts";
+import { type Round, rejectionOf, request, requestUpdate, serviceIn, serviceRemoval } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
 import { freeCapacity } from "./free-capacity.ts";
@@ -149,7 +149,7 @@ export function interrupt(round: Round): void {
     const isOpenJob =
       isJob(service) && !hasSchedule(service.spec) && step.attempts > 0 && step.state !== "done";
     if (isOpenJob && currentTasks(round.view, service).every(({ nodeId }) => nodeId === ""))
-      round.actions.push({ kind: { $case: "removeService", value: service.id } });
+      round.actions.push(serviceRemoval(service.id));
   }
 }
 
@@ -163,7 +163,7 @@ function apply(round: Round, step: DeploymentStep): void {
   const current = round.view.serviceByName(step.service);
   const { spec, differences } = targetFor(round, step);
   const { origin, hasRun } = serviceIn(round, step.service);
-  try {
+  const error = rejectionOf(() => {
     if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("it keeps being modified concurrently");
     if (!current) {
       const value = { spec: withAwaitedPorts("", spec, round.view).spec };
@@ -179,17 +179,12 @@ function apply(round: Round, step: DeploymentStep): void {
     else {
       // Create the rollout first, so that every new task is covered by it.
       beginForUpdate(round, current, spec);
-      request(round, {
-        $case: "updateService",
-        value: { id: current.id, version: current.meta!.version, spec, rollback: false },
-      });
+      requestUpdate(round, current, spec);
     }
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    throw invalid(
-      `${origin && `${origin}: `}failed to ${current ? "update" : "create"} service ${step.service}: ${messageOf(error)}`,
-    );
-  }
+  });
+  const verb = current ? "update" : "create";
+  if (error !== undefined)
+    throw invalid(`${origin && `${origin}: `}failed to ${verb} service ${step.service}: ${error}`);
   setState(step, { state: "applied" }, round.now);
 }
 

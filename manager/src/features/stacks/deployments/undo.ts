@@ -1,4 +1,4 @@
-import { append, CreelError, messageOf } from "@creel/shared";
+import { append } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
@@ -8,7 +8,7 @@ import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { setState } from "../rollout/state.ts";
-import type { Round } from "../round.ts";
+import { type Round, rejectionOf } from "../round.ts";
 import { convertedData } from "./converted-data.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 
@@ -71,31 +71,24 @@ function reasonToSkipRollback(
 function rollBackService(round: Round, { id, meta }: Service, spec: ServiceSpec): string | undefined {
   const message = `rolled back because deployment ${round.deployment.number} failed`;
   const updateStatus = { state: "rollback_started", startedAt: round.now, completedAt: 0, message } as const;
-  try {
-    for (const action of updateService({ id, version: meta!.version, spec, rollback: false }, round.requests)
-      .actions) {
+  const error = rejectionOf(() => {
+    const { actions } = updateService({ id, version: meta!.version, spec, rollback: false }, round.requests);
+    for (const action of actions) {
       if (action.kind?.$case !== "putService") round.actions.push(action);
       else {
         const service = { ...action.kind.value.service, previousSpec: undefined };
         round.actions.push({ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus } } });
       }
     }
-    return undefined;
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    return `the rollback failed: ${messageOf(error)}`;
-  }
+  });
+  return error === undefined ? undefined : `the rollback failed: ${error}`;
 }
 
 /** Withdraws traffic from a failed deployment's new tasks. Call it before rolling the service back. */
 export function abortRollout({ view, actions }: Round, step: DeploymentStep): void {
   if (step.state === "running") step.note = "";
   const service = view.serviceByName(step.service);
-  if (
-    !service ||
-    !updatePlanOf(view, service).isSupervised ||
-    service.spec.update?.failureAction === "continue"
-  )
-    return;
+  if (!service || !updatePlanOf(view, service).isSupervised) return;
+  if (service.spec.update?.failureAction === "continue") return;
   append(actions, stopNewTasks(view, service, step.state === "failed" ? "all" : "withheld"));
 }

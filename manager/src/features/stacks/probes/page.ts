@@ -93,11 +93,8 @@ async function loadPage(site: Site, withAssets: boolean): Promise<Page | undefin
     }
     const base = URL.parse(content?.base ?? "", url.href) ?? url;
     const assets = withAssets && status === 200 ? (content?.assets ?? []) : [];
-    const missing = await missingAssets(
-      site,
-      assets.flatMap((asset) => URL.parse(asset, base.href) ?? []),
-      cookie(),
-    );
+    const urls = assets.flatMap((asset) => URL.parse(asset, base.href) ?? []);
+    const missing = await missingAssets(site, urls, cookie());
     const location = redirects === 0 && !next ? "" : shown(next ?? url);
     return Page.fromPartial({
       location,

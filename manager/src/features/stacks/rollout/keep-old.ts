@@ -52,6 +52,9 @@ export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Ro
 /** Must precede the removal or replacement of a rollout, or its retained task would get traffic again. */
 export function stopKeptTask(view: StoreView, rollout: Rollout | undefined): Action[] {
   const task = rollout?.phase === "keeping" ? view.record(rollout.plan.keptTask) : undefined;
-  const ids = task && isWanted(task) ? [task.id] : [];
-  return setDesiredState(ids, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE));
+  return task && isWanted(task) ? stopOldVersion(task) : [];
+}
+
+export function stopOldVersion({ id }: TaskRecord): Action[] {
+  return setDesiredState([id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE));
 }
