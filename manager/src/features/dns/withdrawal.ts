@@ -25,13 +25,10 @@ export function withdrawalOf(view: StoreView, nodeId: string, now: Millis): DnsW
     const published = own.filter(
       (each) => !host.synced || [...host.addresses, ...host.claimed].includes(each),
     );
+    const cached = host.cached.filter(({ address, until }) => own.includes(address) && until > now);
     if (published.some((each) => !desired.includes(each)))
       result.Waiting = `${name} is still in the DNS records of ${host.id}${host.error && ` (${host.error})`}`;
-    else if (
-      host.cached.some(
-        ({ address, until }) => own.includes(address) && !desired.includes(address) && until > now,
-      )
-    )
+    else if (cached.some(({ address }) => !desired.includes(address)))
       result.Waiting ??= `resolvers may have cached the address of ${name} for ${host.id}`;
     // an unpublished address counts too: without a pause, it may be added just before the node stops
     else if (own.length === 0) continue;

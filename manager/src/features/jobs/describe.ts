@@ -21,11 +21,8 @@ export function describeJob(view: StoreView, job: Service, now: Millis): Job {
   const status = job.jobStatus!;
   const Paused = schedule !== undefined && isSuspended(view, status);
   const next = schedule && !Paused ? nextTime(schedule, status.schedule?.handledUntil ?? now) : undefined;
-  const runs = hasSchedule(job.spec)
-    ? (status.schedule?.runs ?? [])
-    : isDormantJob(job)
-      ? []
-      : [currentRun(view, job, now)];
+  let runs = status.schedule?.runs ?? [];
+  if (!hasSchedule(job.spec)) runs = isDormantJob(job) ? [] : [currentRun(view, job, now)];
   return {
     ID: job.id,
     Name: job.spec.name,

@@ -65,10 +65,7 @@ function afterClockStep({ handledUntil, runs }: JobSchedule, schedule: Schedule,
   const next = nextTime(schedule, now) ?? now;
   if ((nextTime(schedule, next) ?? Infinity) - next <= FREQUENT_MS) return now;
   const early = runs.filter(({ iteration, scheduledAt }) => iteration > 0 && scheduledAt < now + DAY_MS);
-  return maxOf(
-    early.map(({ scheduledAt }) => scheduledAt),
-    now,
-  );
+  return maxOf([now, ...early.map(({ scheduledAt }) => scheduledAt)]);
 }
 
 /** Whether scheduled runs are suspended: the job is paused, or the cluster is a rehearsal. */
@@ -128,12 +125,10 @@ function startDueRun(before: JobStatus, schedule: Schedule, now: Millis): JobSta
   }
   if (scheduledAt === undefined || scheduledAt > now) return status;
   if (openRun(status)) {
-    if (schedule.overlap === "skip")
-      return withSkippedRun(
-        status,
-        { result: "skipped", message: "the previous run had not finished", scheduledAt },
-        now,
-      );
+    if (schedule.overlap === "skip") {
+      const message = "the previous run had not finished";
+      return withSkippedRun(status, { result: "skipped", message, scheduledAt }, now);
+    }
     status = withEndedRun(status, "replaced", "it was still running when the next run was due", now);
   }
   return withNewRun(status, scheduledAt, now);

@@ -54,13 +54,12 @@ export function ineffectiveInDeployment(
     .map(({ spec }) => policyOf(spec))
     .some(({ standby, backup }) => standby ?? backup.continuous);
   const inPreview = preview !== undefined || isPreview(view, stack);
+  const isWholeStack = !inPreview && !partial;
   return [
     ...content.services.flatMap(({ spec, ignored }) => [
       ...ineffectiveInService(view, spec, inPreview),
-      ...(inPreview || partial ? [] : missingServices(view, spec, names)),
-      ...(inPreview || partial || hasCopies || !policyOf(spec).failover
-        ? []
-        : [prefixWithService(spec, NO_COPY)]),
+      ...(isWholeStack ? missingServices(view, spec, names) : []),
+      ...(isWholeStack && !hasCopies && policyOf(spec).failover ? [prefixWithService(spec, NO_COPY)] : []),
       ...ignored.map((text) => prefixWithService(spec, text)),
     ]),
     ...content.networks.flatMap((spec) => objectIssues("network", spec)),
@@ -77,16 +76,13 @@ export function ineffectiveRisks(view: StoreView): Risk[] {
       risks.push({ Kind: "ineffective-setting", Subject, Summary, Advice: "correct or remove the setting" });
   };
   for (const [stack, services] of Map.groupBy(view.services(), stackOf)) {
+    const inPreview = isPreview(view, stack);
     const ignored = new Map(deployedServices(view, stack).map((each) => [each.spec.name, each.ignored]));
     for (const service of services) {
       const { spec } = service;
       const dropped = (ignored.get(spec.name) ?? []).map((text) => prefixWithService(spec, text));
-      const missing = isPreview(view, stack) ? [] : missingServices(view, spec, [...ignored.keys()]);
-      add(serviceSubject(service), [
-        ...missing,
-        ...ownIssues(view, spec, isPreview(view, stack)),
-        ...dropped,
-      ]);
+      const missing = inPreview ? [] : missingServices(view, spec, [...ignored.keys()]);
+      add(serviceSubject(service), [...missing, ...ownIssues(view, spec, inPreview), ...dropped]);
     }
   }
   for (const kind of ["network", "secret", "config"] as const)
@@ -146,12 +142,11 @@ function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {
   const { backup, standby, failover } = policyOf(spec);
   const wantsBackups = backup.isEnabled ?? backup.schedule ?? backup.dump ?? backup.continuous;
   const blocker = failover && hasEnoughManagers(view) && specBlocker(view, spec);
+  const hasOneNode = view.nodes().filter((node) => !hasLeft(node)).length < 2;
   const texts = [
     blocker && `will not fail over, because ${blocker.cause}: ${blocker.fix}`,
     wantsBackups && !configIn(view)?.repository && "is not backed up until you run creel backup init",
-    standby &&
-      view.nodes().filter((node) => !hasLeft(node)).length < 2 &&
-      "gets no standby copy until the cluster has a second node",
+    standby && hasOneNode && "gets no standby copy until the cluster has a second node",
     failover && !hasEnoughManagers(view) && "will not fail over until the cluster has three managers",
   ];
   return texts.flatMap((text) => (text ? `service ${spec.name} ${text}` : []));

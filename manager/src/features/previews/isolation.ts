@@ -48,12 +48,14 @@ function forbiddenIn(spec: ServiceSpec, stack: string, view: StoreView): string[
   // another stack's name may begin with the preview's
   const isOwn = (name: string, owners: (string | undefined)[]) =>
     name.startsWith(`${stack}_`) && owners.every((owner) => (owner ?? stack) === stack);
-  const inMount = (mount: Mount): string | false =>
-    isNamedVolume(mount)
-      ? (!isOwn(mount.source, ownersOf(view, { kind: "volume", name: mount.source })) ||
-          hasDriver(mount.volumeDriver, mount.volumeOptions)) &&
-        `the volume ${mount.source}: a preview's volumes must be plain local volumes that begin with ${stack}_`
-      : mount.type === "bind" && !mount.readOnly && `write access to the host path ${mount.source}`;
+  const inMount = (mount: Mount): string | false => {
+    const { source, type, readOnly } = mount;
+    if (!isNamedVolume(mount))
+      return type === "bind" && !readOnly && `write access to the host path ${source}`;
+    const isPlain = !hasDriver(mount.volumeDriver, mount.volumeOptions);
+    if (isPlain && isOwn(source, ownersOf(view, { kind: "volume", name: source }))) return false;
+    return `the volume ${source}: a preview's volumes must be plain local volumes that begin with ${stack}_`;
+  };
   return [
     Boolean(endpoint?.ports.length) && "published ports",
     task.hostNetwork && "host networking",

@@ -90,11 +90,8 @@ const isRepositoryOf = (stack: string) => (name: string) =>
  */
 function resolvePreview(view: StoreView, { stack, name, prefix, repositories }: OpenPreview): Preview {
   checkPrefix(prefix);
-  if (
-    !STACK_NAME.test(stack) ||
-    !stack.startsWith(`${prefix}-`) ||
-    !/^[a-z0-9][a-z0-9-]*$/.test(stack.slice(prefix.length + 1))
-  )
+  const suffix = stack.startsWith(`${prefix}-`) ? stack.slice(prefix.length + 1) : "";
+  if (!STACK_NAME.test(stack) || !/^[a-z0-9][a-z0-9-]*$/.test(suffix))
     throw invalid(
       `the stack of a preview must be named ${prefix}-NAME, with lowercase letters, digits and dashes, not ${stack}`,
     );
@@ -172,9 +169,6 @@ function writesOf(view: StoreView, preview: Preview): ObjectWrite[] {
 
 function lifetimeWarnings(view: StoreView, lifetime: Millis): string[] {
   const { maxLifetime } = previewLimits(view);
-  return lifetime > maxLifetime
-    ? [
-        `the preview expires after ${humanDuration(maxLifetime).toLowerCase()}, the cluster's maximum lifetime`,
-      ]
-    : [];
+  const limit = humanDuration(maxLifetime).toLowerCase();
+  return lifetime > maxLifetime ? [`the preview expires after ${limit}, the cluster's maximum lifetime`] : [];
 }

@@ -12,14 +12,8 @@ const MIN_LIFETIME_MS = 1_000;
 
 /** Validates an admin's writes of the preview settings. Preview records are written only by the requests in requests.ts. */
 export const PREVIEW_WRITES: WriteCheck[] = [
-  writable(PREVIEW_SETTINGS, (next) => {
-    const {
-      memory = MIN_MEMORY,
-      nanoCpus = MIN_NANO_CPUS,
-      maxLifetime = MIN_LIFETIME_MS,
-      reserved,
-      copies,
-    } = next;
+  writable(PREVIEW_SETTINGS, ({ reserved, copies, ...limits }) => {
+    const { memory = MIN_MEMORY, nanoCpus = MIN_NANO_CPUS, maxLifetime = MIN_LIFETIME_MS } = limits;
     if (memory < MIN_MEMORY) throw invalid("the memory limit of a preview's task must be at least 6m");
     if (nanoCpus < MIN_NANO_CPUS) throw invalid("the CPU limit of a preview's task must be at least 0.01");
     if (maxLifetime < MIN_LIFETIME_MS) throw invalid("the maximum lifetime of a preview must be at least 1s");

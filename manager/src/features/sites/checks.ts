@@ -5,7 +5,7 @@ import { CreelError, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@creel/shared/policy";
-import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
 import {
@@ -66,7 +66,8 @@ function checkCallees(spec: ServiceSpec, routes: LabelledRoute[], view: StoreVie
 }
 
 /** Rejects a deployment whose routes refer to a missing or forbidden service. */
-export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
+export function checkStackCallees(services: { spec: ServiceSpec }[], view: StoreView): void {
+  const specs = services.map(({ spec }) => spec);
   for (const spec of specs) {
     const [problem] = policyOf(spec).routes.flatMap((route) => calleeProblems(view, spec, route, specs));
     if (problem) throw invalid(`service ${spec.name}: ${problem.error}`);
@@ -95,13 +96,9 @@ function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view
 
 const redirectOf = ({ id, redirect }: LabelledRoute): string => `${id} ${redirect}`;
 
-function unroutableReason(
-  { mode, task }: ServiceSpec,
-  routes: LabelledRoute[],
-  view: StoreView,
-): string | undefined {
-  if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";
-  const networks = task?.networks ?? [];
+function unroutableReason(spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): string | undefined {
+  if (isJob({ spec })) return "a job cannot have routes";
+  const { networks } = spec.task;
   const isInternalOnly =
     networks.length > 0 && networks.every(({ target }) => view.network(target)?.spec?.internal);
   return isInternalOnly && routes.some(({ redirect }) => redirect === "")
@@ -120,8 +117,9 @@ function checkProxyPorts(id: string, spec: ServiceSpec, view: StoreView): void {
 
 function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] {
   return [HTTP_PORT, HTTPS_PORT].flatMap((port) => {
-    const other = publisherOf(view, port);
-    const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
+    const stored = publisherOf(view, port);
+    const other = stored?.id === id ? undefined : stored?.spec;
+    const publisher = publishes(spec, port) ? spec : other;
     const text = describePortConflict(view, port, publisher?.name);
     if (text) return [text];
     return holdersOf(view, port).map(

@@ -29,16 +29,11 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
   const { route, service } = claim;
   const name = service.spec?.name ?? service.id;
   if (route.redirect || maintenanceOf(view, claim)) return undefined;
-  const auth =
-    service.spec && route.rules?.forwardAuth && calleeOf(view, service.spec, route.rules.forwardAuth);
+  const auth = route.rules?.forwardAuth && calleeOf(view, service.spec, route.rules.forwardAuth);
   if (auth && auth.state !== "found") {
     const since = service.meta?.updatedAt ?? now;
-    return {
-      code: "no-auth",
-      since,
-      summary: "is down: its forward-auth service is unreachable",
-      detail: auth.error,
-    };
+    const summary = "is down: its forward-auth service is unreachable";
+    return { code: "no-auth", since, summary, detail: auth.error };
   }
   if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
     const { shortfall, replicas } = verdictOf(view, service, now);
@@ -53,14 +48,8 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
     const until = heldUntil(view, service);
     if (until !== undefined) return now < until ? undefined : { ...failure, since: until, isOverdue: true };
     if (shortfall?.code === "starting") return undefined;
-    const since =
-      shortfall?.since ??
-      (maxOf(
-        replicas.tasks.map(({ updatedAt }) => updatedAt),
-        0,
-      ) ||
-        now);
-    return { ...failure, since };
+    const changedAt = maxOf([0, ...replicas.tasks.map(({ updatedAt }) => updatedAt)]);
+    return { ...failure, since: shortfall?.since ?? (changedAt || now) };
   }
   const recorded = currentFailure(view, claim);
   if (!recorded) return undefined;

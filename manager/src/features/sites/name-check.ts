@@ -47,13 +47,9 @@ export async function checkName(web: Web, host: string, challenge: ProxyChalleng
       ];
     } catch (error) {
       // this machine may lack IPv6 even though the nodes have it
-      const isUntestable =
-        isIPv6(address) &&
-        hasIpv4 &&
-        ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"].includes(codeOf(error));
-      return isUntestable
-        ? []
-        : [`${host} resolves to ${address}, where port 80 does not respond (${messageOf(error)})`];
+      const isUnroutable = ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"].includes(codeOf(error));
+      if (isUnroutable && isIPv6(address) && hasIpv4) return [];
+      return [`${host} resolves to ${address}, where port 80 does not respond (${messageOf(error)})`];
     }
   }
   const problems = (await Promise.all(addresses.map(problemOf))).flat();

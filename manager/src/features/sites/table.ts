@@ -138,11 +138,10 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const serving = backendTasks(view, service);
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
+  const hasReadyBackends = serving.length > 0 && serving.every(acceptsTraffic);
   // in a service with members, tasks that get no traffic must not even be listed as standbys
-  const listed =
-    serving.length === 0 || !serving.every(acceptsTraffic) || abort || hasMembers(service)
-      ? serving
-      : records.filter(acceptsTraffic);
+  const listsStandbys = hasReadyBackends && !abort && !hasMembers(service);
+  const listed = listsStandbys ? records.filter(acceptsTraffic) : serving;
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
   const ports = listed.every(isNew) ? {} : earlierPorts(service);
   const mayStandBy = listed.length > serving.length && nodesWithout(STANDBY, view.nodes()).length === 0;

@@ -109,13 +109,8 @@ function taskCauses(
   { Redirect, ServiceID, ServiceName, Tasks, Failure, Asleep }: HttpRoute,
   diagnostics: RouteDiagnostics,
 ): WhyCause[] {
-  if (
-    Redirect ||
-    Asleep ||
-    Failure === "unreachable" ||
-    (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired)
-  )
-    return [];
+  const hasAllTasks = Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired;
+  if (Redirect || Asleep || Failure === "unreachable" || hasAllTasks) return [];
   const { causes } = diagnostics.whyService(ServiceID);
   const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";
   return [
@@ -134,12 +129,11 @@ function certificateCauses(
   const cause = (text: string, at = 0, until = 0) => [newCause("certificate", at, text, { until })];
   if (Failure) return cause(Failure.Message, Date.parse(Failure.Since), Date.parse(Failure.RetryAt));
   const left = Date.parse(NotAfter) - now;
-  if (Source === "secret")
-    return left > EXPIRY_NOTICE_MS
-      ? []
-      : cause(
-          `the certificate ${left > 0 ? "expires soon" : "has expired"}: replace it with \`creel secret rotate\``,
-        );
+  if (Source === "secret") {
+    if (left > EXPIRY_NOTICE_MS) return [];
+    const state = left > 0 ? "expires soon" : "has expired";
+    return cause(`the certificate ${state}: replace it with \`creel secret rotate\``);
+  }
   const isOn = httpSettings(view).acmeEmail !== "";
   if (isOn && view.of(ACME_CERTIFICATES).get(host)?.order) return cause("a certificate is being ordered");
   if (Source === "acme")
@@ -148,9 +142,6 @@ function certificateCauses(
     return cause(wildcardText(host));
   if (!wantsAcme(view, host))
     return cause("clients must trust the cluster's CA, which `creel route ca` prints");
-  return cause(
-    isOn
-      ? "a certificate is about to be ordered"
-      : "no certificate is ordered until you run `creel swarm update --acme-email ADDRESS`",
-  );
+  if (isOn) return cause("a certificate is about to be ordered");
+  return cause("no certificate is ordered until you run `creel swarm update --acme-email ADDRESS`");
 }

@@ -82,15 +82,9 @@ export class IdleWatch implements Controller {
       const known = this.#notBefore.get(id);
       times.set(id, Math.max(calmSince + idleMs, known?.idleMs === idleMs ? known.at : 0));
     }
+    const timeOf = ({ service }: Sleeper): Millis => times.get(service.id) ?? Infinity;
     for (const [id, sleeper] of sleepers)
-      if (times.has(id))
-        times.set(
-          id,
-          maxOf(
-            groupOf(view, sleeper).map(({ service }) => times.get(service.id) ?? Infinity),
-            0,
-          ),
-        );
+      if (times.has(id)) times.set(id, maxOf(groupOf(view, sleeper).map(timeOf), 0));
     return times;
   }
 

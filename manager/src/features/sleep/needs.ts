@@ -38,11 +38,10 @@ export class WakeReasons {
       for (const { id } of sleepsEndedBy(view, deployment))
         this.#deployed.set(id, `deployment ${number} of ${stack} needs it`);
     }
-    this.#jobs = view
-      .services()
-      .filter(
-        (job) => isJob(job) && (view.recordsOfService(job.id).some(isLive) || lacksFirstTask(view, job)),
-      );
+    const jobs = view.services().filter(isJob);
+    this.#jobs = jobs.filter(
+      (job) => view.recordsOfService(job.id).some(isLive) || lacksFirstTask(view, job),
+    );
   }
 
   /** Whether a deployment or an update is supervising the service's tasks. */

@@ -35,10 +35,7 @@ export function sleepCauses(view: StoreView, service: Service): WhyCause[] {
       newCause("sleep", since, `it is asleep (scaled to zero), because ${reason}`),
     ];
   const times = failure.attempts > 1 ? ` ${failure.attempts} times in a row` : "";
-  const next =
-    phase === "failed"
-      ? "after a delay, Creel retries when the service is needed"
-      : "Creel retries when the service is needed";
+  const next = `${phase === "failed" ? "after a delay, " : ""}Creel retries when the service is needed`;
   const until = phase === "failed" ? failure.retryAt : 0;
   return [
     newCause("wake-failed", since, `it has failed to wake${times}: ${failure.text}; ${next}`, { until }),

@@ -180,14 +180,13 @@ function stepOf(
       ];
   if (wantsJob !== isJob(current)) {
     // A run-once service has already done the job's work, so it is converted to a job only with its next change.
-    const isDone =
-      wantsJob &&
-      !scheduled &&
-      rerunReasons.length === 0 &&
-      differences.every((field) => /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field)) &&
-      current.spec.task.restart?.condition !== "any" &&
-      current.spec.task.restart !== undefined;
-    if (isDone) return { step: { ...step, changes: false } };
+    const { restart } = current.spec.task;
+    const hasRunOnce = restart !== undefined && restart.condition !== "any";
+    const isSameWork = differences.every((field) =>
+      /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field),
+    );
+    const isDone = hasRunOnce && isSameWork && rerunReasons.length === 0;
+    if (wantsJob && !scheduled && isDone) return { step: { ...step, changes: false } };
     const details = [wantsJob ? "becomes a job" : "is no longer a job"];
     return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
   }

@@ -36,15 +36,16 @@ export function keptImages(peers: NodeConnector): Controller {
 
   return {
     concerns(changes) {
-      const isRelevant =
-        changesOf(DEPLOYMENTS, changes).some(
-          ({ before, after }) => !before || !after || after.endedAt !== before.endedAt,
-        ) ||
-        [...changes.services.values()].some(
-          ({ before, after }) => imagesToWake([before]).join() !== imagesToWake([after]).join(),
-        ) ||
-        (isUsed &&
-          [...changes.nodes.values()].some(({ before, after }) => isReady(before) !== isReady(after)));
+      const changesHistory = changesOf(DEPLOYMENTS, changes).some(
+        ({ before, after }) => before?.endedAt !== after?.endedAt,
+      );
+      const changesSleepers = changes.services
+        .values()
+        .some(({ before, after }) => imagesToWake([before]).join() !== imagesToWake([after]).join());
+      const changesNodes = changes.nodes
+        .values()
+        .some(({ before, after }) => isReady(before) !== isReady(after));
+      const isRelevant = changesHistory || changesSleepers || (isUsed && changesNodes);
       if (isRelevant) failures = 0;
       return isRelevant;
     },

@@ -77,10 +77,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   used.forEach(readValue);
   const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
   checkPorts(view, deployed, scope.remove);
-  checkStackCallees(
-    deployed.flatMap(({ spec }) => spec ?? []),
-    view,
-  );
+  checkStackCallees(deployed, view);
 
   const last = history.at(-1);
   const number = (last?.number ?? 0) + 1;
@@ -107,25 +104,19 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
-  if (
-    isSame &&
-    open.includes(last) &&
-    (!isFirst || (preemptsQueue(view, last) && last.immediate === immediate)) &&
-    !content.services.some((each) => isChangedManually(view, last, nameOf(each))) &&
-    request.recreate.length === 0 &&
-    isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
-  )
-    return { actions: [], id: last.id, warnings };
+  if (isSame && open.includes(last) && request.recreate.length === 0) {
+    const isAsUrgent = !isFirst || (preemptsQueue(view, last) && last.immediate === immediate);
+    const hasSameScope = isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove]);
+    const isOverridden = content.services.some((each) => isChangedManually(view, last, nameOf(each)));
+    if (isAsUrgent && hasSameScope && !isOverridden) return { actions: [], id: last.id, warnings };
+  }
   if (isSame && last.state === "completed" && changes.length === 0) {
     const renewed = [
       STACK_VALUES.put(stored),
       DEPLOYMENTS.put({ ...last, content: stored.id }, last.meta.version),
     ];
-    return {
-      actions: last.content === stored.id || !request.content ? [] : [write(renewed)],
-      id: last.id,
-      warnings,
-    };
+    const isCurrent = last.content === stored.id || !request.content;
+    return { actions: isCurrent ? [] : [write(renewed)], id: last.id, warnings };
   }
   if (!isFirst && open.length >= MAX_OPEN)
     throw conflict(
@@ -192,12 +183,8 @@ function scopeOfFiles(
 ): Scope {
   if (given.services.length > MAX_SERVICES)
     throw invalid(`a stack can have at most ${MAX_SERVICES} services`);
-  for (const object of [
-    ...given.services,
-    ...given.secrets,
-    ...given.configs,
-    ...given.networks.map((spec) => ({ spec })),
-  ])
+  const givenNetworks = given.networks.map((spec) => ({ spec }));
+  for (const object of [...given.services, ...given.secrets, ...given.configs, ...givenNetworks])
     if (stackOf(object) !== stack)
       throw invalid(`"${nameOf(object)}" does not have the label of stack ${stack}`);
   for (const { spec } of given.services) {
@@ -215,18 +202,15 @@ function scopeOfFiles(
   const before = contentOf(view, last?.content ?? "");
   const isHookOfGiven = ({ spec }: Service | StackService) =>
     names.includes(factsIn(spec.labels).preStartOf ?? "");
+  const isGiven = (each: Service | StackService) => names.includes(nameOf(each));
+  const isDropped = (each: Service | StackService) => remove.includes(nameOf(each)) || isHookOfGiven(each);
   const others = before.services.filter(
-    (each) =>
-      !names.includes(nameOf(each)) &&
-      !isHookOfGiven(each) &&
-      !remove.includes(nameOf(each)) &&
-      view.serviceByName(nameOf(each)),
+    (each) => !isGiven(each) && !isDropped(each) && view.serviceByName(nameOf(each)),
   );
-  const isObsolete = (service: Service | StackService) =>
-    stackOf(service) === stack &&
-    !names.includes(nameOf(service)) &&
-    factsIn(service.spec.labels).runOf === undefined &&
-    ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
+  const isObsolete = (service: Service | StackService) => {
+    const isOfStack = stackOf(service) === stack && factsIn(service.spec.labels).runOf === undefined;
+    return isOfStack && !isGiven(service) && ((prune && !partial) || isDropped(service));
+  };
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>
     before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));

@@ -36,9 +36,7 @@ export function rerunsOf(
     if (fresh) reasons.set(nameOf(job), `runs after ${fresh.service}`);
   }
 
-  const replaced = new Set(
-    services.filter((each) => reasons.has(nameOf(each)) || (each.spec && getsNewTasks(each.spec))),
-  );
+  const replaced = new Set(services.filter((each) => reasons.has(nameOf(each)) || getsNewTasks(each.spec)));
   // Set iteration also visits the entries added in the loop.
   for (const service of replaced) {
     for (const { service: name } of service.dependsOn) {
@@ -83,13 +81,13 @@ function dataOf(spec: ServiceSpec | undefined): string[] {
 /** Whether a task of a service that runs once has failed, and none has done its work since. */
 export function hasFailedRun(view: StoreView, service: Service): boolean {
   const tasks = currentTasks(view, service);
-  const hasSuccessfulRetry = (failed: TaskRecord) =>
+  const isGlobalJob = service.spec.mode?.$case === "globalJob";
+  const isSuccessful = (task: TaskRecord): boolean =>
+    task.state === TaskState.TASK_STATE_COMPLETE ||
+    (isLive(task) && task.state === TaskState.TASK_STATE_RUNNING);
+  const hasSuccessfulRetry = ({ slot, nodeId }: TaskRecord): boolean =>
     tasks.some(
-      (task) =>
-        task.slot === failed.slot &&
-        (service.spec?.mode?.$case !== "globalJob" || task.nodeId === failed.nodeId) &&
-        (task.state === TaskState.TASK_STATE_COMPLETE ||
-          (isLive(task) && task.state === TaskState.TASK_STATE_RUNNING)),
+      (task) => task.slot === slot && (!isGlobalJob || task.nodeId === nodeId) && isSuccessful(task),
     );
   return tasks.some((task) => hasFailed(task) && !hasSuccessfulRetry(task));
 }

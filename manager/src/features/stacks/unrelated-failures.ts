@@ -68,16 +68,13 @@ export function ongoingCrash(view: StoreView, service: Service | undefined, now:
 
 /** Whether a task has crashed as the service did before the deployment, so that a rollback would gain nothing. */
 export function failsAsBefore(
-  {
-    step: { earlierCrash },
-    rollout,
-    ready,
-  }: { step: DeploymentStep; rollout: Rollout | undefined; ready: ReadyTasks },
+  { step, rollout, ready }: { step: DeploymentStep; rollout: Rollout | undefined; ready: ReadyTasks },
   cause: VerdictCause | undefined,
 ): boolean {
+  const { earlierCrash } = step;
+  const isOldServing = rollout?.hasChecks && ready.old.length > 0;
   const task = cause?.task;
-  if (!earlierCrash || !task || !hasFailed(task) || (rollout?.hasChecks && ready.old.length > 0))
-    return false;
+  if (!earlierCrash || !task || !hasFailed(task) || isOldServing) return false;
   const isSame = errorCodeOf(task) === earlierCrash.code && task.exitCode === earlierCrash.exitCode;
   return isSame && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
 }

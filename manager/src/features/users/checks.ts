@@ -48,12 +48,8 @@ export function checkStackCase(spec: ServiceSpec, existing: ServiceSpec | undefi
   if (stack === undefined || added.length === 0) return;
   for (const { spec: other } of view.services()) {
     const otherStack = other?.labels[STACK_LABEL];
-    if (
-      otherStack === stack ||
-      otherStack?.toLowerCase() !== stack.toLowerCase() ||
-      other?.name === spec.name
-    )
-      continue;
+    const differsInCase = otherStack !== stack && otherStack?.toLowerCase() === stack.toLowerCase();
+    if (!differsInCase || other.name === spec.name) continue;
     const shared = networksOf(other).find((id) => added.includes(id));
     if (shared)
       throw new CreelError("name_in_use", {

@@ -119,12 +119,7 @@ function checkStacks({ role, stacks }: Pick<User, "role" | "stacks">): void {
 }
 
 /** Validates a user's fields, independently of other users. */
-export function checkUser({
-  name,
-  role,
-  stacks,
-  hosts,
-}: Pick<User, "name" | "role" | "stacks" | "hosts">): void {
+export function checkUser({ name, role, stacks, hosts }: User | NewUser): void {
   if (!USER_NAME.test(name))
     throw invalid(`invalid user name "${name}": use at most 63 letters, digits and the characters _ . @ -`);
   if (!ROLES.some((known) => known === role))

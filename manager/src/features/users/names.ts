@@ -48,11 +48,8 @@ export function withoutImages(
     const record = view.of(OWNERSHIPS).get(ownershipId("image", repository));
     if (!record || user.grants?.images.includes(repository)) return true;
     const { stack, meta } = record;
-    if (
-      !user.stacks.some((given) => matchesStack(given, stack)) ||
-      repository.startsWith(`${stack.toLowerCase()}_`)
-    )
-      return true;
+    const isClaimed = user.stacks.some((given) => matchesStack(given, stack));
+    if (!isClaimed || repository.startsWith(`${stack.toLowerCase()}_`)) return true;
     writes.push(OWNERSHIPS.put({ ...record, stack: "", presumed: false }, meta?.version));
     return false;
   });

@@ -49,25 +49,18 @@ export function advance(
   const { shortage: storedShortage, missingLoad: storedMissingLoad } = service.scaling ?? {};
   const usual = sustainedDemand(seen);
   const isAtMax = replicas === rule.max;
-  const isShort =
-    isAtMax &&
-    usual &&
-    usual.replicas > shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
+  const threshold = shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
+  const isShort = isAtMax && usual && usual.replicas > threshold;
   const course: AutoscalerState = {
     seen,
     shortSince: isShort ? (before.shortSince ?? now) : undefined,
     blindSince: obstacle === undefined ? undefined : (before.blindSince ?? now),
   };
 
-  const decision =
-    reading.loads.length === 0 || isChanging(view, service)
-      ? undefined
-      : decide(seen, scaleStatusOf(scaled), now);
-  const cannotGrow =
-    decision &&
-    decision.replicas > replicas &&
-    (hasFailedSpec(service) || unplacedReplicas(view, service) > 0);
-  if (decision && !cannotGrow)
+  const mayScale = reading.loads.length > 0 && !isChanging(view, service);
+  const decision = mayScale ? decide(seen, scaleStatusOf(scaled), now) : undefined;
+  const canGrow = (): boolean => !hasFailedSpec(service) && unplacedReplicas(view, service) === 0;
+  if (decision && (decision.replicas <= replicas || canGrow()))
     return { course, action: setReplicas(scaled, decision.replicas, decision, now) };
 
   const lasting = (since: Millis | undefined): since is Millis =>

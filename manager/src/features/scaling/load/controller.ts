@@ -61,19 +61,14 @@ export class LoadScaler implements Controller {
     this.#awaited = undefined;
     const samples = await this.#sources.ask(context, measured);
     const { actions, values, hurries } = this.#advance(context.view(), measured, samples, clock.now());
-    this.#sources.record(
-      view,
-      samples.at - (this.#previousSamples?.at ?? samples.at - SAMPLE_INTERVAL_MS),
-      values,
-    );
+    const span = this.#previousSamples ? samples.at - this.#previousSamples.at : SAMPLE_INTERVAL_MS;
+    this.#sources.record(view, span, values);
     this.#previousSamples = samples;
     // On a concurrent service change, the next reading decides again.
     if (actions.length > 0)
       await context.propose(actions).catch(unless("out_of_sequence", "no_such_service"));
-    return Math.max(
-      startedAt + (hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS),
-      samples.at + SURGE_INTERVAL_MS / 2,
-    );
+    const interval = hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
+    return Math.max(startedAt + interval, samples.at + SURGE_INTERVAL_MS / 2);
   }
 
   #advance(view: StoreView, measured: MeasuredService[], samples: LoadSamples, now: Millis) {

@@ -148,10 +148,8 @@ function scaleDown(
   // a load that is just coming back is not in the median yet
   const present = demandOf(latest);
   const need = present.replicas > peak.replicas ? present : peak;
-  const wanted = maxOf(
-    [wholeReplicas(need.replicas * TOLERANCE), Math.floor(replicas / 2)],
-    minAwakeReplicas(rule),
-  );
+  const lowest = Math.max(Math.floor(replicas / 2), minAwakeReplicas(rule));
+  const wanted = Math.max(wholeReplicas(need.replicas * TOLERANCE), lowest);
   return wanted < replicas && latest.saturated === 0
     ? { replicas: wanted, cause: "load", loads: need.loads }
     : undefined;
@@ -181,10 +179,7 @@ function isRising({ changes }: ScaleStatus, now: Millis): boolean {
 }
 
 function demandOf({ at, loads }: Reading): ReplicaDemand {
-  const replicas = maxOf(
-    loads.map(({ total, target }) => total / target),
-    0,
-  );
+  const replicas = maxOf([0, ...loads.map(({ total, target }) => total / target)]);
   return { at, loads, replicas };
 }
 

@@ -3,7 +3,7 @@ import type { AcmeCertificate, HttpSettings, Revocation } from "@creel/shared/ge
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { type ChangeSet, changesOf } from "../../../state/store/mod.ts";
+import { type ChangeSet, changesOf, hasChangesOf } from "../../../state/store/mod.ts";
 import { directoryOf } from "../authorities.ts";
 import { orderedAs, wantsAcme } from "../certificates.ts";
 import { claimsOf, routesChanged } from "../claims.ts";
@@ -49,13 +49,10 @@ export class AcmeController implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    if (changesOf(HTTP_SETTINGS, changes).length === 0)
-      return (
-        routesChanged(changes) ||
-        changesOf(ACME_CERTIFICATES, changes).some(({ after }) => after?.isRequested)
-      );
-    this.#windowCheckAt.clear();
-    return true;
+    const hasNewSettings = hasChangesOf(changes, HTTP_SETTINGS);
+    if (hasNewSettings) this.#windowCheckAt.clear();
+    const isRequested = changesOf(ACME_CERTIFICATES, changes).some(({ after }) => after?.isRequested);
+    return hasNewSettings || isRequested || routesChanged(changes);
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
@@ -157,10 +154,8 @@ export class AcmeController implements Controller {
       if (dueRevocations(stored).length > 0) return await this.#revoke(attempt);
       const domain = dnsDomainOf(attempt.settings, host);
       if (!domain && stored.order?.directory !== directory) {
-        const { answered, problem } = await awaitChallengeServed(
-          attempt,
-          probeOf(context.view().cluster().id),
-        );
+        const probe = probeOf(context.view().cluster().id);
+        const { answered, problem } = await awaitChallengeServed(attempt, probe);
         if (answered !== "all" && answered !== "some") nameProblem = problem;
         if (nameProblem && !mayOrderAnyway(storedCertificate(attempt), directory, context.clock.now()))
           return await fail(undefined, false);
@@ -171,10 +166,8 @@ export class AcmeController implements Controller {
     } catch (error) {
       if (context.signal.aborted) return;
       // the next attempt begins at once, with a new account
-      if (
-        !this.#hasNewAccount.has(host) &&
-        (await this.#accounts.replaceIfLost(context, client, directory, error))
-      ) {
+      const mayReplace = !this.#hasNewAccount.has(host);
+      if (mayReplace && (await this.#accounts.replaceIfLost(context, client, directory, error))) {
         this.#hasNewAccount.add(host);
         return await updateCertificate(attempt, { order: undefined });
       }
@@ -209,11 +202,8 @@ export class AcmeController implements Controller {
     const suggested = signed && (await attempt.client.renewalWindow(signed.chain));
     if (!signed || !suggested) return;
     const { start, end, retryAt } = suggested;
-    if (retryAt > 0 && this.#windowCheckAt.has(attempt.host))
-      this.#windowCheckAt.set(
-        attempt.host,
-        Math.min(Math.max(retryAt, clock.now() + MINUTE_MS), clock.now() + DAY_MS),
-      );
+    const checkAt = Math.min(Math.max(retryAt, clock.now() + MINUTE_MS), clock.now() + DAY_MS);
+    if (retryAt > 0 && this.#windowCheckAt.has(attempt.host)) this.#windowCheckAt.set(attempt.host, checkAt);
     const window = `${start}-${end}`;
     const latest = signed.notAfter - (signed.notAfter - signed.notBefore) / 10;
     const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));

@@ -29,11 +29,8 @@ export function isCaRejection(error: unknown): error is AcmeError {
     "externalAccountRequired",
     "",
   ];
-  return (
-    error instanceof AcmeError &&
-    error.status < 500 &&
-    (error.status === 0 || error.status === 429 || !nonOrderTypes.includes(error.type))
-  );
+  if (!(error instanceof AcmeError) || error.status >= 500) return false;
+  return error.status === 0 || error.status === 429 || !nonOrderTypes.includes(error.type);
 }
 
 /** Whether to order although the name check failed. The CA may reach the name even if the manager cannot. */
@@ -69,10 +66,8 @@ export function failureOf(
     error instanceof AcmeError && error.retryAt > 0
       ? Math.round(Math.min(Math.max(error.retryAt, now + MIN_WAIT_MS), now + MAX_WAIT_MS))
       : undefined;
-  const askAt =
-    error === undefined
-      ? (before?.askAt ?? now + CHECK_ONLY_MS)
-      : (caRetryAt ?? (isRejected ? after("refusal", refusals) : after("connection", attempts)));
+  const backoffUntil = isRejected ? after("refusal", refusals) : after("connection", attempts);
+  const askAt = error === undefined ? (before?.askAt ?? now + CHECK_ONLY_MS) : (caRetryAt ?? backoffUntil);
   // keep checking the name, so that an order follows soon after its DNS is fixed
   const isChecking = nameProblem !== "" && caRetryAt === undefined;
   const errorText =

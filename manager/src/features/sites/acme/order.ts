@@ -141,20 +141,14 @@ async function enforceRateLimits(attempt: Attempt): Promise<void> {
   const { directory, context, accounts } = attempt;
   const { signed, directory: previous } = storedCertificate(attempt);
   const isRenewal = signed !== undefined && previous === directory;
-  const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
   // Renewals are not throttled here: Let's Encrypt exempts those that it suggested, and reports the limit itself for others.
-  const waitUntil =
-    isRenewal || !hasKnownLimits(directory)
-      ? undefined
-      : weekBegins
-        ? weekBegins + WEEK_MS
-        : await accounts.countOrder(context, directory);
-  if (waitUntil !== undefined) {
-    const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
-    throw Object.assign(error, {
-      message: "the order is delayed to stay within the certificate authority's rate limits",
-    });
-  }
+  if (isRenewal || !hasKnownLimits(directory)) return;
+  const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
+  const waitUntil = weekBegins ? weekBegins + WEEK_MS : await accounts.countOrder(context, directory);
+  if (waitUntil === undefined) return;
+  const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
+  error.message = "the order is delayed to stay within the certificate authority's rate limits";
+  throw error;
 }
 
 async function placeOrder(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
@@ -219,13 +213,8 @@ export async function awaitChallengeServed(
   for (let tries = 1; ; tries++) {
     const pause = backoff(200, PROPAGATION_TIMEOUT_MS, tries);
     const check = await checkName(web, host, challenge);
-    if (
-      check.answered === "all" ||
-      check.answered === "no-address" ||
-      clock.now() + pause > deadline ||
-      signal.aborted
-    )
-      return check;
+    const isFinal = check.answered === "all" || check.answered === "no-address";
+    if (isFinal || clock.now() + pause > deadline || signal.aborted) return check;
     await sleep(clock, pause, signal);
   }
 }

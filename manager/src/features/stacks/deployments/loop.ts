@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../../feature.ts";
@@ -11,6 +12,9 @@ import { cancel, failOnRejection, stepsOf } from "./phases.ts";
 
 const MAX_WARNINGS = 100;
 
+const hasWorkLeft = (each: Deployment): boolean =>
+  !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn);
+
 /** Executes each stack's deployments, one at a time. */
 export function deployments({ planning, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
@@ -20,10 +24,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
     const common = { view, now, leadsSince, planning, requests: requestContext(view, context, checks) };
     const open = view
       .list(DEPLOYMENTS)
-      .filter(
-        (each) =>
-          !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn),
-      )
+      .filter(hasWorkLeft)
       .sort((a, b) => a.number - b.number);
     const queued = open.filter((each) => !hasEnded(each) && !each.cancellation);
     return open.map((stored) => ({

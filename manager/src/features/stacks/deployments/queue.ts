@@ -39,10 +39,7 @@ export function waitOf(
   const isStopping = (id: string): boolean =>
     view.recordsOfService(id).some((task) => mayStillBeRunning(view, task));
   const killer = earlier.find(({ killedJobs }) => killedJobs.some(isStopping));
-  return (
-    killer && {
-      deployment: killer.number,
-      text: `a job of deployment ${killer.number} is stopping, for at most its grace period`,
-    }
-  );
+  if (!killer) return undefined;
+  const text = `a job of deployment ${killer.number} is stopping, for at most its grace period`;
+  return { deployment: killer.number, text };
 }

@@ -64,11 +64,8 @@ function missingText({ path }: Check, { missing }: Page, before: Page | undefine
 }
 
 function isMuchSlower({ ms }: Page, before: Page | undefined): boolean {
-  return (
-    before?.status === 200 &&
-    wasRead(before) &&
-    ms >= Math.max(before.ms * SLOWER.times, before.ms + SLOWER.ms)
-  );
+  if (before?.status !== 200 || !wasRead(before)) return false;
+  return ms >= Math.max(before.ms * SLOWER.times, before.ms + SLOWER.ms);
 }
 
 export interface LoadedPage {
@@ -91,23 +88,19 @@ export async function pageWarnings(
   const { path } = check;
   const hasMoved =
     before && wasRead(before) && !isBroken(check, before) && ![before.location, ""].includes(page.location);
+  const isNotFound = page.status === 404;
+  const hasWrongPath = isNotFound && policyOf(service.spec).checkPath !== undefined;
+  const hasDeadRedirect = isNotFound && page.location !== "" && before?.status !== 404;
+  const hasLostAssets = page.status === 200 && wasRead(page) && page.assets === 0 && Boolean(before?.assets);
   return [
     error && error + CHECK_HINT,
-    policyOf(service.spec).checkPath !== undefined &&
-      page.status === 404 &&
+    hasWrongPath &&
       `responds to GET ${path} with 404, so the check proves nothing: correct the label creel.check`,
-    page.status === 404 &&
-      page.location !== "" &&
-      before?.status !== 404 &&
-      `redirects GET ${path} to ${page.location}, which returns 404`,
+    hasDeadRedirect && `redirects GET ${path} to ${page.location}, which returns 404`,
     hasMoved && `now redirects GET ${path} to ${page.location}`,
     isMuchSlower(page, before) &&
       `is much slower: GET ${path} takes ${page.ms} ms, and took ${before?.ms} ms before`,
     missingText(check, page, before),
-    page.status === 200 &&
-      wasRead(page) &&
-      page.assets === 0 &&
-      (before?.assets ?? 0) > 0 &&
-      `now serves ${path} without any script or style: it may be an error page`,
+    hasLostAssets && `now serves ${path} without any script or style: it may be an error page`,
   ].flatMap((text) => (text ? `WARNING: service ${service.spec.name} ${text}` : []));
 }

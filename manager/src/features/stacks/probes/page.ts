@@ -39,13 +39,21 @@ export class PageLoader {
   /** Loads a page of the old version. Probes share a plain success, since a second load would wait for the pause. */
   async baseline(site: Site, mustReload = false): Promise<Page | undefined> {
     const key = `${site.key} ${site.url}`;
-    // The probe that started a load reports its error.
-    const shared = this.#baselines.has(key) && (await this.#baselines.get(key)?.catch(() => undefined));
-    if (shared && !mustReload && shared.status === 200 && !shared.location) return shared;
-    this.#baselines.set(key, this.load(site));
-    let page = await this.#baselines.get(key);
+    const earlier = this.#baselines.get(key);
+    if (earlier) {
+      // The probe that started a load reports its error.
+      const shared = await earlier.catch(() => undefined);
+      const isPlainSuccess = shared?.status === 200 && !shared.location;
+      if (isPlainSuccess && !mustReload) return shared;
+    }
+    const loading = this.load(site);
+    this.#baselines.set(key, loading);
+    let page = await loading;
     // Retry errors: a baseline wrongly recorded as broken would excuse all later errors.
-    for (let n = 1; page && page.status >= 500 && n < BASELINE_ATTEMPTS; n++) page = await this.load(site);
+    for (let attempt = 1; attempt < BASELINE_ATTEMPTS; attempt++) {
+      if (!page || page.status < 500) break;
+      page = await this.load(site);
+    }
     return page;
   }
 

@@ -32,13 +32,11 @@ export function siteOf(
     protocol === "http:" && hostname === check.host && ["", `${check.port}`].includes(port)
       ? sender(service, task, { ...check, host, path: pathname + search })
       : undefined;
+  const isStackSettled = (): boolean =>
+    currentDeployment(view, stackOf(service))?.steps.every(isSettled) ?? true;
   const byRoute = (url: URL): Send | undefined => {
     const claim = claimFor(view, url, url.hostname === check.host);
-    if (
-      !claim &&
-      url.origin === start.origin &&
-      (currentDeployment(view, stackOf(service))?.steps.every(isSettled) ?? true)
-    )
+    if (!claim && url.origin === start.origin && isStackSettled())
       // a CDN in front may serve assets that have no route
       return async ({ loads }) => (loads === "page" ? Answer.fromPartial({ status: 404 }) : undefined);
     if (!claim || stackOf(claim.service) !== stackOf(service)) return undefined;
@@ -90,13 +88,9 @@ function claimFor(
 ): Claim | undefined {
   if (port !== "" || !["http:", "https:"].includes(protocol)) return undefined;
   const hosts = isOwnHost ? [hostname, hostname.replace(/^[^.]+/, "*"), ANY_HOST] : [hostname];
+  const longestFirst = (a: Claim, b: Claim): number => b.route.path.length - a.route.path.length;
   const claim = hosts
-    .flatMap(
-      (host) =>
-        claimsOf(view)
-          .byHost.get(host)
-          ?.toSorted((a, b) => b.route.path.length - a.route.path.length) ?? [],
-    )
+    .flatMap((host) => claimsOf(view).byHost.get(host)?.toSorted(longestFirst) ?? [])
     .find(({ route }) => `${pathname}/`.startsWith(route.path.replace(/\/?$/, "/")));
   // TLS then ends in front of the cluster
   return claim?.route.https === "off" && protocol === "https:" ? undefined : claim;

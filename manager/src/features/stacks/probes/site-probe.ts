@@ -101,11 +101,9 @@ export class SiteProbe {
     const check = policyOf(service?.spec).checks.find(
       (each) => each.path !== "" && pageKey(each) === page.check,
     );
-    const task = service && probedTask(view, service);
-    return (
-      service &&
-      check && { service, check, site: task && siteOf(view, this.#context.nodes, service, task, check) }
-    );
+    if (!service || !check) return undefined;
+    const task = probedTask(view, service);
+    return { service, check, site: task && siteOf(view, this.#context.nodes, service, task, check) };
   }
 
   async #takeBaseline(watch: SiteWatch): Promise<Partial<SiteWatch>> {
@@ -158,8 +156,9 @@ export class SiteProbe {
       if (this.#failingSince === undefined || isDisturbed) this.#failingSince = now;
       const cause = mayBeStarting(broken.page) ? movedPort(view, deployment, broken.service) : "";
       const isImmediate = !this.#hasWorked && restarted.every((each) => isOwnWorker(view, deployment, each));
-      const grace = mayBeStarting(broken.page) && !cause ? "startup" : isImmediate ? "immediate" : "usual";
-      return { error: errorOf(broken, now >= this.#failingSince + GRACE_MS[grace], cause), isFixed: false };
+      let graceMs = isImmediate ? GRACE_MS.immediate : GRACE_MS.usual;
+      if (mayBeStarting(broken.page) && !cause) graceMs = GRACE_MS.startup;
+      return { error: errorOf(broken, now >= this.#failingSince + graceMs, cause), isFixed: false };
     }
     [this.#hasWorked, this.#failingSince] = [true, undefined];
     const error = visits.errors.find(({ isFinal }) => isFinal) ?? visits.errors[0];

@@ -21,8 +21,8 @@ export function probedRollout(view: StoreView, serviceId: string): RolloutState 
   const service = view.service(serviceId);
   const rollout = service && rolloutOf(view, service);
   const deployment = rollout && view.of(DEPLOYMENTS).get(rollout.deployment);
-  if (!service || !rollout || !deployment || rollout.passed || rollout.fault || rollout.plan.abort)
-    return undefined;
+  if (!service || !rollout || !deployment) return undefined;
+  if (rollout.passed || rollout.fault || rollout.plan.abort) return undefined;
   const plan = { ...rollout.plan, cleared: [...rollout.plan.cleared, ...rollout.admitted] };
   return { view, service, rollout, deployment, ...readyTasks(view, service, plan) };
 }
@@ -57,7 +57,8 @@ export class TaskProbe {
     const hasPassed = (task: TaskRecord): boolean => checksOf(task).every((check) => check.hasPassed);
     const passed = tasks.filter(hasPassed);
     const inTurn = passed[this.#turn % passed.length];
-    const repeated = isLast ? passed : inTurn && now >= this.#checkAt ? [inTurn] : [];
+    const sampled = inTurn && now >= this.#checkAt ? [inTurn] : [];
+    const repeated = isLast ? passed : sampled;
     const due = [...tasks.filter((task) => !hasPassed(task)), ...repeated].slice(0, MAX_CONCURRENT_TASKS);
     if (due.length > 0) [this.#checkAt, this.#turn] = [now + INTERVAL_MS, this.#turn + 1];
     await Promise.all(
@@ -107,20 +108,14 @@ export class TaskProbe {
       tasks.flatMap(({ id }) => counts.get(id) ?? []),
     );
     const { answers = {}, visits: before = NO_VISITS } = rollout.baseline ?? {};
+    const wasBroken = routes
+      .flatMap(({ name }) => answers[name]?.answers ?? [])
+      .some(({ outcome, status }) => outcome !== Outcome.OUTCOME_ANSWERED || status >= 500);
     // Without an old task as a control, the version's errors cannot be distinguished from unrelated ones.
-    const isExcused =
-      lastNodeOutage(view, deployment) !== undefined ||
-      routes.some((check) =>
-        answers[check.name]?.answers.some(
-          ({ outcome, status }) => outcome !== Outcome.OUTCOME_ANSWERED || status >= 500,
-        ),
-      );
-    const errors =
-      old.length > 0
-        ? compareVisits(freshVisits, oldVisits, stage)
-        : isExcused
-          ? undefined
-          : compareWithBefore(freshVisits, before, stage);
+    const isExcused = wasBroken || lastNodeOutage(view, deployment) !== undefined;
+    let errors: ReturnType<typeof compareVisits>;
+    if (old.length > 0) errors = compareVisits(freshVisits, oldVisits, stage);
+    else if (!isExcused) errors = compareWithBefore(freshVisits, before, stage);
     const [worst] = fresh.toSorted(
       (a, b) => (counts.get(b.id)?.errors ?? 0) - (counts.get(a.id)?.errors ?? 0),
     );

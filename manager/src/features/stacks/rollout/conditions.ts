@@ -70,21 +70,13 @@ export function meetsDependency(
   const isReplaced = progress.outdated.length === 0;
   if (condition === "started" && isReplaced && progress.started >= progress.wanted) return true;
   if (phase === "finishing") return isReplaced && progress.readyFor(0) >= progress.wanted;
-  return (
-    phase !== "aborting" &&
-    hasAllSlots(observed) &&
-    (rollout?.plan.traffic !== "old" || ready.old.length === 0)
-  );
+  const getsTraffic = rollout?.plan.traffic !== "old" || ready.old.length === 0;
+  return phase !== "aborting" && hasAllSlots(observed) && getsTraffic;
 }
 
 /** Whether each slot has a new task that is ready or has completed, or waits for capacity or for a recycled worker. */
-export function hasAllSlots({
-  service,
-  rollout,
-  ready,
-  deferred,
-  verdict: { progress },
-}: Observation): boolean {
+export function hasAllSlots({ service, rollout, ready, deferred, verdict }: Observation): boolean {
+  const { progress } = verdict;
   if (!rollout || (!startsBeside(rollout) && progress.outdated.length > 0)) return false;
   // A later crash restarts the probation, even if it does not fail the deployment because of a node outage.
   const crashed = progress.tasks.filter(hasFailed);
@@ -100,17 +92,11 @@ export function hasAllSlots({
 /** Whether a job has turned out to be a server. */
 export function keepsRunning({ round, step, verdict: { state, progress } }: Observation): boolean {
   const { timeout } = round.deployment;
-  const { role } = policyOf(
-    serviceIn(round, step.service).spec,
-    contextIn(round.content.services, step.service),
-  );
-  return (
-    state !== "converged" &&
-    role.kind === "job" &&
-    role.isGuess &&
-    !progress.unheard &&
-    progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, ONE_OFF_MS)) >= progress.wanted
-  );
+  const { spec } = serviceIn(round, step.service);
+  const { role } = policyOf(spec, contextIn(round.content.services, step.service));
+  const isPresumedJob = role.kind === "job" && role.isGuess;
+  if (!isPresumedJob || state === "converged" || progress.unheard) return false;
+  return progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, ONE_OFF_MS)) >= progress.wanted;
 }
 
 /** Whether a task has no node, or a global service none at all. */
@@ -140,11 +126,8 @@ function waitOf(
 ): Wait | undefined {
   const { view, deployment } = round;
   // The service that holds the port may not have been updated yet.
-  if (
-    stuckCode === "port-taken" &&
-    deployment.steps.some(({ state }) => state === "waiting" || state === "due")
-  )
-    return "WaitingForPort";
+  const hasStepsLeft = deployment.steps.some(({ state }) => state === "waiting" || state === "due");
+  if (stuckCode === "port-taken" && hasStepsLeft) return "WaitingForPort";
   if (stuckCode !== "no-place" && stuckCode !== "node-down") return undefined;
   if (room.isComing || deferred.length > 0 || spareReplicas(view, service) > 0) return "WaitingForCapacity";
   const awaitsBoot = view.recordsOfService(service.id).some((task) => {

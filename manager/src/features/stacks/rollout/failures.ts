@@ -77,21 +77,16 @@ export function probeFailureCause(view: StoreView, { taskId, text }: Objection):
 }
 
 /** A global service whose nodes are all down needs no tasks, but that must not count as a passed probation. */
-export function lostNodesCause({
-  round: { view },
-  service,
-  phase,
-  verdict: { progress },
-}: Observation): FailureCause {
+export function lostNodesCause({ round: { view }, service, phase, verdict }: Observation): FailureCause {
+  const { progress } = verdict;
   if (phase === "finishing" || !isPerNode(service)) return undefined;
   if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
   const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
-  return (
-    task && {
-      code: "node-down",
-      text: `no task is known to be running: ${nodeName(view, task.nodeId)} is down`,
-    }
-  );
+  if (!task) return undefined;
+  return {
+    code: "node-down",
+    text: `no task is known to be running: ${nodeName(view, task.nodeId)} is down`,
+  };
 }
 
 function crashedTask(
@@ -101,12 +96,13 @@ function crashedTask(
   // A new service's first tasks may exit because dependencies are not up yet, or fail to start on one node. They restart as
   // usual.
   const hasOtherChanges = round.deployment.steps.some((other) => other !== step && other.changes);
-  const isFirstStart = (task: TaskRecord): boolean =>
-    rollout.earlier.length === 0 &&
-    !isUpdating(service) &&
-    (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
-    endedWithin(task, STARTED_MS) &&
-    (hasOtherChanges || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
+  const isNewService = rollout.earlier.length === 0 && !isUpdating(service);
+  const isFirstStart = (task: TaskRecord): boolean => {
+    const isRetried = hasFailed(task) || restartConditionOf(service.spec) === "any";
+    const mayBeTransient =
+      hasOtherChanges || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE;
+    return isNewService && endedWithin(task, STARTED_MS) && isRetried && mayBeTransient;
+  };
   const crashed = progress.tasks
     .filter(
       (task) => task.updatedAt >= step.appliedAt && isBadExit(service, task, rollout) && !isFirstStart(task),
@@ -121,20 +117,13 @@ function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: R
   const { spec } = service;
   if (isRecycled(service, task) || !exitedOnItsOwn(task)) return false;
   const replacesServer = earlier.length > 0 && (hasChecks || spec.mayEnd === true);
-  return (
-    hasFailed(task) ||
-    restartConditionOf(spec) === "any" ||
-    replacesServer ||
-    policyOf(spec).routes.some(({ redirect }) => !redirect)
-  );
+  const servesRoutes = policyOf(spec).routes.some(({ redirect }) => !redirect);
+  const mustKeepRunning = restartConditionOf(spec) === "any" || replacesServer || servesRoutes;
+  return hasFailed(task) || mustKeepRunning;
 }
 
-function updateFailure({
-  round: { view },
-  step,
-  service,
-  verdict: { state, cause },
-}: Observation): FailureCause {
+function updateFailure({ round: { view }, step, service, verdict }: Observation): FailureCause {
+  const { state, cause } = verdict;
   if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
   if (service.updateStatus?.state === "paused") return withPrefix("could not be updated", cause);
   // a leader may be lost after it has begun the rollback, and before it has stored why
@@ -157,20 +146,15 @@ function unreachable({ round, service, verdict, awaited }: Observation, { earlie
     const isRunning = task.runningSince > 0;
     if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
     const isWrong = earlier.length === 0 && isMisdirected(task) && listensElsewhere(service, task);
-    return (
-      round.now >= until &&
-      (isRunning || isDown || isWrong || task.errCode === TaskError.TASK_ERROR_UNROUTABLE)
-    );
+    const isUnroutable = task.errCode === TaskError.TASK_ERROR_UNROUTABLE;
+    return round.now >= until && (isRunning || isDown || isWrong || isUnroutable);
   });
   if (!port) return undefined;
   const { task, obstacle } = port;
   const reason = task.err === "" ? `${obstacle}. To deploy it anyway: creel up --now` : obstacle;
   const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
-  return withPrefix(earlier.length > 0 ? "could not be updated" : "cannot converge", {
-    code: "unreachable",
-    text,
-    task,
-  });
+  const heading = earlier.length > 0 ? "could not be updated" : "cannot converge";
+  return withPrefix(heading, { code: "unreachable", text, task });
 }
 
 /** Fails early if waiting is probably futile and another deployment, which may be the fix, is queued. */

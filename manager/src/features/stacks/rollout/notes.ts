@@ -64,14 +64,11 @@ function probationNote(
 
 /** Names the nodes on which a global service gets its new version only later. */
 function untestedNodesNote(view: StoreView, service: Service): string | undefined {
-  const task = service.spec?.task;
-  if (!task || !isPerNode(service)) return undefined;
+  if (!isPerNode(service)) return undefined;
   const names = view
     .nodes()
-    .filter(
-      (node) =>
-        (isDown(node) || isPaused(node)) && !hasLeft(node) && !isDrained(node) && fitsSpec(task, node),
-    )
+    .filter((node) => isDown(node) || isPaused(node))
+    .filter((node) => !hasLeft(node) && !isDrained(node) && fitsSpec(service.spec.task, node))
     .map((node) => `${hostnameOf(node)} (${isDown(node) ? "down" : "paused"})`);
   return names.length > 0 ? `the new version is untested on ${names.sort().join(", ")}` : undefined;
 }

@@ -44,14 +44,11 @@ export function observe(
   const { view, now, planning, deployment } = round;
   const rollout = rolloutIn(round, service);
   const phase = phaseOf(round, rollout);
+  const serverGoal = planning || rollout?.passed ? "ready" : "steady";
   const verdict = verdictOf(view, service, now, {
     since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
     timeoutMs: deployment.timeout,
-    goal: isAwaitedAs(round, step.service, "completed")
-      ? "completed"
-      : planning || rollout?.passed
-        ? "ready"
-        : "steady",
+    goal: isAwaitedAs(round, step.service, "completed") ? "completed" : serverGoal,
     failsWithRollback: step.changes ? "begun" : undefined,
   });
   const { tasks, outdated } = verdict.progress;
