@@ -29,7 +29,7 @@ class Scaling extends Cluster {
   rounds = 0;
   readonly #seconds = new Map<string, number>();
   readonly #scaler = new LoadScaler({
-    ask: async (_, measured) => {
+    sample: async (_, measured) => {
       this.rounds++;
       const tasks = measured
         .flatMap((each) => each.tasks)

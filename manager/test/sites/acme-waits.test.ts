@@ -54,8 +54,8 @@ describe("the check of a name", () => {
         return { status: 301, headers: { location }, body: "" };
       },
     };
-    return checkName(web, "a.example", { token: "t", answer: "a" }).then(({ answered }) => [
-      answered,
+    return checkName(web, "a.example", { token: "t", answer: "a" }).then(({ servedBy }) => [
+      servedBy,
       asked.length,
     ]);
   };

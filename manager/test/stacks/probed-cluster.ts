@@ -26,7 +26,7 @@ export function site(key: string, image: string, { labels, ...more }: Parameters
 /** A cluster whose leader runs the probes against scripted task responses. */
 export class ProbedCluster extends Cluster {
   respond: (image: string, check: Check, task: TaskRecord) => Response = () => 200;
-  whichRun: (ids: string[]) => string[] | undefined = (ids) => ids;
+  runningTasks: (ids: string[]) => string[] | undefined = (ids) => ids;
   /** Where the tasks of an image listen; undefined if their nodes do not report it. */
   ports: (image: string) => number[] | undefined = () => undefined;
   /** Whether a visitor's POST to `web` succeeds; undefined if there is none. Called four times a second. */
@@ -34,7 +34,7 @@ export class ProbedCluster extends Cluster {
   readonly #visits: Record<string, Visits> = {};
   readonly #clock = new HandClock();
   readonly #nodes: ProbeClient = {
-    ask: async (node, taskId, check, count) => {
+    probe: async (node, taskId, check, count) => {
       const task = this.view.record(taskId);
       if (!task || this.dead.has(node?.id ?? "")) return [];
       const answers: Answer[] = [];
@@ -49,7 +49,7 @@ export class ProbedCluster extends Cluster {
       }
       return answers;
     },
-    whichRun: async (_node, ids) => this.whichRun(ids),
+    runningTasks: async (_node, ids) => this.runningTasks(ids),
     countVisits: async () => structuredClone(this.#visits),
   };
   readonly #probes = probes(() => this.#nodes);

@@ -11,8 +11,8 @@ describe("the first errors of a site's visitors", () => {
       const visits = new SiteVisits();
       visits.add([["nginx", { requests: 50, errors: 0 }]], "before", 0);
       visits.add([["nginx", { requests: 53, errors: 3 }]], "after", 1_000);
-      assert.equal(visits.finding(1_000, "listening", false)?.kind, "ongoing");
+      assert.equal(visits.evaluate(1_000, "listening", false)?.kind, "ongoing");
       visits.add([["nginx", { requests, errors }]], "after", 11_000);
-      assert.equal(visits.finding(11_000, "listening", false)?.kind, kind);
+      assert.equal(visits.evaluate(11_000, "listening", false)?.kind, kind);
     });
 });

@@ -22,7 +22,7 @@ async function release(
     since = task.runningSince;
     return statusAt(sim.now - since);
   };
-  sim.whichRun = (ids) => runAt(ids, sim.now - since);
+  sim.runningTasks = (ids) => runAt(ids, sim.now - since);
   const { state, endedAt } = await sim.deploy(stack(2));
   return [state, endedAt - since];
 }

@@ -48,17 +48,17 @@ export class Decider {
   #beginAt = new Map<string, Millis>();
   #endAt = new Map<string, Millis>();
 
-  decide(view: StoreView, findings: DetectedProblem[], now: Millis): Decision {
+  decide(view: StoreView, problems: DetectedProblem[], now: Millis): Decision {
     const records = view.of(ALERTS);
     // a pending problem or a consequence begins no alert, but keeps one from ending
-    const present = new Set(findings.map(({ ID }) => ID));
-    const beginning = findings.filter(
-      (finding) =>
-        finding.Severity !== "pending" &&
-        !finding.CausedBy &&
-        !isAboutPreview(view, finding) &&
-        needsNewAlert(finding, records.get(finding.ID)) &&
-        !isSilenced(view, finding, now),
+    const present = new Set(problems.map(({ ID }) => ID));
+    const beginning = problems.filter(
+      (detected) =>
+        detected.Severity !== "pending" &&
+        !detected.CausedBy &&
+        !isAboutPreview(view, detected) &&
+        needsNewAlert(detected, records.get(detected.ID)) &&
+        !isSilenced(view, detected, now),
     );
     const ending = records.list().filter(({ id, endedAt }) => endedAt === 0 && !present.has(id));
     this.#beginAt = new Map(
@@ -76,9 +76,9 @@ export class Decider {
     const ended = ending.filter(({ id }) => isDue(this.#endAt.get(id))).slice(0, MAX_ALERTS);
     const isOld = ({ endedAt }: AlertRecord) => endedAt !== 0 && now - endedAt >= RECURRENCE_WINDOW_MS;
     const expired = records.list().filter((each) => isOld(each) && !present.has(each.id));
-    const begin = (finding: DetectedProblem) => {
+    const begin = (detected: DetectedProblem) => {
       // deployers can read the record, and may not see the causes in other stacks
-      const problem = withConsequences(finding, findings, 0);
+      const problem = withConsequences(detected, problems, 0);
       const before = records.get(problem.id);
       const returns = before && !isOld(before) ? before.returns + 1 : 0;
       return ALERTS.put({ id: problem.id, meta: undefined, problem, endedAt: 0, returns });
@@ -88,7 +88,7 @@ export class Decider {
       ...ended.map((record) => ALERTS.put({ ...record, endedAt: now })),
       ...expired.map(({ id }) => ALERTS.remove(id)),
     ];
-    const notified = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
+    const notified = begun.map((detected) => withConsequences(detected, problems, MAX_EXPLAINED));
     return { begun: notified, ended: ended.map(({ problem }) => problem), writes, dueAt };
   }
 }
@@ -102,10 +102,14 @@ function resolveDelay({ returns }: AlertRecord): Millis {
   return Math.min(RESOLVE_DELAY_MS * 4 ** returns, MAX_RESOLVE_DELAY_MS);
 }
 
-function withConsequences(finding: DetectedProblem, all: DetectedProblem[], explained: number): AlertProblem {
-  const problem = toProblem(finding);
+function withConsequences(
+  detected: DetectedProblem,
+  all: DetectedProblem[],
+  explained: number,
+): AlertProblem {
+  const problem = toProblem(detected);
   const consequences = all.filter(
-    ({ CausedBy, Severity }) => CausedBy === finding.ID && Severity !== "pending",
+    ({ CausedBy, Severity }) => CausedBy === detected.ID && Severity !== "pending",
   );
   const lines = consequences.slice(0, MAX_CONSEQUENCES).flatMap((each, i) => {
     const causes = i < explained ? toProblem(each).Causes : [];

@@ -13,11 +13,11 @@ export const alerts = {
   writes: ALERT_WRITES,
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
   risks: (view) => [...refusedAlerts(view), ...noHeartbeat(view)],
-  serve(parts) {
-    const direct = new DirectAlerts({ ...parts, raftFacts: () => parts.monitor.raftFacts() });
-    const unsubscribe = parts.raft.onStatus((status) => direct.raftChanged(status));
-    direct.raftChanged(parts.raft.status());
-    parts.stopped.addEventListener("abort", () => {
+  serve(manager) {
+    const direct = new DirectAlerts({ ...manager, raftFacts: () => manager.monitor.raftFacts() });
+    const unsubscribe = manager.raft.onStatus((status) => direct.raftChanged(status));
+    direct.raftChanged(manager.raft.status());
+    manager.stopped.addEventListener("abort", () => {
       unsubscribe();
       direct.stop();
     });

@@ -47,14 +47,14 @@ interface StackMigrationRequest {
 type Source = Pick<FromDocker, "project" | "nodeId">;
 
 export class DockerAdmin {
-  readonly #parts: ManagerContext;
+  readonly #manager: ManagerContext;
 
-  constructor(parts: ManagerContext) {
-    this.#parts = parts;
+  constructor(manager: ManagerContext) {
+    this.#manager = manager;
   }
 
   get #view(): StoreView {
-    return this.#parts.replica.view();
+    return this.#manager.replica.view();
   }
 
   /** Checks an ordinary deployment for conflicts with Docker. Throws if it would add a second writer to a database. */
@@ -89,7 +89,7 @@ export class DockerAdmin {
   }
 
   async planMigration(wanted: StackMigrationRequest[], checksSites: boolean): Promise<PlannedMigration> {
-    const { peers, clock } = this.#parts;
+    const { peers, clock } = this.#manager;
     const drafts = await this.#drafts(wanted);
     for (const draft of drafts.map(planMigration))
       planCertificates(
@@ -138,7 +138,7 @@ export class DockerAdmin {
   async #planSites(drafts: MigrationDraft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
     if (!drafts[0]?.surveys.byNode.has(nodeId)) return;
     const value = SiteSearch.fromPartial(search);
-    const { sites } = await callDocker(this.#parts.peers, this.#node(nodeId), { $case: "visit", value });
+    const { sites } = await callDocker(this.#manager.peers, this.#node(nodeId), { $case: "visit", value });
     for (const site of sites.filter((each) => each.served && keepsSite(drafts, each)))
       for (const { plan } of drafts) plan.sites.push({ ...site, nodeId });
   }
@@ -175,13 +175,13 @@ export class DockerAdmin {
       const spec =
         declared.find((each) => each.name === name) ??
         NetworkSpec.fromPartial({ name, driver: "overlay", attachable: true });
-      await this.#parts.control({ kind: { $case: "createNetwork", value: { spec } } });
+      await this.#manager.control({ kind: { $case: "createNetwork", value: { spec } } });
     }
     for (const { plan } of drafts) await this.#importFromSwarm(plan);
   }
 
   async #importFromSwarm(plan: MigrationPlan): Promise<void> {
-    const { peers, control } = this.#parts;
+    const { peers, control } = this.#manager;
     for (const value of plan.files) {
       const { data, templating } = await callDocker(peers, this.#node(value.nodeId), {
         $case: "readFile",
@@ -241,6 +241,6 @@ export class DockerAdmin {
 
   survey(nodeId: string, query: Partial<DockerQuery>): Promise<DockerSurveys> {
     const nodes = nodeId ? [this.#node(nodeId)] : this.#view.nodes();
-    return surveyNodes(this.#parts.peers, nodes, query, this.#parts.stopped);
+    return surveyNodes(this.#manager.peers, nodes, query, this.#manager.stopped);
   }
 }

@@ -104,11 +104,11 @@ export const docker = {
           { name: "migrations", run: procedureLoop(MIGRATION, checks) },
           { name: "Docker origins", run: forgetReturns },
         ],
-  controllers: (parts) => ({
-    "migration steps": procedureController(MIGRATION, parts),
-    "certificates of own proxies": adoptCertificates(parts.peers),
-    "second writers": watchSecondWriters(parts.peers),
+  controllers: (manager) => ({
+    "migration steps": procedureController(MIGRATION, manager),
+    "certificates of own proxies": adoptCertificates(manager.peers),
+    "second writers": watchSecondWriters(manager.peers),
   }),
   findings: ({ view }) => secondWriterProblems(view),
-  serve: (parts) => new DockerAdmin(parts),
+  serve: (manager) => new DockerAdmin(manager),
 } satisfies ManagerFeature;

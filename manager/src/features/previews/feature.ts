@@ -32,5 +32,7 @@ export const previews = {
           { name: "preview removal steps", run: procedureLoop(PREVIEW_REMOVAL, checks) },
           { name: "preview removals", run: previewRemovals },
         ],
-  controllers: (parts) => ({ "preview removals from nodes": procedureController(PREVIEW_REMOVAL, parts) }),
+  controllers: (manager) => ({
+    "preview removals from nodes": procedureController(PREVIEW_REMOVAL, manager),
+  }),
 } satisfies ManagerFeature;

@@ -7,7 +7,7 @@ import { dropUnplacedReplicas } from "./spare-replicas.ts";
 /** Autoscaling. */
 export const scaling = {
   loops: () => [{ name: "scaling", run: dropUnplacedReplicas }],
-  controllers: (parts) => ({ "scaling by load": new LoadScaler(nodeSources(parts)) }),
+  controllers: (manager) => ({ "scaling by load": new LoadScaler(nodeSources(manager)) }),
   serviceCauses: scalingCauses,
   findings: scalingProblems,
 } satisfies ManagerFeature;

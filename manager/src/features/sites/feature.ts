@@ -41,5 +41,5 @@ export const sites = {
   ],
   risks: closedPortRisks,
   routeChanges,
-  serve: (parts) => new RouteQueries(parts),
+  serve: (manager) => new RouteQueries(manager),
 } satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;

@@ -20,7 +20,7 @@ export function probeOf(clusterId: string): ProxyChallenge {
 /** The result of requesting a challenge from each address of a name. */
 export interface NameCheck {
   /** With `some`, the CA may still pick a working address. `no-address` means that the name does not resolve. */
-  answered: "all" | "some" | "none" | "no-address";
+  servedBy: "all" | "some" | "none" | "no-address";
   /** Empty if all addresses serve the challenge. */
   problem: string;
 }
@@ -34,7 +34,7 @@ export async function checkName(web: Web, host: string, challenge: ProxyChalleng
     addresses = [...new Set(await web.resolve(host))].slice(0, MAX_ADDRESSES);
   } catch (error) {
     const problem = `${host} does not resolve (${codeOf(error)}): add a DNS record that points to a node`;
-    return { answered: "no-address", problem };
+    return { servedBy: "no-address", problem };
   }
   const hasIpv4 = addresses.some((address) => !isIPv6(address));
   async function problemOf(address: string): Promise<string[]> {
@@ -54,7 +54,7 @@ export async function checkName(web: Web, host: string, challenge: ProxyChalleng
   }
   const problems = (await Promise.all(addresses.map(problemOf))).flat();
   const problem = problems.find(Boolean) ?? "";
-  return { answered: problem === "" ? "all" : problems.includes("") ? "some" : "none", problem };
+  return { servedBy: problem === "" ? "all" : problems.includes("") ? "some" : "none", problem };
 }
 
 /**

@@ -7,7 +7,7 @@ import { expireLeases, wakeService } from "./leases.ts";
 import { sleeps } from "./loop.ts";
 import { shrinkSleepers } from "./shrink.ts";
 import { checkSleep } from "./sleepers.ts";
-import { judgeSleeper, sleepCauses } from "./why.ts";
+import { assessSleeper, sleepCauses } from "./why.ts";
 
 /** Scale to zero: idle services sleep until a request arrives. */
 export const sleep = {
@@ -23,5 +23,5 @@ export const sleep = {
     wakes: new DemandWatch(peers),
   }),
   serviceCauses: sleepCauses,
-  judge: judgeSleeper,
+  judge: assessSleeper,
 } satisfies ManagerFeature;

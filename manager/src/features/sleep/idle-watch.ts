@@ -77,10 +77,10 @@ export class IdleWatch implements Controller {
       const phase = view.of(SLEEPS).get(id)?.phase;
       if (phase === "dozing") times.set(id, now);
       else if (phase) this.#notBefore.delete(id);
-      const calmSince = phase || idleMs === undefined ? undefined : needs.calmSince(sleeper);
-      if (calmSince === undefined || idleMs === undefined) continue;
+      const stableSince = phase || idleMs === undefined ? undefined : needs.stableSince(sleeper);
+      if (stableSince === undefined || idleMs === undefined) continue;
       const known = this.#notBefore.get(id);
-      times.set(id, Math.max(calmSince + idleMs, known?.idleMs === idleMs ? known.at : 0));
+      times.set(id, Math.max(stableSince + idleMs, known?.idleMs === idleMs ? known.at : 0));
     }
     const timeOf = ({ service }: Sleeper): Millis => times.get(service.id) ?? Infinity;
     for (const [id, sleeper] of sleepers)

@@ -61,7 +61,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
 
 /** A service without a route falls asleep after those that depend on it. */
 function sleepAfterDependents({ view, needs, now }: Round, sleeper: Sleeper): Step {
-  const since = needs.calmSince(sleeper);
+  const since = needs.stableSince(sleeper);
   if (since === undefined) return undefined;
   if (now < since + MIN_AWAKE_MS) return since + MIN_AWAKE_MS;
   const names = sleeper.dependents.map(({ service }) => service.spec.name);

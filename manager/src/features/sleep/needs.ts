@@ -92,7 +92,7 @@ export class WakeReasons {
   }
 
   /** The time of an awake service's last start or change. Undefined while it must stay awake. */
-  calmSince(sleeper: Sleeper): Millis | undefined {
+  stableSince(sleeper: Sleeper): Millis | undefined {
     const view = this.#view;
     const { service, companions } = sleeper;
     const dependents = companions.length > 0 ? [] : sleeper.dependents;

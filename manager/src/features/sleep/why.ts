@@ -43,7 +43,7 @@ export function sleepCauses(view: StoreView, service: Service): WhyCause[] {
 }
 
 /** Reports a sleeping service as down if it could not wake, before a request discovers that. */
-export function judgeSleeper({ view }: DiagnosticContext, service: Service): HealthAssessment | undefined {
+export function assessSleeper({ view }: DiagnosticContext, service: Service): HealthAssessment | undefined {
   const stranded = isStablyAsleep(view, service) && strandedSleepers(view).get(service.id);
   if (!stranded) return undefined;
   const Subject = serviceSubject(service);

@@ -19,24 +19,24 @@ export function usersAddress(addr: string): { host: string; port: number } {
 }
 
 /** Adds, changes and removes the cluster's users, on any manager. */
-export function userAdmin(parts: ManagerContext) {
+export function userAdmin(manager: ManagerContext) {
   const change = <T extends Change>(make: (view: StoreView) => T | Promise<T>): Promise<T> =>
     retryOutOfSequence(async () => {
-      const view = await parts.replica.linearizableView();
+      const view = await manager.replica.linearizableView();
       const made = await make(view);
       const put = USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT);
-      await parts.control(write([put, ...(made.writes ?? [])]));
+      await manager.control(write([put, ...(made.writes ?? [])]));
       return made;
     });
 
   return {
     /** `addresses` are HOST or HOST:PORT, and default to the managers' addresses. Returns PEM certificates. */
     async add(request: Omit<NewUser, "hosts">, addresses: string[]) {
-      const managers = parts.managers().map(({ addr }) => usersAddress(addr));
+      const managers = manager.managers().map(({ addr }) => usersAddress(addr));
       const given = addresses.map((address) => parseAddress(address, managers[0]!.port));
       const hosts = given.map(({ host }) => host);
       const { directory, user, certificate } = await change((view) =>
-        withUser(directoryOf(view), view.cluster(), { ...request, hosts }, parts),
+        withUser(directoryOf(view), view.cluster(), { ...request, hosts }, manager),
       );
       const urls = (given.length > 0 ? given : managers).map(
         ({ host, port }) => `tcp://${isIP(host) === 6 ? `[${host}]` : host}:${port}`,
@@ -49,7 +49,7 @@ export function userAdmin(parts: ManagerContext) {
         return { ...withGrants(directoryOf(view), name, add, { ...remove, grants }), writes };
       }),
     remove: (name: string) =>
-      change((view) => ({ directory: withoutUser(directoryOf(view), name, parts.clock.now()) })),
+      change((view) => ({ directory: withoutUser(directoryOf(view), name, manager.clock.now()) })),
   };
 }
 

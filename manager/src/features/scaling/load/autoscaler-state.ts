@@ -23,14 +23,14 @@ const SHORTAGE_CLEAR_RATIO = 0.9;
 
 /** The leader's in-memory state for one service. */
 export interface AutoscalerState {
-  seen: LoadHistory;
+  history: LoadHistory;
   /** When the load began to hold the service at its maximum. */
-  shortSince?: Millis | undefined;
+  shortageSince?: Millis | undefined;
   /** When a metric became unavailable. */
-  blindSince?: Millis | undefined;
+  unmeasuredSince?: Millis | undefined;
 }
 
-export const INITIAL_AUTOSCALER_STATE: AutoscalerState = { seen: EMPTY_LOAD_HISTORY };
+export const INITIAL_AUTOSCALER_STATE: AutoscalerState = { history: EMPTY_LOAD_HISTORY };
 
 export function scaleStatusOf({ service, rule, replicas }: AutoscaledService): ScaleStatus {
   return { rule, replicas, changes: service.scaling?.changes ?? [] };
@@ -41,39 +41,40 @@ export function advance(
   view: StoreView,
   scaled: AutoscaledService,
   before: AutoscalerState,
-  { reading, obstacle }: ReadingResult,
+  { reading, failure }: ReadingResult,
   now: Millis,
-): { course: AutoscalerState; action: Action | undefined } {
+): { state: AutoscalerState; action: Action | undefined } {
   const { service, rule, replicas } = scaled;
-  const seen = reading.loads.length > 0 ? addReading(before.seen, reading, rule) : before.seen;
+  const history = reading.loads.length > 0 ? addReading(before.history, reading, rule) : before.history;
   const { shortage: storedShortage, missingLoad: storedMissingLoad } = service.scaling ?? {};
-  const usual = sustainedDemand(seen);
+  const usual = sustainedDemand(history);
   const isAtMax = replicas === rule.max;
   const threshold = shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
   const isShort = isAtMax && usual && usual.replicas > threshold;
-  const course: AutoscalerState = {
-    seen,
-    shortSince: isShort ? (before.shortSince ?? now) : undefined,
-    blindSince: obstacle === undefined ? undefined : (before.blindSince ?? now),
+  const state: AutoscalerState = {
+    history,
+    shortageSince: isShort ? (before.shortageSince ?? now) : undefined,
+    unmeasuredSince: failure === undefined ? undefined : (before.unmeasuredSince ?? now),
   };
 
   const mayScale = reading.loads.length > 0 && !isChanging(view, service);
-  const decision = mayScale ? decide(seen, scaleStatusOf(scaled), now) : undefined;
+  const decision = mayScale ? decide(history, scaleStatusOf(scaled), now) : undefined;
   const canGrow = (): boolean => !hasFailedSpec(service) && unplacedReplicas(view, service) === 0;
   if (decision && (decision.replicas <= replicas || canGrow()))
-    return { course, action: setReplicas(scaled, decision.replicas, decision, now) };
+    return { state, action: setReplicas(scaled, decision.replicas, decision, now) };
 
   const lasting = (since: Millis | undefined): since is Millis =>
     since !== undefined && now - since >= Math.min(PROBLEM_MS, rule.downAfterMs);
   let shortage: Shortage | undefined = storedShortage;
   if (!isAtMax || (usual && !isShort && reading.isComplete)) shortage = undefined;
-  else if (usual && lasting(course.shortSince)) shortage ??= { since: course.shortSince, loads: usual.loads };
+  else if (usual && lasting(state.shortageSince))
+    shortage ??= { since: state.shortageSince, loads: usual.loads };
   let missingLoad: MissingLoad | undefined = storedMissingLoad;
   if (reading.isComplete) missingLoad = undefined;
-  else if (obstacle && lasting(course.blindSince))
-    missingLoad ??= { since: course.blindSince, reason: obstacle };
+  else if (failure && lasting(state.unmeasuredSince))
+    missingLoad ??= { since: state.unmeasuredSince, reason: failure };
   const isSame = shortage === storedShortage && missingLoad === storedMissingLoad;
-  return { course, action: isSame ? undefined : setScalingStatus(scaled, { shortage, missingLoad }) };
+  return { state, action: isSame ? undefined : setScalingStatus(scaled, { shortage, missingLoad }) };
 }
 
 /** The demand above which a service is held at its maximum. With a fixed replica count, demand must exceed that count. */

@@ -27,7 +27,7 @@ const SURGE_INTERVAL_MS = 1_000;
 export class LoadScaler implements Controller {
   readonly #sources: LoadSources;
   /** By service id. A service's state is reset when its rule changes. */
-  #states = new Map<string, { rule: ScalingRule; course: AutoscalerState }>();
+  #states = new Map<string, { rule: ScalingRule; state: AutoscalerState }>();
   #previousSamples: LoadSamples | undefined;
   /** Set only while idle: the ids of the autoscaled services. */
   #awaited: Set<string> | undefined;
@@ -59,22 +59,22 @@ export class LoadScaler implements Controller {
       return undefined;
     }
     this.#awaited = undefined;
-    const samples = await this.#sources.ask(context, measured);
-    const { actions, values, hurries } = this.#advance(context.view(), measured, samples, clock.now());
+    const samples = await this.#sources.sample(context, measured);
+    const { actions, values, isSurging } = this.#advance(context.view(), measured, samples, clock.now());
     const span = this.#previousSamples ? samples.at - this.#previousSamples.at : SAMPLE_INTERVAL_MS;
     this.#sources.record(view, span, values);
     this.#previousSamples = samples;
     // On a concurrent service change, the next reading decides again.
     if (actions.length > 0)
       await context.propose(actions).catch(unless("out_of_sequence", "no_such_service"));
-    const interval = hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
+    const interval = isSurging ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
     return Math.max(startedAt + interval, samples.at + SURGE_INTERVAL_MS / 2);
   }
 
   #advance(view: StoreView, measured: MeasuredService[], samples: LoadSamples, now: Millis) {
     const actions: Action[] = [];
     const values: Record<string, LoadValues> = {};
-    let hurries = false;
+    let isSurging = false;
     const earlier = this.#states;
     this.#states = new Map();
     for (const sampled of measured) {
@@ -83,16 +83,16 @@ export class LoadScaler implements Controller {
       if (!scaled || !isServing(view, scaled) || !isDeepStrictEqual(scaled.rule, sampled.rule)) continue;
       const known = earlier.get(id);
       const before =
-        known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : INITIAL_AUTOSCALER_STATE;
+        known && isDeepStrictEqual(known.rule, scaled.rule) ? known.state : INITIAL_AUTOSCALER_STATE;
       const outcome = computeReading(view, sampled, samples, this.#previousSamples);
-      const { course, action } = advance(view, scaled, before, outcome, now);
-      this.#states.set(id, { rule: scaled.rule, course });
+      const { state, action } = advance(view, scaled, before, outcome, now);
+      this.#states.set(id, { rule: scaled.rule, state });
       if (action) actions.push(action);
-      hurries ||= isUrgent(course.seen, scaleStatusOf(scaled), now);
+      isSurging ||= isUrgent(state.history, scaleStatusOf(scaled), now);
       const loads = outcome.reading.loads.map(({ kind, total }) => [LOAD_NAMES[kind], total]);
       values[id] = { values: { Replicas: sampled.tasks.length, ...Object.fromEntries(loads) } };
     }
-    return { actions, values, hurries };
+    return { actions, values, isSurging };
   }
 }
 

@@ -30,17 +30,17 @@ export interface LoadSamples {
   activity: ActivityReading | undefined;
 }
 
-/** A reading. `obstacle` explains why it is incomplete, unless the cause is transient. */
+/** A reading. `failure` explains why it is incomplete, unless the cause is transient. */
 export interface ReadingResult {
   reading: Reading;
-  obstacle: string | undefined;
+  failure: string | undefined;
 }
 
 /** The possibly incomplete result for one kind of load. */
 interface PartialReading {
   load?: Load | undefined;
   isComplete: boolean;
-  obstacle?: string | undefined;
+  failure?: string | undefined;
   saturated?: number;
 }
 
@@ -48,12 +48,12 @@ interface PartialReading {
 export function measurementRequests({
   rule,
   tasks,
-}: MeasuredService): { nodeId: string; question: TaskQuestion }[] {
+}: MeasuredService): { nodeId: string; request: TaskQuestion }[] {
   const cpu = rule.cpu !== undefined;
   const reporters = new Set(rule.metric && reportersOf(rule.metric, tasks));
   return tasks.flatMap((task) => {
     const metric = reporters.has(task) ? rule.metric : undefined;
-    return cpu || metric ? [{ nodeId: task.nodeId, question: { taskId: task.id, cpu, metric } }] : [];
+    return cpu || metric ? [{ nodeId: task.nodeId, request: { taskId: task.id, cpu, metric } }] : [];
   });
 }
 
@@ -77,7 +77,7 @@ export function computeReading(
       isComplete: parts.every(({ isComplete }) => isComplete),
       saturated: parts.find(({ saturated }) => saturated)?.saturated ?? 0,
     },
-    obstacle: parts.find(({ obstacle }) => obstacle)?.obstacle,
+    failure: parts.find(({ failure }) => failure)?.failure,
   };
 }
 
@@ -90,9 +90,11 @@ function requestsOf(serviceId: string, target: number, { activity }: LoadSamples
   const counted = activity?.services.get(serviceId);
   const load: Load | undefined = counted && { kind: "requests", total: counted.inFlight, target };
   if (counted?.isComplete) return { load, isComplete: true };
-  const silent = activity?.silentNodes.map(hostnameOf).join(", ");
-  const obstacle = silent ? `the requests on ${silent} cannot be counted` : "not all proxies know its route";
-  return { load, isComplete: false, obstacle };
+  const unresponsive = activity?.silentNodes.map(hostnameOf).join(", ");
+  const failure = unresponsive
+    ? `the requests on ${unresponsive} cannot be counted`
+    : "not all proxies know its route";
+  return { load, isComplete: false, failure };
 }
 
 function cpuLoadOf(
@@ -101,15 +103,16 @@ function cpuLoadOf(
   now: LoadSamples,
   before?: LoadSamples,
 ): PartialReading {
-  const silent = tasks.find(({ id }) => !now.tasks.get(id)?.cpu);
-  const obstacle =
-    silent && `${nodeName(view, silent.nodeId)} does not report the CPU usage of ${taskName(view, silent)}`;
+  const unresponsive = tasks.find(({ id }) => !now.tasks.get(id)?.cpu);
+  const failure =
+    unresponsive &&
+    `${nodeName(view, unresponsive.nodeId)} does not report the CPU usage of ${taskName(view, unresponsive)}`;
   const used = tasks.flatMap(({ id, runningSince }) => {
     const cores = coresBetween(before?.tasks.get(id)?.cpu, now.tasks.get(id)?.cpu);
     return cores === undefined ? [] : [{ cores, isWarm: now.at - runningSince >= WARM_UP_MS }];
   });
   const warm = used.filter(({ isWarm }) => isWarm);
-  if (warm.length === 0) return { isComplete: false, obstacle };
+  if (warm.length === 0) return { isComplete: false, failure };
   const usual = sum(warm.map(({ cores }) => cores)) / warm.length;
   const total = sum(used.map(({ cores, isWarm }) => (isWarm ? cores : Math.min(cores, usual))));
   const target = targetCores(service.spec, rule);
@@ -119,7 +122,7 @@ function cpuLoadOf(
   const mean = total / tasks.length;
   const isAtCeiling = limit > 0 ? mean >= SATURATED * limit : Math.abs(mean - 1) <= 1 - SATURATED;
   const saturated = isComplete && isAtCeiling && mean > target ? tasks.length : 0;
-  return { load: { kind: "cpu", total, target }, isComplete, obstacle, saturated };
+  return { load: { kind: "cpu", total, target }, isComplete, failure, saturated };
 }
 
 function coresBetween(before: ProcessorTime | undefined, now: ProcessorTime | undefined): number | undefined {
@@ -139,12 +142,12 @@ function metricOf(
   const total = metric.combine === "sum" ? sum(values) : maxOf(values, 0);
   const load: Load | undefined =
     values.length > 0 ? { kind: "metric", total, target: metric.target } : undefined;
-  const silent = reporters.find(({ id }) => samples.tasks.get(id)?.metric === undefined);
-  if (!silent || (load && metric.combine === "max")) return { load, isComplete: true };
+  const unresponsive = reporters.find(({ id }) => samples.tasks.get(id)?.metric === undefined);
+  if (!unresponsive || (load && metric.combine === "max")) return { load, isComplete: true };
   const why =
-    samples.tasks.get(silent.id)?.obstacle ||
-    `is on ${nodeName(view, silent.nodeId)}, which is not responding`;
-  return { load, isComplete: false, obstacle: `${taskName(view, silent)} ${why}` };
+    samples.tasks.get(unresponsive.id)?.obstacle ||
+    `is on ${nodeName(view, unresponsive.nodeId)}, which is not responding`;
+  return { load, isComplete: false, failure: `${taskName(view, unresponsive)} ${why}` };
 }
 
 function reportersOf({ combine }: Metric, tasks: TaskRecord[]): TaskRecord[] {

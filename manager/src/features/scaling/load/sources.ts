@@ -11,7 +11,7 @@ const TIMEOUT_MS = 2_500;
 
 /** Samples the load of services, and records it for charts. */
 export interface LoadSources {
-  ask(context: ControllerContext, measured: MeasuredService[]): Promise<LoadSamples>;
+  sample(context: ControllerContext, measured: MeasuredService[]): Promise<LoadSamples>;
   /** Records the values of the last `span` ms, by service id. */
   record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
 }
@@ -23,18 +23,17 @@ export function nodeSources({ peers, clock, identity, stopped }: ManagerContext)
     peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
   );
   return {
-    async ask(context, measured) {
+    async sample(context, measured) {
       const [view, at] = [context.view(), clock.now()];
       const routed = measured
         .filter(({ rule }) => rule.requests !== undefined)
         .map(({ service }) => service.id);
-      const questions = Map.groupBy(measured.flatMap(measurementRequests), ({ nodeId }) => nodeId);
+      const requests = Map.groupBy(measured.flatMap(measurementRequests), ({ nodeId }) => nodeId);
       const [activity, { answers }] = await Promise.all([
         routed.length > 0 ? proxies.read(context, routed) : undefined,
         nodes.askAll(
-          view.nodes().filter(({ id }) => questions.has(id)),
-          (calls, { id }) =>
-            calls.measure({ tasks: (questions.get(id) ?? []).map(({ question }) => question) }),
+          view.nodes().filter(({ id }) => requests.has(id)),
+          (calls, { id }) => calls.measure({ tasks: (requests.get(id) ?? []).map(({ request }) => request) }),
         ),
       ]);
       return { at, activity, tasks: new Map(answers.flatMap(({ answer }) => Object.entries(answer.tasks))) };

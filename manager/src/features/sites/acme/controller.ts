@@ -155,8 +155,8 @@ export class AcmeController implements Controller {
       const domain = dnsDomainOf(attempt.settings, host);
       if (!domain && stored.order?.directory !== directory) {
         const probe = probeOf(context.view().cluster().id);
-        const { answered, problem } = await awaitChallengeServed(attempt, probe);
-        if (answered !== "all" && answered !== "some") nameProblem = problem;
+        const { servedBy, problem } = await awaitChallengeServed(attempt, probe);
+        if (servedBy !== "all" && servedBy !== "some") nameProblem = problem;
         if (nameProblem && !mayOrderAnyway(storedCertificate(attempt), directory, context.clock.now()))
           return await fail(undefined, false);
       }

@@ -207,13 +207,13 @@ export async function awaitChallengeServed(
   { host, settings, context, web }: Attempt,
   challenge: ProxyChallenge,
 ): Promise<NameCheck> {
-  if (settings.acmeSkipCheck) return { answered: "all", problem: "" };
+  if (settings.acmeSkipCheck) return { servedBy: "all", problem: "" };
   const { clock, signal } = context;
   const deadline = clock.now() + PROPAGATION_TIMEOUT_MS;
   for (let tries = 1; ; tries++) {
     const pause = backoff(200, PROPAGATION_TIMEOUT_MS, tries);
     const check = await checkName(web, host, challenge);
-    const isFinal = check.answered === "all" || check.answered === "no-address";
+    const isFinal = check.servedBy === "all" || check.servedBy === "no-address";
     if (isFinal || clock.now() + pause > deadline || signal.aborted) return check;
     await sleep(clock, pause, signal);
   }

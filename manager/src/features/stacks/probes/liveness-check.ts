@@ -23,7 +23,7 @@ export class LivenessCheck {
   }
 
   /** Queries the unconfirmed tasks. "open" means that the caller should retry. */
-  async take(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
+  async poll(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
     const isMissing = ({ id }: TaskRecord) => !this.#confirmed.has(id);
     const byNode = Map.groupBy(tasks.filter(isMissing), ({ nodeId }) => nodeId);
     const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#nodeDownAfter));
@@ -38,7 +38,7 @@ export class LivenessCheck {
   async #queryNode(nodeId: string, tasks: TaskRecord[]): Promise<void> {
     const node = () => this.#context.view().node(nodeId);
     const ids = tasks.map(({ id }) => id);
-    const running = canProbeTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
+    const running = canProbeTasks(node()) ? await this.#context.nodes.runningTasks(node(), ids) : ids;
     if (running) this.#reachedNodes.add(nodeId);
     // a node that the leader cannot call, as behind a firewall, is trusted if its heartbeats go on
     const isTrusted =

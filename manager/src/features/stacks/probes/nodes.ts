@@ -16,21 +16,21 @@ const PROBE_TIMEOUT_MS = 15_000;
 
 /** The node calls that probes use. An unresponsive node yields an empty or undefined result. */
 export interface ProbeClient {
-  ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
+  probe(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
-  whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
+  runningTasks(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
 }
 
 /** The gRPC implementation. */
 export function grpcProbeClient(io: SamplerDependencies): ProbeClient {
   const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, PROBE_TIMEOUT_MS);
   return {
-    async ask(node, taskId, check, count) {
+    async probe(node, taskId, check, count) {
       if (!canProbeTasks(node)) return [];
       const request = { taskId, check, count, stopsAtError: true };
       return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
     },
     countVisits: async (node) => node && (await sampleProxies(io, VISIT_COUNTER, [node]))[0]?.value,
-    whichRun: async (node, ids) => (await call(node, (calls) => calls.whichRun({ ids })))?.ids,
+    runningTasks: async (node, ids) => (await call(node, (calls) => calls.whichRun({ ids })))?.ids,
   };
 }

@@ -22,7 +22,7 @@ export function siteOf(
   const sender =
     (owner: Service, to: TaskRecord, what: Check): Send =>
     async (request) =>
-      (await nodes.ask(view.node(to.nodeId), to.id, { ...checkFor(owner, to, what), ...request }, 1))[0];
+      (await nodes.probe(view.node(to.nodeId), to.id, { ...checkFor(owner, to, what), ...request }, 1))[0];
   const own = claimsOf(view).served.get(check.name)?.route;
   const start = new URL(
     `${check.https ? "https" : "http"}://${check.host}${own ? prefixOf(own) : ""}${check.path}`,

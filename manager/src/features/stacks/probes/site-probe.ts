@@ -214,7 +214,7 @@ export class SiteProbe {
           period,
           now,
         );
-        const found = visits.finding(now, backend, wasBroken);
+        const found = visits.evaluate(now, backend, wasBroken);
         if (found?.kind === "unclear") warnings.push(`WARNING: service ${name} ${found.text}`);
         else if (found)
           errors.push({ service: name, text: `${name} ${found.text}`, isFinal: found.kind === "final" });

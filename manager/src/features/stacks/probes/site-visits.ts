@@ -45,7 +45,7 @@ export class SiteVisits {
   }
 
   /** `unclear`: too few requests have followed the last error to tell whether the errors have ended. */
-  finding(
+  evaluate(
     now: Millis,
     backend: "listening" | "starting" | "unknown",
     wasBroken: boolean,

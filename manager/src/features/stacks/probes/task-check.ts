@@ -33,7 +33,7 @@ export interface TaskCheckResult {
 }
 
 export class TaskCheck {
-  finding: TaskCheckResult = { kind: "undecided" };
+  result: TaskCheckResult = { kind: "undecided" };
   /** The last response. */
   page: Page | undefined;
   readonly task: TaskRecord;
@@ -51,7 +51,7 @@ export class TaskCheck {
   }
 
   get hasPassed(): boolean {
-    return !["starting", "undecided", "worse"].includes(this.finding.kind);
+    return !["starting", "undecided", "worse"].includes(this.result.kind);
   }
 
   /** Loads the page once. `isLast`: the probation is over. */
@@ -62,18 +62,18 @@ export class TaskCheck {
     // a published port may not speak HTTP, so it gets a single request
     const isDue = isHttp || (!before && (this.page ? !this.hasPassed : isLast));
     if (!isDue || this.#check.path === "") {
-      this.finding = { kind: "good" };
+      this.result = { kind: "good" };
       return;
     }
-    if (this.finding.kind === "good" && clock.now() < this.#fullyLoadedAt + INTERVAL_MS) return;
+    if (this.result.kind === "good" && clock.now() < this.#fullyLoadedAt + INTERVAL_MS) return;
     const withAssets = isHttp && (isLast || !this.hasPassed);
     const page = await pages.load(this.#siteOn(state, this.task), withAssets);
     if (!page) {
-      this.finding = { kind: clock.now() < this.#respondedAt + UNCHECKED_MS ? "undecided" : "unchecked" };
+      this.result = { kind: clock.now() < this.#respondedAt + UNCHECKED_MS ? "undecided" : "unchecked" };
       return;
     }
     this.page = page;
-    this.finding = await this.#evaluate(state, page, isLast);
+    this.result = await this.#evaluate(state, page, isLast);
     this.#respondedAt = clock.now();
     if (withAssets) this.#fullyLoadedAt = clock.now();
   }
@@ -133,7 +133,7 @@ export class TaskCheck {
    */
   async #passesSeries({ view }: RolloutState): Promise<boolean> {
     const { id, nodeId } = this.task;
-    const responses = await this.#context.nodes.ask(view.node(nodeId), id, this.#check, CLEAN_SERIES - 1);
+    const responses = await this.#context.nodes.probe(view.node(nodeId), id, this.#check, CLEAN_SERIES - 1);
     return responses.every(({ status }) => status === 503 || (status > 0 && status < 500));
   }
 

@@ -71,11 +71,11 @@ export class TaskProbe {
     const running = tasks.flatMap(({ id }) => context.view().record(id) ?? []).filter(acceptsTraffic);
     const checks = running.flatMap(checksOf);
     const first = (kind: TaskCheckResult["kind"]): Objection | undefined => {
-      const check = checks.find(({ finding }) => finding.kind === kind);
-      return check && { taskId: check.task.id, text: check.finding.text ?? "" };
+      const check = checks.find(({ result }) => result.kind === kind);
+      return check && { taskId: check.task.id, text: check.result.text ?? "" };
     };
     const admitted = running.filter(hasPassed).map(({ id }) => id);
-    const silent = checks.flatMap(({ finding, task }) => (finding.kind === "unchecked" ? task.nodeId : []));
+    const silent = checks.flatMap(({ result, task }) => (result.kind === "unchecked" ? task.nodeId : []));
     const ending = isLast && admitted.length === tasks.length && (await this.checkVisitors(state, "last"));
     if (ending && due[0])
       for (const check of checksOf(due[0])) append(ending.warnings, await check.warnings(state));
@@ -93,7 +93,7 @@ export class TaskProbe {
   async #stillRun(state: RolloutState): Promise<boolean> {
     const result = await this.#livenessChecks
       .getOrInsertComputed(state.deployment.probationUntil, () => new LivenessCheck(this.#context))
-      .take(state.fresh);
+      .poll(state.fresh);
     if (typeof result === "object") await this.#report(state, { fault: result });
     return result === "complete";
   }

@@ -109,7 +109,9 @@ export function isUnplaced({ verdict: { state, progress } }: Observation): boole
 
 /** A dry run continues where the deployment would fail, so that it shows the whole change. */
 function isPlanned(observed: Observation): boolean {
-  return observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.room.isComing);
+  return (
+    observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.capacity.isComing)
+  );
 }
 
 function hasNothingToProve({ service, rollout, verdict: { progress } }: Observation): boolean {
@@ -121,7 +123,7 @@ function hasNothingToProve({ service, rollout, verdict: { progress } }: Observat
 }
 
 function waitOf(
-  { round, service, room, deferred }: Observation,
+  { round, service, capacity, deferred }: Observation,
   stuckCode: string | undefined,
 ): Wait | undefined {
   const { view, deployment } = round;
@@ -129,7 +131,8 @@ function waitOf(
   const hasStepsLeft = deployment.steps.some(({ state }) => state === "waiting" || state === "due");
   if (stuckCode === "port-taken" && hasStepsLeft) return "WaitingForPort";
   if (stuckCode !== "no-place" && stuckCode !== "node-down") return undefined;
-  if (room.isComing || deferred.length > 0 || spareReplicas(view, service) > 0) return "WaitingForCapacity";
+  if (capacity.isComing || deferred.length > 0 || spareReplicas(view, service) > 0)
+    return "WaitingForCapacity";
   const awaitsBoot = view.recordsOfService(service.id).some((task) => {
     const node = view.node(task.nodeId);
     // the scheduler may not have seen yet that it is back

@@ -30,7 +30,7 @@ export interface Observation {
   /** The new tasks that do not serve a port that the old version served. */
   awaited: AwaitedPort[];
   ready: ReadyTasks;
-  room: CapacityOutlook;
+  capacity: CapacityOutlook;
   /** New tasks that get a node only after the probation. */
   deferred: TaskRecord[];
 }
@@ -39,7 +39,7 @@ export function observe(
   round: Round,
   step: DeploymentStep,
   service: Service,
-  room: CapacityOutlook,
+  capacity: CapacityOutlook,
 ): Observation {
   const { view, now, planning, deployment } = round;
   const rollout = rolloutIn(round, service);
@@ -59,8 +59,8 @@ export function observe(
     .filter((task) => !awaited.some((each) => each.task === task))
     .map(({ id }) => id);
   const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
-  const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
-  return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, room, deferred };
+  const deferred = capacity.deferred.filter(({ serviceId }) => serviceId === service.id);
+  return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, capacity, deferred };
 }
 
 /** A dry run skips the probation. */

@@ -39,7 +39,7 @@ export function rolloutWrites(observed: Observation, state: State, probation: Pr
 }
 
 function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfway }: Probation): UpdatePlan {
-  const { round, service, cleared, ready, room } = observed;
+  const { round, service, cleared, ready, capacity } = observed;
   const plan = { ...rollout.plan, ...planForPhase(phase, capacityOf(observed, rollout, isHalfway)), cleared };
   if (phase === "aborting") return { ...plan, keptTask: "", abort: plan.abort ?? regressionOf(observed) };
   // the proxies count from 0 again when the new version begins to serve
@@ -47,7 +47,7 @@ function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfw
   if (phase !== "finishing")
     return { ...plan, counting: (rollout.meta?.createdAt ?? 0) + 1 + Number(servesNew) };
   if (observed.phase === "probation" && rollout.earlier.length > 0)
-    plan.keptTask = taskToKeep(round, service, room.deferred.length === 0 ? ready.old : []) ?? "";
+    plan.keptTask = taskToKeep(round, service, capacity.deferred.length === 0 ? ready.old : []) ?? "";
   else if (!hasAllSlots(observed)) plan.keptTask = "";
   return { ...plan, needsClearance: false, cleared: [], counting: 0 };
 }
