@@ -29,18 +29,28 @@ export function serialNumber(random: Random): string {
 }
 
 /** Creates a root certificate. Each root of a cluster has its own name and may sign its successor. */
-export async function newRoot(clusterId: string, now: Millis, random: Random): Promise<RootKeys> {
-  const keys = await newKeys();
+export function newRoot(clusterId: string, now: Millis, random: Random): Promise<RootKeys> {
   const serial = serialNumber(random);
+  const name = `CN=creel-ca-${serial.slice(0, 12)}, O=${clusterId}`;
+  return selfSignedCa({ serial, name, lifetime: ROOT_LIFE_MS, pathLength: 1 }, now);
+}
+
+/** `pathLength` limits the number of CAs below this one. */
+type CaFields = { serial: string; name: string; lifetime: Millis; pathLength: number };
+
+/** Creates a CA with a new key. */
+export async function selfSignedCa(fields: CaFields, now: Millis): Promise<RootKeys> {
+  const { serial, name, lifetime, pathLength } = fields;
+  const keys = await newKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serial,
-    name: `CN=creel-ca-${serial.slice(0, 12)}, O=${clusterId}`,
+    name,
     notBefore: new Date(now - ROOT_BACKDATE_MS),
-    notAfter: new Date(now + ROOT_LIFE_MS),
+    notAfter: new Date(now + lifetime),
     signingAlgorithm: SIGNING_ALGORITHM,
     keys,
     extensions: [
-      new x509.BasicConstraintsExtension(true, 1, true),
+      new x509.BasicConstraintsExtension(true, pathLength, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],

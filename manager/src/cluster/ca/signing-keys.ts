@@ -1,5 +1,5 @@
 import "reflect-metadata";
-import { createPrivateKey, type KeyObject, webcrypto } from "node:crypto";
+import { createPrivateKey, createPublicKey, type KeyObject, webcrypto } from "node:crypto";
 import * as x509 from "@peculiar/x509";
 
 // @peculiar/x509 needs the Reflect polyfill loaded first, so the other files import it from here.
@@ -17,6 +17,12 @@ export function newKeys(): Promise<webcrypto.CryptoKeyPair> {
     "sign",
     "verify",
   ]) as Promise<webcrypto.CryptoKeyPair>;
+}
+
+/** The public part of a P-256 key in PEM. */
+export async function importPublicKey(pem: string): Promise<CryptoKey> {
+  const der = createPublicKey(pem).export({ type: "spki", format: "der" });
+  return (await webcrypto.subtle.importKey("spki", der, KEY_ALGORITHM, true, ["verify"])) as CryptoKey;
 }
 
 /** The private key as PKCS#8 PEM. */

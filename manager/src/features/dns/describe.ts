@@ -10,10 +10,11 @@ import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/cause
 import { clusterSubject } from "../../diagnostics/status/nodes.ts";
 import type { HostExplanation } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { isRehearsal, writerOf } from "../backups/recovery.ts";
 import { addressesOf, isExcluded } from "./addresses.ts";
 import { desiredAddresses } from "./desired.ts";
 import { isLeaderIsolated, type NodeHealth, nodeHealth } from "./health.ts";
-import { coveringHost, isRehearsal, writerOf } from "./hosts.ts";
+import { coveringHost } from "./hosts.ts";
 
 /** Transient provider failures are common, and are urgent only if a record points to a dead node. */
 const ALERT_DELAY_MS = { warning: 5 * 60_000, critical: 30_000 };

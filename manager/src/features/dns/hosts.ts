@@ -1,16 +1,9 @@
 // Lookups of published hosts: the names whose DNS records Creel keeps pointed at the healthy nodes.
 import type { PublishedHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import type { WithMeta } from "@creel/shared/kind";
-import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import type { StoreView } from "../../state/store/mod.ts";
-
-/** Identifies this incarnation of the cluster. It changes when the cluster is restored from a backup. */
-export const writerOf = (view: StoreView): string => view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer ?? "";
-
-/** Whether the cluster is only the rehearsal of a recovery. */
-export const isRehearsal = (view: StoreView): boolean =>
-  view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
+import { writerOf } from "../backups/recovery.ts";
 
 /**
  * The hosts that this cluster updates. Hosts inherited from a backup are excluded, because the original cluster may still run.

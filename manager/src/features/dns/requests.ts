@@ -10,10 +10,10 @@ import { hostName } from "@creel/shared/policy";
 import { canonicalAddress, PUBLIC_ADDRESS_LABEL } from "@creel/shared/public-address";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { isRehearsal, writerOf } from "../backups/recovery.ts";
 import { recordsDomainOf } from "../sites/dns-domains.ts";
 import { throwInvalid } from "../sites/writes.ts";
 import { addressesOf, addressSet, isExcluded } from "./addresses.ts";
-import { isRehearsal, writerOf } from "./hosts.ts";
 import { minimumTtl } from "./providers/choice.ts";
 
 const MAX_HOSTS = 100;

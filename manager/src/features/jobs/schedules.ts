@@ -2,12 +2,12 @@ import { type Millis, maxOf, minOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { policyOf, type Schedule } from "@creel/shared/policy";
 import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { changedServices } from "../../orchestration/loops/changed-services.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { isRehearsal, recoveryIn } from "../backups/recovery.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withSkippedRun } from "./runs.ts";
 
 /** If the clock is set back by less than this, a job waits for it to catch up. */
@@ -70,7 +70,7 @@ function afterClockStep({ handledUntil, runs }: JobSchedule, schedule: Schedule,
 
 /** Whether scheduled runs are suspended: the job is paused, or the cluster is a rehearsal. */
 export function isSuspended(view: StoreView, { schedule }: JobStatus): boolean {
-  return schedule?.paused === true || view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
+  return schedule?.paused === true || isRehearsal(view);
 }
 
 function isUnrecorded(job: Service): boolean {
@@ -88,7 +88,7 @@ function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis)
   let status = withSchedule(job.jobStatus!, schedule, now);
   const open = openRun(status);
   const end = open && resultOfTasks(view, job, now);
-  const recovery = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.ancestors.at(-1)?.until ?? 0;
+  const recovery = recoveryIn(view)?.ancestors.at(-1)?.until ?? 0;
   // the clock may have been set back since
   const recoveredAt = recovery <= now ? recovery : 0;
   if (open && open.startedAt < recoveredAt && end?.result !== "succeeded")

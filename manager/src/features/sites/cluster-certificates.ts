@@ -1,11 +1,10 @@
-import type { Millis, Random } from "@creel/shared";
 import { minOf } from "@creel/shared";
 import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { CLUSTER_CERTIFICATES, SINGLETON_ID, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
 import { ANY_HOST } from "@creel/shared/policy";
-import { ROOT_BACKDATE_MS, serialNumber, signLeaf } from "../../cluster/ca/certificates.ts";
-import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../../cluster/ca/signing-keys.ts";
+import { selfSignedCa, serialNumber, signLeaf } from "../../cluster/ca/certificates.ts";
+import { exportKey, newKeys, x509 } from "../../cluster/ca/signing-keys.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { hostsWithHttps } from "./certificates.ts";
 import { routesChanged } from "./claims.ts";
@@ -24,7 +23,7 @@ export function clusterCertificates(): Controller {
   return {
     concerns: routesChanged,
     async run(context) {
-      const { clock, random } = context;
+      const { clock } = context;
       const hosts = new Set(hostsWithHttps(context.view()));
       if (hosts.size > 0) hosts.add(ANY_HOST);
       const stored = context.view().of(CLUSTER_CERTIFICATES);
@@ -36,7 +35,7 @@ export function clusterCertificates(): Controller {
       const unused = stored.list().filter(({ id }) => !hosts.has(id));
       const writes = unused.map(({ id }) => CLUSTER_CERTIFICATES.remove(id));
       for (const id of due.slice(0, BATCH)) {
-        const signed = await sign(await ensureCa(context), id, clock.now(), random);
+        const signed = await sign(context, id);
         writes.push(CLUSTER_CERTIFICATES.put({ id, meta: undefined, signed }));
       }
       if (writes.length > 0) {
@@ -51,50 +50,23 @@ export function clusterCertificates(): Controller {
 async function ensureCa({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
   const known = view().of(SITE_AUTHORITY).get(SINGLETON_ID);
   if (known) return known;
-  const keys = await newKeys();
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: serialNumber(random),
-    name: `CN=Creel sites ${view().cluster().id.slice(0, 12)}`,
-    notBefore: new Date(clock.now() - ROOT_BACKDATE_MS),
-    notAfter: new Date(clock.now() + CA_LIFETIME_MS),
-    signingAlgorithm: SIGNING_ALGORITHM,
-    keys,
-    extensions: [
-      new x509.BasicConstraintsExtension(true, 0, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
-    ],
-  });
-  const key = await exportKey(keys.privateKey);
-  const authority = {
-    id: SINGLETON_ID,
-    meta: undefined,
-    certificate: `${certificate.toString("pem")}\n`,
-    key,
-  };
+  const name = `CN=Creel sites ${view().cluster().id.slice(0, 12)}`;
+  const fields = { serial: serialNumber(random), name, lifetime: CA_LIFETIME_MS, pathLength: 0 };
+  const authority = { id: SINGLETON_ID, meta: undefined, ...(await selfSignedCa(fields, clock.now())) };
   await propose([write([SITE_AUTHORITY.put(authority, ABSENT)])]);
   return authority;
 }
 
-async function sign(
-  authority: SiteAuthority,
-  host: string,
-  now: Millis,
-  random: Random,
-): Promise<SignedCertificate> {
-  const keys = await newKeys();
+async function sign(context: ControllerContext, host: string): Promise<SignedCertificate> {
+  const authority = await ensureCa(context);
+  const now = context.clock.now();
+  const { publicKey, privateKey } = await newKeys();
+  const value = host === ANY_HOST ? PLACEHOLDER_NAME : host;
   const extensions = [
     new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-    new x509.SubjectAlternativeNameExtension([
-      { type: "dns", value: host === ANY_HOST ? PLACEHOLDER_NAME : host },
-    ]),
+    new x509.SubjectAlternativeNameExtension([{ type: "dns", value }]),
   ];
-  const leaf = {
-    subject: "O=Creel",
-    publicKey: keys.publicKey,
-    extensions,
-    notAfter: new Date(now + LIFETIME_MS),
-  };
-  const certificate = await signLeaf(authority, leaf, now, random);
-  return parseCertificate(certificate + (await exportKey(keys.privateKey)), host);
+  const leaf = { subject: "O=Creel", publicKey, extensions, notAfter: new Date(now + LIFETIME_MS) };
+  const certificate = await signLeaf(authority, leaf, now, context.random);
+  return parseCertificate(certificate + (await exportKey(privateKey)), host);
 }

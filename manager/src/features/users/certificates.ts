@@ -1,8 +1,7 @@
-import { createPublicKey, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { invalid, type Millis, type Random } from "@creel/shared";
 import { type RootKeys, signLeaf } from "../../cluster/ca/certificates.ts";
-import { exportKey, newKeys, x509 } from "../../cluster/ca/signing-keys.ts";
+import { exportKey, importPublicKey, newKeys, x509 } from "../../cluster/ca/signing-keys.ts";
 
 /** Signs a user's public key (PEM). The certificate is valid only for client authentication. */
 export async function userCertificate(
@@ -15,7 +14,10 @@ export async function userCertificate(
 ): Promise<string> {
   const usage = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const subject: x509.JsonName = [{ CN: [name] }, { OU: ["creel-user"] }];
-  const leaf = { subject, publicKey: await readKey(publicKey), extensions: [usage] };
+  const key = await importPublicKey(publicKey).catch((cause: unknown) => {
+    throw invalid("the user's public key must be a P-256 key in PEM format", cause);
+  });
+  const leaf = { subject, publicKey: key, extensions: [usage] };
   return await signLeaf(ca, { ...leaf, notAfter: new Date(expiresAt) }, now, random);
 }
 
@@ -37,15 +39,4 @@ export async function apiCertificate(
   const leaf = { subject: [{ CN: ["creel-api"] }], publicKey: publicKey as CryptoKey, extensions, notAfter };
   const cert = await signLeaf(ca, leaf, now, random);
   return { cert, key: await exportKey(privateKey as CryptoKey) };
-}
-
-async function readKey(pem: string): Promise<CryptoKey> {
-  try {
-    const der = createPublicKey(pem).export({ type: "spki", format: "der" });
-    const algorithm = { name: "ECDSA", namedCurve: "P-256" };
-    return (await webcrypto.subtle.importKey("spki", der, algorithm, true, ["verify"])) as CryptoKey;
-  } catch (cause) {
-    const message = "the user's public key must be a P-256 key in PEM format";
-    throw invalid(message, cause);
-  }
 }

@@ -1,5 +1,4 @@
 // Drives an ACME order to completion. HTTP-01 progress is stored step by step, so that a new leader can resume the order.
-import { createPublicKey, webcrypto } from "node:crypto";
 import { backoff, type Millis, sleep } from "@creel/shared";
 import {
   AcmeCertificate,
@@ -10,7 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
-import { importKey, SIGNING_ALGORITHM, x509 } from "../../../cluster/ca/signing-keys.ts";
+import { importKey, importPublicKey, SIGNING_ALGORITHM, x509 } from "../../../cluster/ca/signing-keys.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { hasKnownLimits } from "../authorities.ts";
 import { checkName, type NameCheck } from "../name-check.ts";
@@ -220,16 +219,8 @@ export async function awaitChallengeServed(
 }
 
 async function createCsr(hosts: string[], pem: string): Promise<x509.Pkcs10CertificateRequest> {
-  const spki = createPublicKey(pem).export({ type: "spki", format: "der" });
-  const publicKey = await webcrypto.subtle.importKey(
-    "spki",
-    spki,
-    { name: "ECDSA", namedCurve: "P-256" },
-    true,
-    ["verify"],
-  );
   return await x509.Pkcs10CertificateRequestGenerator.create({
-    keys: { publicKey: publicKey as CryptoKey, privateKey: (await importKey(pem)).key },
+    keys: { publicKey: await importPublicKey(pem), privateKey: (await importKey(pem)).key },
     signingAlgorithm: SIGNING_ALGORITHM,
     extensions: [new x509.SubjectAlternativeNameExtension(hosts.map((value) => ({ type: "dns", value })))],
   });
