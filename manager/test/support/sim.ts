@@ -48,6 +48,8 @@ export class Sim {
   readonly dead = new Set<string>();
   /** Images whose tasks fail, with the state in which they do. */
   readonly broken = new Map<string, TaskState>();
+  /** The error with which the containers of `brokenNodes` fail to start. */
+  startError = "no such device";
   /** Nodes on which tasks fail, with the state in which they do. */
   readonly brokenNodes = new Map<string, TaskState>();
   /** Images whose tasks complete as soon as they run. */
@@ -262,7 +264,7 @@ export class Sim {
     if (breaksAt < S.TASK_STATE_STARTING)
       return { ...status, state: S.TASK_STATE_REJECTED, err: `No such image: ${image}` };
     return this.brokenNodes.has(task.nodeId)
-      ? { ...status, state: S.TASK_STATE_FAILED, message: "starting", err: "no such device" }
+      ? { ...status, state: S.TASK_STATE_FAILED, message: "starting", err: this.startError }
       : { ...status, state: S.TASK_STATE_FAILED, err: "task: non-zero exit (1)", exitCode: 1 };
   }
 }

@@ -182,6 +182,25 @@ describe("why", () => {
     assert.match(stuck("bad"), /^exit 1 \([5-9] times in a row\)$/);
   });
 
+  it("is stuck after three attempts if the command does not exist, and no mount could provide it", () => {
+    const stuckAfter20s = (
+      error: string,
+      mounts: { type: "volume"; source: string; target: string }[] = [],
+    ) => {
+      const sim = threeNodes();
+      sim.startError = error;
+      for (const { id } of sim.view.nodes()) sim.brokenNodes.set(id, TaskState.TASK_STATE_STARTING);
+      sim.service("web", withTask("web", 1, { container: { image: "web:1", mounts } }));
+      sim.run(20_000);
+      return explain(sim, "service", "web").stuck;
+    };
+    const noFile = 'exec: "/app/serve": stat /app/serve: no such file or directory';
+    for (const error of [noFile, 'exec: "serve": executable file not found in $PATH'])
+      assert.equal(stuckAfter20s(error), `${error} (3 times in a row)`);
+    assert.equal(stuckAfter20s(noFile, [{ type: "volume", source: "code", target: "/app" }]), "");
+    assert.equal(stuckAfter20s("no such device"), "");
+  });
+
   it("is refused for unknown ids", () => {
     const sim = threeNodes();
     assert.throws(() => explain(sim, "service", "x"), { code: "no_such_service" });

@@ -11,6 +11,7 @@ import {
   isFinished,
   isPerNode,
   isWanted,
+  lacksCommand,
   type StoreView,
   type TaskRecord,
   withRequestedPorts,
@@ -118,10 +119,13 @@ function repeatedFailure(
   const task = tasks.findLast(hasFailed);
   if (!task) return undefined;
   const code = terminationCode(task);
+  // Another service may yet put the command into a mount.
+  const isHopeless = lacksCommand(task) && task.spec.container.mounts.length === 0;
+  const maxFailures = isHopeless ? Math.min(maxRejections(), MAX_FAILURES) : MAX_FAILURES;
   const isRepeated =
     code === "rejected"
       ? madeBy.count >= maxRejections()
-      : failedAtStartup(task) && madeBy.count >= MAX_FAILURES;
+      : failedAtStartup(task) && madeBy.count >= maxFailures;
   return isRepeated
     ? { code, text: `${failureText(task.err)} (${madeBy.count} times in a row)`, task }
     : undefined;

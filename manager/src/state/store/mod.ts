@@ -57,7 +57,14 @@ export {
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";
-export { couldNotStart, errorCodeOf, failedTaskIdOf, isMisdirected, lacksImage } from "./task-error.ts";
+export {
+  couldNotStart,
+  errorCodeOf,
+  failedTaskIdOf,
+  isMisdirected,
+  lacksCommand,
+  lacksImage,
+} from "./task-error.ts";
 export { nextTask, type TaskGroup, type TaskNetwork, type TaskRecord } from "./task-row.ts";
 export {
   acceptsTraffic,

@@ -73,6 +73,12 @@ export function lacksImage({ err, madeBy }: TaskRecord): boolean {
   return (err || madeBy?.detail || "").startsWith("No such image: ");
 }
 
+/** Whether the task could not start because its command does not exist. The messages are Docker's. */
+export function lacksCommand(task: TaskRecord): boolean {
+  const isNotFound = /executable file not found|no such file or directory/.test(task.err);
+  return couldNotStart(task) && task.err.includes("exec: ") && isNotFound;
+}
+
 /** The id of the task for which an update was paused or rolled back; empty if there is none. */
 export function failedTaskIdOf({ taskId, message }: UpdateStatus): string {
   return taskId ?? /termination of task (\S+)$/.exec(message)?.[1] ?? "";
