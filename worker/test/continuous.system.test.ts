@@ -12,10 +12,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OfferLog, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { WalDirectory } from "../src/volumes/continuous/log-folder.ts";
 import { postgres, reconcileStatements, type State } from "../src/volumes/continuous/postgres.ts";
 import { assembleWal, selectWalRanges } from "../src/volumes/continuous/replay.ts";
-import { retainRecoveryWindows } from "../src/volumes/log-pieces.ts";
+import { WalDirectory } from "../src/volumes/continuous/wal-directory.ts";
+import { retainRecoveryWindows } from "../src/volumes/wal-ranges.ts";
 
 const DAY = 86_400_000;
 const T = 1_800_000_000_000;

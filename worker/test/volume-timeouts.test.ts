@@ -7,7 +7,7 @@ import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { StepContext } from "../src/volumes/environment.ts";
 import { whilePaused } from "../src/volumes/pause.ts";
-import { waitUntilReady } from "../src/volumes/trial.ts";
+import { waitUntilReady } from "../src/volumes/restore-test.ts";
 
 describe("the time limits of volume operations", () => {
   let dir: string;

@@ -7,7 +7,7 @@ import type { RestTable } from "../http/rest-table.ts";
 export function ownerHandlers(rest: RestTable, { cluster }: ApiContext): void {
   rest.add("GET /creel/owners", "read:stack", async () =>
     new Owners(await cluster.view({ linearizable: true }))
-      .listWithLasting()
+      .listWithRetained()
       .map(({ kind, name, stack }): Owner => ({ Kind: kind, Name: name, Stack: stack }))
       .sort((a, b) => (`${a.Kind}/${a.Name}` < `${b.Kind}/${b.Name}` ? -1 : 1)),
   );

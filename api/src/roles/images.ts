@@ -19,7 +19,7 @@ export type NamesContext = ImageContext & Pick<ApiContext, "audit">;
 function stackOf({ owners }: Scope, repository: string): string | undefined {
   const [owner, named] = [owners.get("image", repository), owners.names.ofImage(repository)];
   if (owner) return owner.presumed ? undefined : owner.stack;
-  return named?.isPrivate && owners.runnersOf(repository).length === 0 ? named.stack : undefined;
+  return named?.isPrivate && owners.servicesUsing(repository).length === 0 ? named.stack : undefined;
 }
 
 /** Whether the repository is known to be of the user's stacks, or is granted to them. */
@@ -61,7 +61,7 @@ export async function takeImageName(scope: Scope, context: NamesContext, ref: st
     );
   }
   if (!owner || owner.presumed) {
-    const other = scope.owners.runnersOf(repository).find(({ spec }) => !scope.owns(spec));
+    const other = scope.owners.servicesUsing(repository).find(({ spec }) => !scope.owns(spec));
     if (other) throw refuse(`the service ${other.spec?.name} runs it`);
     const cause = named?.isPrivate
       ? undefined

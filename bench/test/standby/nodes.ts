@@ -114,7 +114,7 @@ export class Nodes {
   /** Returns the step with which the standby receives the capture. */
   async capture(last = false): Promise<StandbyStep> {
     const { numbers } = await this.ask("standby", { action: "prune" });
-    const { captured } = await this.ask("source", { action: "capture", room: numbers.room, last });
+    const { captured } = await this.ask("source", { action: "capture", capacity: numbers.capacity, last });
     const [generation, fromAddr] = [`g${++this.#generations}`, `127.0.0.1:${await this.#port}`];
     return StandbyStep.fromPartial({
       action: "receive",

@@ -9,9 +9,9 @@ import { serveProxy } from "../proxy/service.ts";
 import type { HighMemory } from "../usage/high-memory.ts";
 import { UsageMeter } from "../usage/meter.ts";
 import { serveTaskLoads } from "../usage/task-loads.ts";
+import { serveConnectivityChecks } from "./connectivity.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { serveNodeFirewall } from "./node-firewall.ts";
-import { serveConnectivityChecks } from "./node-paths.ts";
 import { serveSecretDrivers } from "./secret-drivers.ts";
 
 interface RunningNode {

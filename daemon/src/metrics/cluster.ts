@@ -66,7 +66,7 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
   scrape.gauge(
     "creel_problem",
     "A problem that `creel status` shows",
-    health.findings
+    health.problems
       .filter(({ Severity }) => Severity !== "pending")
       .map(({ Kind, Severity, Subject }) => [{ kind: Kind, severity: Severity, subject: Subject.Name }, 1]),
   );

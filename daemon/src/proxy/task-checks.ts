@@ -12,7 +12,7 @@ import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/rout
 import { checksOf, policyOfTask } from "@creel/shared/policy";
 import { conditionText, portCondition } from "@creel/shared/port-condition";
 import type { EngineClient, ProbeFailure } from "@creel/worker";
-import { sendHttpProbe } from "./ask.ts";
+import { sendHttpProbe } from "./http-probe.ts";
 import { findTask, type LocalTask, unroutableReason } from "./local-tasks.ts";
 
 /** Probe timeouts. While a task is not ready, each timeout doubles the next, as a first page may be slow. */

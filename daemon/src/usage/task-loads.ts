@@ -14,8 +14,8 @@ import type { NodeServer } from "@creel/shared/tls";
 import { LOAD_COLUMNS } from "@creel/shared/usage-series";
 import type { EngineClient } from "@creel/worker";
 import { findTask } from "../proxy/local-tasks.ts";
+import { type CustomMetricResult, fetchCustomMetric } from "./custom-metric.ts";
 import { UsageHistory } from "./history.ts";
-import { type CustomMetricResult, fetchCustomMetric } from "./reported-number.ts";
 
 const ENGINE_TIMEOUT_MS = 2_000;
 /** Kept low, so that engine threads remain free for starting containers. */

@@ -39,11 +39,11 @@ import { isAssigned } from "./assignments.ts";
 import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, startsDraining } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
-import { withRedactedErrors } from "./hidden-values.ts";
 import { heartbeatPeriodOf } from "./liveness.ts";
-import { affectsRetainedResources, RetainedResources } from "./needs.ts";
 import { MAX_PAUSE_MS, pauseAfter } from "./pause.ts";
 import { Presence } from "./presence.ts";
+import { withRedactedErrors } from "./redaction.ts";
+import { affectsRetainedResources, RetainedResources } from "./retained-resources.ts";
 import type { Routing } from "./routing.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 

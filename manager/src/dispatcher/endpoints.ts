@@ -12,9 +12,9 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
-import { heldUntil } from "../orchestration/loops/replacement.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
 import {
   acceptsTraffic,

@@ -9,7 +9,7 @@ describe("the alert of a partly reachable node", () => {
     const [cluster, decider] = [new Cluster(), new Decider()];
     const alerts = (Kind: DetectedProblem["Kind"]) => {
       const Subject = { Kind: "node", ID: "a", Name: "a" } as const;
-      const finding: DetectedProblem = {
+      const problem: DetectedProblem = {
         ID: "node/a",
         Kind,
         Severity: "critical",
@@ -19,7 +19,7 @@ describe("the alert of a partly reachable node", () => {
         alertDelay: 0,
         causes: () => [],
       };
-      const { begun, writes } = decider.decide(cluster.view, [finding], 1);
+      const { begun, writes } = decider.decide(cluster.view, [problem], 1);
       cluster.apply(write(writes));
       return begun.length;
     };

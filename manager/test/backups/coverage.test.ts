@@ -15,7 +15,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { backupStatus } from "../../src/features/backups/describe.ts";
 import { instancesNamed } from "../../src/features/backups/inventory.ts";
 import { dumpOf, isWholeDump } from "../../src/features/backups/labels.ts";
-import { mustWaitFor } from "../../src/features/backups/operations/volumes.ts";
+import { mustWaitFor } from "../../src/features/backups/operations/controller.ts";
 import { detectDuplicateCluster } from "../../src/features/backups/recovery.ts";
 import { backupsOf } from "../../src/features/backups/requests.ts";
 import { restoreOf } from "../../src/features/backups/restore.ts";

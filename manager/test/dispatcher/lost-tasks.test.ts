@@ -13,8 +13,8 @@ import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
+import { reportOf } from "../../src/features/connectivity/prober.ts";
 import { withReachability } from "../../src/features/connectivity/reachability.ts";
-import { reportOf } from "../../src/features/connectivity/survey.ts";
 import { RoutingTable } from "../../src/features/sites/table.ts";
 import { adoptVolume } from "../../src/features/volumes/requests.ts";
 import {
@@ -242,12 +242,12 @@ describe("the verdict on a lost task", () => {
     it(`${service}, with ${event}: ${verdicts.join(", ")}`, () => {
       const sim = new Cluster(services[service]);
       const { id } = sim.live("app")[0]!;
-      const judge = () => [nodeCondition(sim.view, "n1"), lostTaskVerdict(sim.view, sim.view.record(id)!)];
-      assert.deepEqual(judge(), ["ready", undefined]);
+      const assess = () => [nodeCondition(sim.view, "n1"), lostTaskVerdict(sim.view, sim.view.record(id)!)];
+      assert.deepEqual(assess(), ["ready", undefined]);
       events[event](sim.loseN1());
       for (const [i, condition] of conditions.entries()) {
         if (condition !== "untested") sim.ping(condition === "reachable");
-        assert.deepEqual(judge(), [condition, verdicts[i]]);
+        assert.deepEqual(assess(), [condition, verdicts[i]]);
         assert.equal(sim.seen.at(-1) === "n1", verdicts[i] === "fallback");
         assert.equal(sim.keepsConnections, verdicts[i] !== "disconnected");
       }

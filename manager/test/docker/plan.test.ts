@@ -127,25 +127,25 @@ describe("coexistence with Docker", () => {
 
   describe("a plain deployment", () => {
     const specsOf = (content: StackContent) => content.services.map(({ spec }) => spec);
-    const judge = (a: Fields, content: StackContent) =>
+    const assess = (a: Fields, content: StackContent) =>
       checkDockerConflicts(sim.view, "s", specsOf(content), surveysOf({ a }));
 
     it("is rejected as a second writer, unless its label allows that", () => {
       const writers = [{ path: "/srv/pg", database: "/srv/pg", container: "old", running: true }];
       assert.throws(
-        () => judge({ writers }, contentOf({ source: "/srv/pg" })),
+        () => assess({ writers }, contentOf({ source: "/srv/pg" })),
         /second writer.*container old/,
       );
       assert.deepEqual(
-        judge({ writers }, contentOf({ source: "/srv/pg", labels: { "creel.docker.shared": "true" } })),
+        assess({ writers }, contentOf({ source: "/srv/pg", labels: { "creel.docker.shared": "true" } })),
         { data: [], warnings: [] },
       );
     });
 
     it("warns about Docker's socket, and about a volume whose container is gone", () => {
       const source = "/var/run/docker.sock";
-      assert.match(judge({ sockets: [source] }, contentOf({ source })).warnings.join(), /Docker's engine/);
-      assert.match(judge({ volumes: usual.volumes }, contentOf()).data.join(), /s_data starts without it/);
+      assert.match(assess({ sockets: [source] }, contentOf({ source })).warnings.join(), /Docker's engine/);
+      assert.match(assess({ volumes: usual.volumes }, contentOf()).data.join(), /s_data starts without it/);
     });
 
     it("does not query nodes about mounts that are already deployed", () => {

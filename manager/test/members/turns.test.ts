@@ -53,8 +53,8 @@ describe("members are stopped one at a time", () => {
     sim.run(600_000, 5_000);
     assert.deepEqual(sim.stopped, []);
     assert.match(sim.why(), /the update of db-3 waits while db-2 is missing/);
-    const [finding] = memberProblems({ view: sim.view, now: sim.now, sources: [] });
-    assert.equal(finding?.Summary, "db: the update of db-3 waits while db-2 is missing");
+    const [problem] = memberProblems({ view: sim.view, now: sim.now, sources: [] });
+    assert.equal(problem?.Summary, "db: the update of db-3 waits while db-2 is missing");
     const [verdict] = serviceVerdicts(sim.view, { serviceIds: [], stack: "" }, sim.now);
     assert.equal(verdict?.MissingMembers?.Text, "db-2 is missing");
     assert.deepEqual(verdict.MissingMembers.NodeIDs.sort(), [homes[1], homes[3]].sort());

@@ -240,7 +240,7 @@ describe("previews", () => {
       backedUpInstances(view).map(({ name }) => name),
       ["prod_data"],
     );
-    const findings = ["prod", "p-1"].flatMap((stack) =>
+    const detected = ["prod", "p-1"].flatMap((stack) =>
       (["stack", "service", "route"] as const).map((Kind) => {
         const Subject = {
           Kind,
@@ -251,7 +251,7 @@ describe("previews", () => {
         return { ID: `${Kind} ${stack}`, Subject, ...rest, causes: (): string[] => [] } as DetectedProblem;
       }),
     );
-    const { begun } = new Decider().decide(view, findings, now);
+    const { begun } = new Decider().decide(view, detected, now);
     assert.deepEqual(
       begun.map(({ id }) => id),
       ["stack prod", "service prod", "route prod"],

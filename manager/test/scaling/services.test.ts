@@ -82,11 +82,11 @@ class Scaling extends Cluster {
 
   get problems(): string {
     const health = serviceHealth(this.#facts, this.worker);
-    const findings = [
-      ...health.findings,
-      ...FEATURES.flatMap((each) => each.findings?.(this.#facts, [health]) ?? []),
+    const detected = [
+      ...health.problems,
+      ...FEATURES.flatMap((each) => each.problems?.(this.#facts, [health]) ?? []),
     ];
-    return findings
+    return detected
       .filter(({ Severity }) => Severity !== "pending")
       .map((each) => `${each.Kind}: ${each.Summary}: ${each.causes().join("; ")}`)
       .join("\n");

@@ -3,7 +3,7 @@ import { Place } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { homeOn } from "../../src/features/backups/folders.ts";
+import { homeOn } from "../../src/features/backups/directories.ts";
 import { restoreOf } from "../../src/features/backups/restore.ts";
 import { defaultConfig } from "../../src/features/backups/settings.ts";
 import { VolumePlacement } from "../../src/orchestration/scheduler/volumes.ts";

@@ -115,20 +115,20 @@ class Site extends Cluster {
   }
 
   why(): string[] {
-    const findings = {
+    const results = {
       name: "",
       problems: [],
       whyService: () => whyService({ view: this.view, now: this.now, sources: FEATURES }, this.web),
     };
-    return whyRoute(this.view, "shop.internal", findings, this.now).causes.map(({ text }) => text);
+    return whyRoute(this.view, "shop.internal", results, this.now).causes.map(({ text }) => text);
   }
 
   /** The lines of the alerts that begin. */
   alerts(): string[][] {
-    const [decider, { findings }] = [new Decider(), this.health()];
-    decider.decide(this.view, findings, this.now);
+    const [decider, { problems }] = [new Decider(), this.health()];
+    decider.decide(this.view, problems, this.now);
     return decider
-      .decide(this.view, findings, this.now + 30_000)
+      .decide(this.view, problems, this.now + 30_000)
       .begun.map(({ summary, causes }) => [summary, ...causes]);
   }
 }

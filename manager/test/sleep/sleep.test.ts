@@ -8,7 +8,7 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { RaftStatus } from "node-raft-server";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { affectsRetainedResources, RetainedResources } from "../../src/dispatcher/needs.ts";
+import { affectsRetainedResources, RetainedResources } from "../../src/dispatcher/retained-resources.ts";
 import { sleepCauses } from "../../src/features/sleep/why.ts";
 import { DryRun } from "../../src/orchestration/plan/dry-run.ts";
 import { ChangePlan } from "../../src/orchestration/plan/plan.ts";

@@ -145,8 +145,11 @@ export class SleepingCluster extends Cluster {
   /** The state of a service in `creel status`, and its problems with their causes. */
   status(key: string): string {
     const service = this.view.service(this.id(key)) ?? assert.fail();
-    const { state, findings } = serviceHealth({ view: this.view, now: this.now, sources: FEATURES }, service);
-    const problems = findings.filter(({ Severity }) => Severity !== "pending");
+    const { state, problems: detected } = serviceHealth(
+      { view: this.view, now: this.now, sources: FEATURES },
+      service,
+    );
+    const problems = detected.filter(({ Severity }) => Severity !== "pending");
     return [state, ...problems.flatMap((each) => [each.Summary, ...each.causes()])].join("\n");
   }
 

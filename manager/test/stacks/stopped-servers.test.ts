@@ -26,7 +26,7 @@ describe("up without a change, after an exit with 0 under restart: on-failure,",
       assert.equal(sim.running("db").length, 0);
       const raft = { selfId: "a", leaderId: "a", leaderlessSince: 0, isReachable: () => true };
       const problems = () =>
-        healthOf({ view: sim.view, now: sim.now, sources: FEATURES }, raft).findings.map(
+        healthOf({ view: sim.view, now: sim.now, sources: FEATURES }, raft).problems.map(
           ({ Summary }) => Summary,
         );
       assert.deepEqual(problems(), running ? ["s_db has exited with code 0, and is not restarted"] : []);

@@ -252,7 +252,7 @@ describe("alerts", () => {
       logger,
     };
     const left = ["m2", "m3"].map(
-      (id) => new DirectAlerts({ ...common, raftFacts: () => cluster.raftFacts(id) }),
+      (id) => new DirectAlerts({ ...common, raftHealth: () => cluster.raftHealth(id) }),
     );
     for (const seconds of [5, 100]) {
       for (const manager of left) manager.raftChanged({ leader: 0 });
@@ -276,7 +276,7 @@ describe("alerts", () => {
     };
     const alone = new DirectAlerts({
       replica: { view: () => cluster.view },
-      raftFacts: () => cluster.raftFacts("m3"),
+      raftHealth: () => cluster.raftHealth("m3"),
       peers: peers as unknown as NodeConnector,
       ...{ callWebhook: call, clock, random: cluster.random, logger },
     });

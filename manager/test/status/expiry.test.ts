@@ -17,7 +17,7 @@ describe("expiry warnings", () => {
   });
   const problemsAfter = (days: number): string => {
     const facts = { view: cluster.view, now: cluster.now + days * DAY_MS, sources: [] };
-    const { Problems } = statusOf(healthOf(facts, cluster.raftFacts()));
+    const { Problems } = statusOf(healthOf(facts, cluster.raftHealth()));
     return Problems.map(({ Summary, Causes }) => [Summary, ...Causes].join("; ")).join("\n");
   };
 

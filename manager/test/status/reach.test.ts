@@ -10,7 +10,7 @@ import {
   cutOffNodes,
   networkFailures,
 } from "../../src/features/connectivity/failures.ts";
-import { type ProbeRound, reportOf } from "../../src/features/connectivity/survey.ts";
+import { type ProbeRound, reportOf } from "../../src/features/connectivity/prober.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 

@@ -15,7 +15,7 @@ export class Cluster extends Sim {
     this.nodes("w");
   }
 
-  raftFacts(selfId = "m1") {
+  raftHealth(selfId = "m1") {
     return {
       selfId,
       leaderId: this.leaderId,
@@ -25,7 +25,7 @@ export class Cluster extends Sim {
   }
 
   health() {
-    return healthOf({ view: this.view, now: this.now, sources: FEATURES }, this.raftFacts());
+    return healthOf({ view: this.view, now: this.now, sources: FEATURES }, this.raftHealth());
   }
 
   status() {

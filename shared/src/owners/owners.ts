@@ -61,7 +61,7 @@ export class Owners {
   }
 
   /** Like `list`, plus the images and container names that are known only from stored records. */
-  listWithLasting(): Owner[] {
+  listWithRetained(): Owner[] {
     const lasting = this.#view
       .of(OWNERSHIPS)
       .list()
@@ -120,7 +120,7 @@ export class Owners {
   }
 
   /** The services that use this image repository, unless they are scaled to 0. */
-  runnersOf(repository: string): Service[] {
+  servicesUsing(repository: string): Service[] {
     return this.#services.filter(
       (service) =>
         repositoryOfService(service) === repository &&
@@ -200,7 +200,8 @@ export class Owners {
       if (!named || named.stack !== this.stackOf(service.spec)) continue;
       this.#add("image", repository, repository, () => {
         const { stack, isPrivate } = named;
-        const isShared = () => this.runnersOf(repository).some(({ spec }) => this.stackOf(spec) !== stack);
+        const isShared = () =>
+          this.servicesUsing(repository).some(({ spec }) => this.stackOf(spec) !== stack);
         return (
           this.get("image", repository) ??
           (isPrivate || !isShared() ? { stack, presumed: !isPrivate } : undefined)

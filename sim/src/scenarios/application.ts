@@ -85,9 +85,9 @@ export class Application {
 
   /** The summaries of the leader's problems that are not pending. */
   problems(): string[] {
-    const findings = this.world.leader()?.monitor.health().findings;
+    const detected = this.world.leader()?.monitor.health().problems;
     return (
-      findings?.filter(({ Severity }) => Severity !== "pending").map(({ Summary }) => Summary) ?? [
+      detected?.filter(({ Severity }) => Severity !== "pending").map(({ Summary }) => Summary) ?? [
         "no leader",
       ]
     );

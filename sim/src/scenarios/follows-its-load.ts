@@ -158,7 +158,7 @@ export const followsItsLoad: Scenario = {
       world
         .leader()
         ?.monitor.health()
-        .findings.map(({ Kind }) => Kind) ?? [];
+        .problems.map(({ Kind }) => Kind) ?? [];
     if (problems().filter((kind) => kind === "load-unknown").length !== NAMES.length)
       world.fail(`with missing numbers, the problems are ${problems()}`);
     load.silent.clear();

@@ -44,7 +44,7 @@ export async function doDockerStep(
       return await readSwarmFile(docker, kind.value);
     case "findCertificates":
       return { certificates: await findCertificates(docker, kind.value) };
-    case "visit": {
+    case "probeSites": {
       const sites = kind.value.project ? await findSites(docker, kind.value) : kind.value.known;
       return { sites: await probeMigratedSites(sites, context.signal) };
     }

@@ -22,7 +22,7 @@ import {
 import { type PluginsServer, PluginsService } from "@creel/shared/gen/engine/v1/plugin.ts";
 import { credentials } from "@grpc/grpc-js";
 import { ContainerListDecoder } from "./container-list.ts";
-import { retryingAfterInternalPause } from "./own-pauses.ts";
+import { retryingAfterInternalPause } from "./internal-pauses.ts";
 import { Suspension } from "./suspension.ts";
 
 /** A client of creel-engine's gRPC services. */

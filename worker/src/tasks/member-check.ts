@@ -3,7 +3,7 @@
 import { Backoff, messageOf, sleep } from "@creel/shared";
 import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
-import { currentInternalPause } from "../engine/own-pauses.ts";
+import { currentInternalPause } from "../engine/internal-pauses.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
 const INTERVAL_MS = 500;

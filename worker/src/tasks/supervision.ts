@@ -3,6 +3,11 @@ import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/ob
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
+import type { RunnerEnvironment } from "./environment.ts";
+import { notYetHealthyText, unhealthyText } from "./health.ts";
+import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
+import type { ListenerWatch } from "./listeners.ts";
+import { joinedContainers } from "./neighbours.ts";
 import {
   CONTAINER_GONE,
   type Exit,
@@ -11,12 +16,7 @@ import {
   isOomExit,
   type TaskFailure,
   type TaskOutcome,
-} from "./ends.ts";
-import type { RunnerEnvironment } from "./environment.ts";
-import { notYetHealthyText, unhealthyText } from "./health.ts";
-import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
-import type { ListenerWatch } from "./listeners.ts";
-import { joinedContainers } from "./neighbours.ts";
+} from "./outcomes.ts";
 import type { Readiness } from "./readiness.ts";
 import { awaitRequests } from "./requests-in-flight.ts";
 import { graceSeconds, isLoadBalanced } from "./spec.ts";

@@ -4,6 +4,9 @@ import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
+import type { RunnerEnvironment } from "./environment.ts";
+import { ListenerWatch } from "./listeners.ts";
+import { watchMember } from "./member-check.ts";
 import {
   CONTAINER_GONE,
   failed,
@@ -11,10 +14,7 @@ import {
   shutdownBefore,
   type TaskFailure,
   type TaskOutcome,
-} from "./ends.ts";
-import type { RunnerEnvironment } from "./environment.ts";
-import { ListenerWatch } from "./listeners.ts";
-import { watchMember } from "./member-check.ts";
+} from "./outcomes.ts";
 import { placeProblem } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, elapsed, isCreelError, Semaphore, sleep } from "@creel/shared";
-import { withInternalPause } from "../engine/own-pauses.ts";
+import { withInternalPause } from "../engine/internal-pauses.ts";
 import {
   permanentError,
   type StepContext,

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isSameKey } from "@creel/shared/repository";
 import { permanentError, type StepContext } from "./environment.ts";
-import { listWalRanges, ownerTag, retainRecoveryWindows } from "./log-pieces.ts";
 import {
   BACKUP,
   backupsAmong,
@@ -17,6 +16,7 @@ import {
   withLockRecovery,
 } from "./repository.ts";
 import { isResticAtLeast, restic, runRestic } from "./restic.ts";
+import { listWalRanges, ownerTag, retainRecoveryWindows } from "./wal-ranges.ts";
 
 const REFUSED_REMOVAL = /(Remove\(<(?!lock)|not removed|unable to remove).*(403|Forbidden|Access ?Denied)/i;
 const APPEND_ONLY = permanentError("the repository does not allow deletes");

@@ -42,7 +42,7 @@ export class Progress {
   /** Tasks that are shutting down on nodes that are not down. */
   readonly stopping: TaskRecord[];
   /** A task that was ready at its node's last contact. The node will either reconnect or soon be marked down. */
-  readonly unheard: TaskRecord | undefined;
+  readonly unconfirmedTask: TaskRecord | undefined;
   readonly #service: Service;
   readonly #now: Millis;
 
@@ -62,7 +62,7 @@ export class Progress {
     this.stopping = all.filter(
       (task) => !isWanted(task) && occupiesNode(task) && !isDown(view.node(task.nodeId)),
     );
-    this.unheard = this.tasks.find((task) => {
+    this.unconfirmedTask = this.tasks.find((task) => {
       const node = view.node(task.nodeId);
       return node !== undefined && isAwaited(node) && isTaskReady(task);
     });

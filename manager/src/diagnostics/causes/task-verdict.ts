@@ -25,7 +25,7 @@ export function verdictOfTasks(
   { tasks, since, steadyMs, maxFailures }: AwaitedTasks,
 ): { isReady: boolean; stuck?: VerdictCause | undefined } {
   const progress = new Progress(view, service, now, tasks);
-  if (!progress.unheard && progress.readyFor(steadyMs) >= progress.wanted) return { isReady: true };
+  if (!progress.unconfirmedTask && progress.readyFor(steadyMs) >= progress.wanted) return { isReady: true };
   const failed = progress.tasks.filter((task) => hasFailed(task) && task.updatedAt >= since);
   const [task] = failed;
   if (task && failed.length >= maxFailures)

@@ -71,11 +71,11 @@ export interface Verdict {
  */
 export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
   const progress = new Progress(view, service, now);
-  const { tasks, unheard } = progress;
-  const unheardSince = (unheard && view.node(unheard.nodeId)?.status?.since) ?? 0;
+  const { tasks, unconfirmedTask } = progress;
+  const unconfirmedSince = (unconfirmedTask && view.node(unconfirmedTask.nodeId)?.status?.since) ?? 0;
   const progressedAt = Math.max(
     lastProgress(view, service, progress, expected?.since ?? now, now),
-    unheardSince,
+    unconfirmedSince,
   );
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
   const isReplaced =
@@ -101,7 +101,7 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   if (update) return verdict(update, updateCause(view, service));
 
   const unfit = progress.wanted === 0 ? unfitOf(view, service) : undefined;
-  if (unfit?.isFault) return verdict("stuck", { code: "no-place", text: unfit.text });
+  if (unfit?.isPlatformMismatch) return verdict("stuck", { code: "no-place", text: unfit.text });
 
   const isDone = hasConverged(service, progress, isReplaced, now, expected) && !lacksAddress(view, service);
   if (expected && isDone) return verdict("converged");
@@ -133,7 +133,7 @@ function hasConverged(
 ): boolean {
   const { tasks, wanted, stopping } = progress;
   const goal = expected?.goal;
-  if (progress.unheard) return false;
+  if (progress.unconfirmedTask) return false;
   if (isJob(service) || goal === "completed") return progress.completed >= wanted;
   // a change that replaces no task, such as a new port, has to reach the nodes
   if (goal === "settled" && now - (service.meta?.updatedAt ?? 0) < STEADY_MS) return false;

@@ -1,7 +1,7 @@
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
-import { memberWaits } from "../../orchestration/loops/member-turns.ts";
+import { memberWaits } from "../../orchestration/loops/member-stops.ts";
 import { awaitedPorts } from "../../orchestration/loops/updater/port-guard.ts";
 import { awaitedByJob } from "../../state/feature-state/mod.ts";
 import {
@@ -22,19 +22,19 @@ import { awaitedPortText } from "./stuck.ts";
 
 /** Explains the wait of a converging service. A task with an error takes precedence over one that is merely slow. */
 export function waitingCause(view: StoreView, service: Service, progress: Progress): VerdictCause {
-  const { tasks, outdated, stopping, unheard, wanted } = progress;
+  const { tasks, outdated, stopping, unconfirmedTask, wanted } = progress;
   const waiting = tasks.filter((task) => isLive(task) && !isTaskReady(task));
   const task = waiting.findLast(errorCodeOf) ?? waiting.at(-1);
   if (task) return taskWaitCause(view, task);
-  if (unheard) {
-    const text = `${taskName(view, unheard)} is on ${nodeName(view, unheard.nodeId)}, which is not responding`;
-    return { code: "node-down", text, task: unheard };
+  if (unconfirmedTask) {
+    const text = `${taskName(view, unconfirmedTask)} is on ${nodeName(view, unconfirmedTask.nodeId)}, which is not responding`;
+    return { code: "node-down", text, task: unconfirmedTask };
   }
   const [portFailure] = awaitedPorts(view, service);
   if (portFailure)
     return {
       code: "unreachable",
-      text: `${taskName(view, portFailure.task)} cannot be reached: ${portFailure.obstacle}`,
+      text: `${taskName(view, portFailure.task)} cannot be reached: ${portFailure.reason}`,
       task: portFailure.task,
     };
   const port = awaitedPortText(view, service);

@@ -9,8 +9,8 @@ import { damagedImageProblems } from "./damaged-images.ts";
 import { expiryProblems } from "./expiry.ts";
 import { detectManagerProblems, detectNodeProblems, managerTally, type RaftHealth } from "./nodes.ts";
 import { oomProblems } from "./out-of-memory.ts";
-import { withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
+import { withCommonCauses } from "./root-causes.ts";
 import { type ServiceHealth, type StatusContext, serviceHealth } from "./services.ts";
 
 /** A status lists at most this many problems. */
@@ -23,7 +23,7 @@ export interface Health extends StatusContext {
   raft: RaftHealth;
   services: ServiceHealth[];
   /** Causes before their consequences, and then the most severe first. */
-  findings: DetectedProblem[];
+  problems: DetectedProblem[];
 }
 
 /** Runs all checks. */
@@ -31,45 +31,45 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
   const { view, now, sources } = context;
   const onHold = new Map(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
   const services = view.services().map((service) => serviceHealth(context, service, onHold.get(service.id)));
-  const findings = withCommonCauses(view, raft.leaderId, [
+  const detected = withCommonCauses(view, raft.leaderId, [
     ...detectManagerProblems(view, raft, now),
     ...detectNodeProblems(context),
     ...lostAddressProblems(view),
     ...clearTextProblems(view),
-    ...sources.flatMap((source) => source.firstFindings?.(context, services) ?? []),
-    ...services.flatMap((each) => each.findings),
+    ...sources.flatMap((source) => source.firstProblems?.(context, services) ?? []),
+    ...services.flatMap((each) => each.problems),
     ...oomProblems(view, services, now),
     ...damagedImageProblems(view, services),
     ...expiryProblems(context),
-    ...sources.flatMap((source) => source.findings?.(context, services) ?? []),
+    ...sources.flatMap((source) => source.problems?.(context, services) ?? []),
   ]);
   // the cause may be unreported, such as a node that was drained before it went down
-  const ids = new Set(findings.map(({ ID }) => ID));
-  for (const problem of findings) if (problem.CausedBy && !ids.has(problem.CausedBy)) delete problem.CausedBy;
+  const ids = new Set(detected.map(({ ID }) => ID));
+  for (const problem of detected) if (problem.CausedBy && !ids.has(problem.CausedBy)) delete problem.CausedBy;
   // a reboot raises an alert only if it keeps a site down
-  const rebooting = findings.filter(
+  const rebooting = detected.filter(
     ({ Kind, Severity, Subject }) =>
       Kind === "node-down" && Severity === "pending" && isShuttingDown(view.node(Subject.ID)),
   );
   for (const node of rebooting)
-    if (findings.some(({ Kind, CausedBy }) => Kind === "site-failing" && CausedBy === node.ID))
+    if (detected.some(({ Kind, CausedBy }) => Kind === "site-failing" && CausedBy === node.ID))
       Object.assign(node, {
         Severity: "critical",
         alertDelay: Math.max(0, node.since + SITE_OUTAGE_MS - now),
       });
   const rank = ({ Severity, CausedBy }: DetectedProblem) =>
     CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
-  return { ...context, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
+  return { ...context, raft, services, problems: detected.sort((a, b) => rank(a) - rank(b)) };
 }
 
-export function statusOf({ view, sources, raft, services, findings }: Health): ClusterStatus {
+export function statusOf({ view, sources, raft, services, problems }: Health): ClusterStatus {
   const nodes = view.nodes().filter((node) => !hasLeft(node));
   const { Well, Total } = managerTally(view, raft);
   const longRunning = services.filter(({ service }) => !isJob(service));
   const sum = (of: (each: ServiceHealth) => number) =>
     longRunning.reduce((total, each) => total + of(each), 0);
   return {
-    Healthy: findings.every(({ Severity }) => Severity === "pending"),
+    Healthy: problems.every(({ Severity }) => Severity === "pending"),
     Name: clusterName(view),
     Leader: nodeName(view, raft.leaderId),
     Nodes: { Well: nodes.filter(isReady).length, Total: nodes.length },
@@ -82,7 +82,7 @@ export function statusOf({ view, sources, raft, services, findings }: Health): C
       Well: sum(({ replicas }) => replicas.running),
       Total: sum(({ replicas }) => replicas.desired - replicas.completed),
     },
-    Problems: findings.slice(0, MAX_PROBLEMS).map(toProblem),
+    Problems: problems.slice(0, MAX_PROBLEMS).map(toProblem),
     Risks: risksOf(view, sources),
   };
 }

@@ -94,7 +94,7 @@ export class Monitor {
     return this.#activity.restarts;
   }
 
-  raftFacts(): RaftHealth {
+  raftHealth(): RaftHealth {
     const { replica } = this.#options;
     const view = replica.view();
     const { id, leader, progress } = replica.status();
@@ -116,7 +116,7 @@ export class Monitor {
 
   health(): Health {
     const { replica, sources, clock } = this.#options;
-    return healthOf({ view: replica.view(), now: clock.now(), sources }, this.raftFacts());
+    return healthOf({ view: replica.view(), now: clock.now(), sources }, this.raftHealth());
   }
 
   /** The cluster's status. Linearizable if there is a leader. */
@@ -193,7 +193,7 @@ export class Monitor {
     const { replica, peers, clock } = this.#options;
     const view = replica.view();
     this.#probing ??= Promise.all([
-      this.#leader === 0 ? unresponsiveManagers(view, this.raftFacts().selfId, peers) : [],
+      this.#leader === 0 ? unresponsiveManagers(view, this.raftHealth().selfId, peers) : [],
       this.#fullSince === undefined ? [] : missingReports(view, this.#usage, clock.now()),
     ]).then(([silent, reports]) => {
       this.#probeResults = { index: view.index, silent, reports };
@@ -206,16 +206,16 @@ export class Monitor {
     const { replica, sources, clock } = this.#options;
     const probed = this.#probeResults;
     if (!this.#isStoreStalled || probed?.index !== replica.view().index) return this.health();
-    const [raft, now] = [this.raftFacts(), clock.now()];
+    const [raft, now] = [this.raftHealth(), clock.now()];
     const view =
       probed.reports.length > 0 ? withReports(replica.fork(), probed.reports, now) : replica.view();
     const health = healthOf({ view, now, sources }, raft);
     const full = this.#fullSince === undefined ? [] : [fullLogProblem(view, raft.selfId, this.#fullSince)];
-    const findings = [
+    const problems = [
       ...full,
-      ...health.findings.map((each) => withUnresponsiveManagers(each, view, probed.silent)),
+      ...health.problems.map((each) => withUnresponsiveManagers(each, view, probed.silent)),
     ];
-    return { ...health, findings };
+    return { ...health, problems };
   }
 
   #currentSnapshot(): Snapshot {

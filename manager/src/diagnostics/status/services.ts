@@ -17,7 +17,6 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { taskName, terminationText } from "../causes/format.ts";
-import { findUnavailableImage } from "../causes/lacking-image.ts";
 import { currentPortFailures } from "../causes/ports.ts";
 import {
   type CauseSource,
@@ -28,6 +27,7 @@ import {
 } from "../causes/problem.ts";
 import type { ReplicaStatus } from "../causes/replicas.ts";
 import { START_GRACE_MS } from "../causes/shortfall.ts";
+import { findUnavailableImage } from "../causes/unavailable-image.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
@@ -40,7 +40,7 @@ export interface ServiceHealth {
   service: Service;
   replicas: ReplicaStatus;
   portFailures: PortFailure[];
-  findings: DetectedProblem[];
+  problems: DetectedProblem[];
   state: ServiceState;
   /** Its tasks may be stopped on purpose. */
   isOnHold: boolean;
@@ -52,18 +52,18 @@ export type ServiceHold = [serviceId: string, reason: string];
 /** Hooks by which a feature contributes to `creel status`, and thereby to alerts. */
 export interface StatusSource extends CauseSource {
   /** Problems that are listed before the services' problems, which they may have caused. */
-  firstFindings?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
-  findings?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
+  firstProblems?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
+  problems?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
   risks?(view: StoreView): Risk[];
   servicesOnHold?(view: StoreView): ServiceHold[];
   /** Overrides the default assessment, for a service whose health is not measured by running replicas. */
-  judge?(context: DiagnosticContext, service: Service, verdict: Verdict): HealthAssessment | undefined;
+  assess?(context: DiagnosticContext, service: Service, verdict: Verdict): HealthAssessment | undefined;
 }
 
 /** A feature's assessment of a service: its problem, if any, and the resulting state. */
 export interface HealthAssessment {
-  finding: DetectedProblem | undefined;
-  state(service: Service, replicas: ReplicaStatus, finding?: DetectedProblem): ServiceState;
+  problem: DetectedProblem | undefined;
+  state(service: Service, replicas: ReplicaStatus, problem?: DetectedProblem): ServiceState;
 }
 
 export interface StatusContext extends DiagnosticContext {
@@ -75,10 +75,10 @@ export function serviceHealth(context: StatusContext, service: Service, holdReas
   const isOnHold = holdReason !== undefined;
   const verdict = verdictOf(context.view, service, context.now);
   const { replicas } = verdict;
-  const [assessment] = context.sources.flatMap((source) => source.judge?.(context, service, verdict) ?? []);
+  const [assessment] = context.sources.flatMap((source) => source.assess?.(context, service, verdict) ?? []);
   const portFailures = currentPortFailures(context.view, service);
   const mainProblem = assessment
-    ? assessment.finding
+    ? assessment.problem
     : (unschedulableProblem(context, service) ??
       replicaProblem(context, service, verdict) ??
       portProblem(context, service, portFailures));
@@ -86,16 +86,16 @@ export function serviceHealth(context: StatusContext, service: Service, holdReas
     mainProblem.Severity = "pending";
     mainProblem.Summary += ` while ${holdReason}`;
   }
-  const findings = [mainProblem, updateProblem(context, service, verdict, mainProblem)].filter(
+  const problems = [mainProblem, updateProblem(context, service, verdict, mainProblem)].filter(
     (each) => each !== undefined,
   );
   const stack = stackOf(service);
-  if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
+  if (stack !== undefined) for (const problem of problems) problem.silencedWith = [stack];
   const state =
     !assessment && isStablyAsleep(context.view, service)
       ? "asleep"
       : (assessment?.state ?? stateOf)(service, replicas, mainProblem);
-  return { service, replicas, portFailures, findings, state, isOnHold };
+  return { service, replicas, portFailures, problems, state, isOnHold };
 }
 
 function stateOf(service: Service, { running }: ReplicaStatus, mainProblem?: DetectedProblem): ServiceState {
@@ -114,7 +114,7 @@ function unschedulableProblem(
   service: Service,
 ): DetectedProblem | undefined {
   const unfit = unfitOf(view, service);
-  if (!unfit?.isFault) return undefined;
+  if (!unfit?.isPlatformMismatch) return undefined;
   const Subject = serviceSubject(service);
   return {
     ID: `service/${service.id}`,

@@ -5,10 +5,10 @@ import type { Health } from "./health.ts";
 import { risksOf } from "./risks.ts";
 
 /** Adds the problems and risks that `creel status` reports for the object and its routes, skipping duplicates. */
-export function withStatus(why: Why, { view, sources, findings }: Health): Why {
+export function withStatus(why: Why, { view, sources, problems: detected }: Health): Why {
   const concerns = ({ Kind, ID }: Subject): boolean =>
     ID === why.id && (Kind === why.kind || Kind === "route");
-  const problems = findings
+  const problems = detected
     .filter(({ Subject, Severity }) => concerns(Subject) && Severity !== "pending")
     .flatMap(({ Summary, causes, since }) =>
       [Summary, ...causes()].map((text) => newCause("problem", since, text)),

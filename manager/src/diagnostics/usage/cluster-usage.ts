@@ -43,7 +43,7 @@ export class ClusterUsage {
 
   /** The usage of a node and its tasks, or why it is unknown. */
   ofNode(node: Node): Promise<CurrentUsage | MissingNode> {
-    return this.#usage.ask(node, (calls) => calls.current({ allContainers: false }));
+    return this.#usage.call(node, (calls) => calls.current({ allContainers: false }));
   }
 
   /** Resource usage of the given services' tasks, or of all containers if `serviceIds` is empty. */
@@ -52,8 +52,10 @@ export class ClusterUsage {
     const tasks = serviceIds.flatMap((id) => view.recordsOfService(id));
     const used = new Set(tasks.filter((task) => task.pid !== 0).map(({ nodeId }) => nodeId));
     const nodes = view.nodes().filter(({ id }) => allContainers || used.has(id));
-    const { answers, missing } = await this.#usage.askAll(nodes, (calls) => calls.current({ allContainers }));
-    const containers = answers.flatMap(({ node, answer }) =>
+    const { responses, missing } = await this.#usage.callAll(nodes, (calls) =>
+      calls.current({ allContainers }),
+    );
+    const containers = responses.flatMap(({ node, answer }) =>
       answer.containers
         .filter(({ serviceId }) => allContainers || serviceIds.includes(serviceId))
         .map((sample) => {
@@ -81,11 +83,11 @@ export class ClusterUsage {
     const start = (Math.floor(this.#clock.now() / 1000 / step) - count) * step;
     const nodes = view.nodes().filter(({ id }) => nodeId === "" || id === nodeId);
     const request = { series, step, count };
-    const [{ answers, missing }, Load] = await Promise.all([
-      this.#usage.askAll(nodes, (calls) => calls.history(request)),
+    const [{ responses, missing }, Load] = await Promise.all([
+      this.#usage.callAll(nodes, (calls) => calls.history(request)),
       nodeId === "" ? this.#loadHistory(view, request) : undefined,
     ]);
-    const Values = columnsOf(answers, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
+    const Values = columnsOf(responses, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
     return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
   }
 
@@ -96,11 +98,11 @@ export class ClusterUsage {
     const rule = service && policyOf(service.spec).scaling;
     if (!rule || !hasLoadTarget(rule)) return undefined;
     const managers = view.nodes().filter(({ manager }) => manager);
-    const { answers } = await this.#load.askAll(managers, (calls) => calls.history(request));
+    const { responses } = await this.#load.callAll(managers, (calls) => calls.history(request));
     const names = (["requests", "cpu", "metric"] as const).flatMap((kind) =>
       rule[kind] ? [LOAD_NAMES[kind]] : [],
     );
-    return columnsOf(answers, ["Replicas", ...names], request.count, maxOf);
+    return columnsOf(responses, ["Replicas", ...names], request.count, maxOf);
   }
 }
 

@@ -9,7 +9,7 @@ import { hasLeft, isDown } from "../../state/store/mod.ts";
 
 /** The nodes' responses, and the nodes that did not respond. */
 export interface NodeResponses<T> {
-  answers: { node: Node; answer: T }[];
+  responses: { node: Node; answer: T }[];
   missing: MissingNode[];
 }
 
@@ -23,24 +23,24 @@ export class NodeCalls<S> {
     this.#open = open;
   }
 
-  async askAll<T extends object>(
+  async callAll<T extends object>(
     nodes: Node[],
     call: (calls: PromiseClient<S>, node: Node) => Promise<T>,
   ): Promise<NodeResponses<T>> {
-    const all: NodeResponses<T> = { answers: [], missing: [] };
+    const all: NodeResponses<T> = { responses: [], missing: [] };
     const members = nodes.filter((node) => !hasLeft(node));
     const results = await Promise.all(
-      members.map(async (node) => ({ node, answer: await this.ask(node, (calls) => call(calls, node)) })),
+      members.map(async (node) => ({ node, answer: await this.call(node, (calls) => call(calls, node)) })),
     );
     for (const { node, answer } of results) {
       if ("Reason" in answer) all.missing.push(answer);
-      else all.answers.push({ node, answer });
+      else all.responses.push({ node, answer });
     }
     return all;
   }
 
   /** Never rejects. */
-  async ask<T>(node: Node, call: (calls: PromiseClient<S>) => Promise<T>): Promise<T | MissingNode> {
+  async call<T>(node: Node, call: (calls: PromiseClient<S>) => Promise<T>): Promise<T | MissingNode> {
     const Node = hostnameOf(node);
     const addr = nodeAddress(node);
     if (isDown(node)) return { Node, Reason: "down" };

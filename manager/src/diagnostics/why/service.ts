@@ -18,11 +18,11 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
-import { findUnavailableImage } from "../causes/lacking-image.ts";
 import { currentPortFailures, portCauses } from "../causes/ports.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { crashLogOf, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { findUnavailableImage } from "../causes/unavailable-image.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 
 const TASKS_NAMED = 3;

@@ -53,15 +53,15 @@ export class Alerts implements Controller {
     const silences = view.list(ALERT_SILENCES);
     const times = silences.map(({ until }) => until).filter((until) => until > now);
     if (this.#hasListeners) {
-      const { findings } = this.#health();
-      const { begun, ended, dueAt, ...decision } = this.#decider.decide(view, findings, now);
+      const { problems } = this.#health();
+      const { begun, ended, dueAt, ...decision } = this.#decider.decide(view, problems, now);
       append(writes, decision.writes);
       if (begun.length + ended.length > 0) {
         const number = lastMessageNumber(view) + 1;
         const id = newId(context.random);
         writes.push(ALERT_MESSAGES.put({ id, meta: undefined, number, time: now, begun, ended }));
       }
-      times.push(dueAt, now + (findings.length > 0 ? UNHEALTHY_INTERVAL_MS : HEALTHY_INTERVAL_MS));
+      times.push(dueAt, now + (problems.length > 0 ? UNHEALTHY_INTERVAL_MS : HEALTHY_INTERVAL_MS));
     }
     if (writes.length > 0) await context.propose([write(writes)]);
     return times.length > 0 ? minOf(times) : undefined;

@@ -25,7 +25,7 @@ const MAX_ATTEMPTS = 36;
 
 export interface DirectAlertsOptions {
   replica: Pick<Replica, "view">;
-  raftFacts(): RaftHealth;
+  raftHealth(): RaftHealth;
   peers: NodeConnector;
   callWebhook: CallWebhook;
   clock: Clock;
@@ -74,11 +74,11 @@ export class DirectAlerts {
   }
 
   async #alertNoLeader(leaderReturned: AbortSignal): Promise<void> {
-    const { replica, raftFacts, peers, clock } = this.#options;
+    const { replica, raftHealth, peers, clock } = this.#options;
     for (;;) {
       await sleep(clock, ALERT_DELAY_MS, leaderReturned);
       if (leaderReturned.aborted) return;
-      const [view, raft] = [replica.view(), raftFacts()];
+      const [view, raft] = [replica.view(), raftHealth()];
       const receivers = listenersOf(view);
       if (receivers.length === 0 || isSilenced(view, noLeaderProblem(view, raft), clock.now())) continue;
       const [silent, isCutOff] = await Promise.all([

@@ -14,7 +14,7 @@ export const alerts = {
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
   risks: (view) => [...refusedAlerts(view), ...noHeartbeat(view)],
   serve(manager) {
-    const direct = new DirectAlerts({ ...manager, raftFacts: () => manager.monitor.raftFacts() });
+    const direct = new DirectAlerts({ ...manager, raftHealth: () => manager.monitor.raftHealth() });
     const unsubscribe = manager.raft.onStatus((status) => direct.raftChanged(status));
     direct.raftChanged(manager.raft.status());
     manager.stopped.addEventListener("abort", () => {

@@ -19,8 +19,8 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { recoveryWindowsOf } from "@creel/shared/log-spans";
 import { hostnameOf } from "@creel/shared/node-name";
+import { recoveryWindowsOf } from "@creel/shared/recovery-windows";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
 import type { ManagerContext } from "../../feature.ts";
 import {

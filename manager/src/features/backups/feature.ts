@@ -2,8 +2,8 @@ import type { ManagerFeature } from "../../feature.ts";
 import { workflowLoop } from "../../orchestration/runner/loop.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
+import { VolumeController } from "./operations/controller.ts";
 import { VOLUME_OPERATIONS } from "./operations/phases.ts";
-import { VolumeController } from "./operations/volumes.ts";
 import { dataWithoutBackups, detectBackupProblems, servicesOnHold } from "./status.ts";
 import { volumeCauses } from "./why.ts";
 import { BACKUP_WRITES } from "./writes.ts";
@@ -21,7 +21,7 @@ export const backups = {
   // Problems with the cluster state backup are attributed to the managers.
   nodeCauses: (view, node) =>
     volumeCauses(view, (instance) => (instance ? instance.nodeId === node.id : node.manager !== undefined)),
-  findings: ({ view, now }) => detectBackupProblems(view, now),
+  problems: ({ view, now }) => detectBackupProblems(view, now),
   risks: dataWithoutBackups,
   servicesOnHold,
   serve: (manager) => new VolumeAdmin(manager),

@@ -6,7 +6,7 @@ import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/mod.ts";
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
-import { directoryInstances } from "./folders.ts";
+import { directoryInstances } from "./directories.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
 import { linkedInstances, stateOn, type VolumeInstance } from "./volume-instance.ts";
 

@@ -20,7 +20,7 @@ import { failsOver, involvesVolume, Locations, replacementOf } from "../../state
 import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
 import { consistencyGroupsOf } from "./consistency-groups.ts";
-import { isSystemPath } from "./folders.ts";
+import { isSystemPath } from "./directories.ts";
 import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import type { Catalog } from "./plan/catalog.ts";

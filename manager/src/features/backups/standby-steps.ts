@@ -64,16 +64,16 @@ export function blankCopy(context: StandbyContext, instances: NonEmpty<VolumeIns
   return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: instances[0].nodeId, sources });
 }
 
-/** Removes unfinished generations, and forgets one that the node has lost. `room` is the node's free space. */
+/** Removes unfinished generations, and forgets one that the node has lost. `capacity` is the node's free space. */
 export async function prepareStandby(
   context: StandbyContext,
   copy: StandbyCopy,
-): Promise<{ copy: StandbyCopy; room: number | undefined }> {
+): Promise<{ copy: StandbyCopy; capacity: number | undefined }> {
   const { ready, numbers } = await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
   const emptied = { generation: "", time: 0, offeredAt: 0, fingerprint: "" };
   return {
     copy: !ready && copy.generation ? await updateStandbyCopy(context, copy, emptied) : copy,
-    room: numbers.room,
+    capacity: numbers.capacity,
   };
 }
 
@@ -81,14 +81,14 @@ export async function prepareStandby(
 export async function transferGeneration(
   context: StandbyContext,
   copy: StandbyCopy,
-  { room, last }: Pick<StandbyStep, "room" | "last">,
+  { capacity, last }: Pick<StandbyStep, "capacity" | "last">,
 ): Promise<Partial<StandbyCopy>> {
   const startedAt = Math.floor(context.clock.now());
   const source = context.view().node(copy.sourceNodeId);
   const { captured } = await runStandbyStep(context, copy.sourceNodeId, {
     action: "capture",
     copy,
-    room,
+    capacity,
     last,
   });
   if (!captured || !source) throw invalid("its node has captured nothing");

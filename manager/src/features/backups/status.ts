@@ -13,8 +13,8 @@ import {
 } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { blockedCommitProblems, streamProblems } from "./continuous/status.ts";
+import { placesOf } from "./coverage.ts";
 import { allInstances, allRecordedInstances } from "./inventory.ts";
-import { placesOf } from "./places.ts";
 import { type BackupProblem, backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { configIn } from "./settings.ts";
 

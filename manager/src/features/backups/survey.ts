@@ -2,7 +2,7 @@ import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
-import { storedAnonymous } from "./places.ts";
+import { storedAnonymous } from "./coverage.ts";
 import { runVolumeStep } from "./steps.ts";
 
 const TIMEOUT_MS = 15_000;

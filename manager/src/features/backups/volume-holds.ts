@@ -11,7 +11,7 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../../diagnostics/causes/task-verdict.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
-import { memberWait, memberWaits } from "../../orchestration/loops/member-turns.ts";
+import { memberWait, memberWaits } from "../../orchestration/loops/member-stops.ts";
 import { exitedOnItsOwn } from "../../orchestration/loops/restart-policy.ts";
 import type { StepProgress } from "../../orchestration/runner/workflow.ts";
 import { mountsData, mountsFolder } from "../../state/locations/directories.ts";
@@ -39,7 +39,7 @@ import {
 } from "../../state/store/mod.ts";
 import { downNodeOf, giveUpAt } from "./down-nodes.ts";
 import { allInstances } from "./inventory.ts";
-import { switchFolders } from "./switch-folders.ts";
+import { switchFolders } from "./switch-directories.ts";
 import { isLost, type VolumeInstance } from "./volume-instance.ts";
 
 /** For the tasks to stop, and to start again. */

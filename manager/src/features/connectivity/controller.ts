@@ -17,8 +17,8 @@ import {
   raftFailures,
   stallFailures,
 } from "./failures.ts";
+import { ConnectivityProber, type ConnectivityReport } from "./prober.ts";
 import { withReachability } from "./reachability.ts";
-import { ConnectivityProber, type ConnectivityReport } from "./survey.ts";
 
 /** Average time between probe rounds. It grows with the cluster, as each node's work does. */
 const INTERVAL_MS = 5_000;

@@ -7,7 +7,7 @@ import type { RaftServer, RaftStatus } from "node-raft-server";
 import { successors } from "../../cluster/membership/leave.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { claimsOf } from "../sites/claims.ts";
-import type { ConnectivityReport, ProbeRound } from "./survey.ts";
+import type { ConnectivityReport, ProbeRound } from "./prober.ts";
 
 /** One failed probe from `peerId` to `nodeId` or, without a peer, a failure of the node itself. */
 export interface ConnectivityFailure {

@@ -8,13 +8,13 @@ import type { ManagerFeature } from "../../feature.ts";
 import { isReady } from "../../state/store/mod.ts";
 import { ConnectivityController } from "./controller.ts";
 import { connectivityCauses, openPortsAdvice, quorumWarning } from "./describe.ts";
-import { tryPaths } from "./try.ts";
+import { tryPaths } from "./doctor.ts";
 
 /** Monitors network connectivity between the nodes. */
 export const paths = {
   controllers: ({ peers, raft }) => ({ paths: new ConnectivityController(peers, raft) }),
   nodeCauses: connectivityCauses,
-  firstFindings: partialReachabilityProblems,
+  firstProblems: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
 } satisfies ManagerFeature;
 

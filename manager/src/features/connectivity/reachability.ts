@@ -4,7 +4,7 @@ import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
-import type { ProbeRound } from "./survey.ts";
+import type { ProbeRound } from "./prober.ts";
 
 /** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
 export function withReachability(

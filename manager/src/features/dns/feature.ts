@@ -17,7 +17,7 @@ export const dns = {
   holdStep: holdForDns,
   loops: ({ planning }) => (planning ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),
   controllers: ({ openDnsProvider }) => ({ "DNS records": new DnsController(openDnsProvider) }),
-  findings: dnsProblems,
+  problems: dnsProblems,
   explainHost: explainRecords,
   serve: dnsQueries,
 } satisfies ManagerFeature<{ openDnsProvider: OpenDnsProvider }>;

@@ -138,7 +138,10 @@ export class DockerAdmin {
   async #planSites(drafts: MigrationDraft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
     if (!drafts[0]?.surveys.byNode.has(nodeId)) return;
     const value = SiteSearch.fromPartial(search);
-    const { sites } = await callDocker(this.#manager.peers, this.#node(nodeId), { $case: "visit", value });
+    const { sites } = await callDocker(this.#manager.peers, this.#node(nodeId), {
+      $case: "probeSites",
+      value,
+    });
     for (const site of sites.filter((each) => each.served && keepsSite(drafts, each)))
       for (const { plan } of drafts) plan.sites.push({ ...site, nodeId });
   }

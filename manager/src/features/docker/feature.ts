@@ -109,6 +109,6 @@ export const docker = {
     "certificates of own proxies": adoptCertificates(manager.peers),
     "second writers": watchSecondWriters(manager.peers),
   }),
-  findings: ({ view }) => secondWriterProblems(view),
+  problems: ({ view }) => secondWriterProblems(view),
   serve: (manager) => new DockerAdmin(manager),
 } satisfies ManagerFeature;

@@ -15,7 +15,7 @@ import { hostPathOf, isNamedVolume } from "@creel/shared/volume-mounts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { existsOnAnyNode, Locations } from "../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
-import { isSystemPath } from "../backups/folders.ts";
+import { isSystemPath } from "../backups/directories.ts";
 import type { DockerSurveys } from "./nodes.ts";
 
 export interface DockerNotices {

@@ -22,7 +22,7 @@ export const failover = {
     failover: new FailoverController(manager),
     "spare images": spareImages(manager.peers),
   }),
-  findings: ({ view, now }) => failoverProblems(view, now),
+  problems: ({ view, now }) => failoverProblems(view, now),
   serviceCauses: failoverCauses,
   risks: failoverRisks,
   serve: (manager) => ({

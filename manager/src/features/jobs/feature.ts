@@ -21,8 +21,8 @@ export const jobs = {
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "schedules", run: schedules() }]),
   serviceCauses: (_, service) => scheduleCauses(service),
-  judge: (facts, service, verdict) =>
-    isJob(service) ? { finding: jobProblem(facts, service, verdict), state: jobState } : undefined,
+  assess: (facts, service, verdict) =>
+    isJob(service) ? { problem: jobProblem(facts, service, verdict), state: jobState } : undefined,
   serve: ({ replica, clock }) => ({
     list: async () => describeJobs(await replica.linearizableView(), clock.now()),
   }),

@@ -8,7 +8,7 @@ import {
   type DiagnosticContext,
   serviceSubject,
 } from "../../diagnostics/causes/problem.ts";
-import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/member-turns.ts";
+import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/member-stops.ts";
 import { addressedTasks } from "../../state/feature-state/mod.ts";
 import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../../state/store/mod.ts";
 

@@ -1,7 +1,7 @@
 import { minOf } from "@creel/shared";
 import type { ManagerFeature } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
-import { rosterOf } from "../../orchestration/loops/member-turns.ts";
+import { rosterOf } from "../../orchestration/loops/member-stops.ts";
 import { hasMembers } from "../../state/store/mod.ts";
 import { memberCauses, memberProblems } from "./describe.ts";
 
@@ -11,11 +11,11 @@ const turns: Loop = (view, _changed, { now }) => {
     .services()
     .filter(hasMembers)
     .map((service) => rosterOf(view, service))
-    .filter(({ turns, settledAt }) => turns.length > 0 && settledAt > now);
+    .filter(({ pendingStops, settledAt }) => pendingStops.length > 0 && settledAt > now);
   return { actions: [], wakeAt: minOf(rosters.map(({ settledAt }) => settledAt)) };
 };
 
-/** Replicas that form a cluster of their own. The rule that the core's loops obey is in loops/member-turns.ts. */
+/** Replicas that form a cluster of their own. The rule that the core's loops obey is in loops/member-stops.ts. */
 export const members = {
   checkService: ({ name, task }) =>
     task.members && task.networks.length === 0
@@ -24,5 +24,5 @@ export const members = {
   loops: () => [{ name: "member turns", run: turns }],
   serviceCauses: memberCauses,
   nodeCauses: (view, node) => view.services().flatMap((service) => memberCauses(view, service, node.id)),
-  findings: memberProblems,
+  problems: memberProblems,
 } satisfies ManagerFeature;

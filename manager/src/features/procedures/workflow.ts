@@ -11,7 +11,7 @@ import type { RequestChecks } from "../../control/proposal.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { workflowLoop } from "../../orchestration/runner/loop.ts";
-import { StepExecutor } from "../../orchestration/runner/performer.ts";
+import { StepExecutor } from "../../orchestration/runner/step-executor.ts";
 import { isDone, type Step, type Workflow } from "../../orchestration/runner/workflow.ts";
 import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import {

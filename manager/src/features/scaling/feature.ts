@@ -9,5 +9,5 @@ export const scaling = {
   loops: () => [{ name: "scaling", run: dropUnplacedReplicas }],
   controllers: (manager) => ({ "scaling by load": new LoadScaler(nodeSources(manager)) }),
   serviceCauses: scalingCauses,
-  findings: scalingProblems,
+  problems: scalingProblems,
 } satisfies ManagerFeature;

@@ -27,7 +27,7 @@ export function siteProblems(view: StoreView, services: ServiceHealth[], now: Mi
     if (!health || !failure) return [];
     const { code, since, summary, detail } = failure;
     const serviceProblem =
-      code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
+      code === "no-task" ? health.problems.find(({ ID }) => ID === `service/${service.id}`) : undefined;
     // The tasks may be stopped on purpose, as for a volume move. Until their processes exit, no replica counts as missing.
     const isPending = serviceProblem
       ? serviceProblem.Severity === "pending"
@@ -42,7 +42,7 @@ export function siteProblems(view: StoreView, services: ServiceHealth[], now: Mi
     }
     if (!rootCause) health.state = code === "errors" ? "degraded" : "down";
     // link the two problems, so that they produce one alert
-    const notListening = health.findings.find(({ Kind }) => Kind === "not-listening");
+    const notListening = health.problems.find(({ Kind }) => Kind === "not-listening");
     if (notListening && code === "unreachable") notListening.CausedBy ??= `site/${route.id}`;
     const name = service.spec?.name ?? service.id;
     return [

@@ -34,7 +34,7 @@ export const sites = {
     "closed ports": closedPortsWatch(peers),
     acme: new AcmeController(web, orderByDns),
   }),
-  findings: ({ view, now }, services) => [
+  problems: ({ view, now }, services) => [
     ...siteProblems(view, services, now),
     ...routeProblems(view, now),
     ...firewallProblems(view),

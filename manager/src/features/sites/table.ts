@@ -13,8 +13,8 @@ import {
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
+import { holdSeconds } from "../../orchestration/loops/connection-holds.ts";
 import { affectedLostTasks, backendTasks } from "../../orchestration/loops/lost-tasks.ts";
-import { holdSeconds } from "../../orchestration/loops/replacement.ts";
 import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,

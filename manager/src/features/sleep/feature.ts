@@ -23,5 +23,5 @@ export const sleep = {
     wakes: new DemandWatch(peers),
   }),
   serviceCauses: sleepCauses,
-  judge: assessSleeper,
+  assess: assessSleeper,
 } satisfies ManagerFeature;

@@ -51,7 +51,7 @@ export function assessSleeper({ view }: DiagnosticContext, service: Service): He
   const lost = nodes.find((node) => !isReady(node));
   // after an outage of the managers, nodes take a moment to connect
   const isPending = (nodes.length > 0 ? nodes : view.nodes()).some((node) => !isReady(node) && !isDown(node));
-  const finding: DetectedProblem = {
+  const problem: DetectedProblem = {
     ID: `service/${service.id}`,
     Kind: "replicas-missing",
     Severity: isPending ? "pending" : "critical",
@@ -65,5 +65,5 @@ export function assessSleeper({ view }: DiagnosticContext, service: Service): He
     causes: () => [stranded.reason],
     ...(lost && { CausedBy: nodeDownId(lost.id) }),
   };
-  return { finding, state: () => (finding.Severity === "pending" ? "asleep" : "down") };
+  return { problem, state: () => (problem.Severity === "pending" ? "asleep" : "down") };
 }

@@ -51,8 +51,8 @@ export function exitedServerProblems(
   services: ServiceHealth[],
 ): DetectedProblem[] {
   return services.flatMap((health): DetectedProblem[] => {
-    const { service, replicas, findings } = health;
-    if (replicas.completed === 0 || findings.length > 0 || isJob(service) || !restartsOnFailure(service))
+    const { service, replicas, problems } = health;
+    if (replicas.completed === 0 || problems.length > 0 || isJob(service) || !restartsOnFailure(service))
       return [];
     const deployment = deploymentsOf(view, stackOf(service)).at(-1);
     const exited = exitedTasks(view, service, deployment ? contentOf(view, deployment.content).services : []);

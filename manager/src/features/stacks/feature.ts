@@ -45,7 +45,7 @@ export const stacks = {
     probations: probes(({ clock, logger }) => grpcProbeClient({ peers, clock, logger })),
   }),
   serviceCauses: deploymentCauses,
-  firstFindings: deploymentProblems,
-  findings: exitedServerProblems,
+  firstProblems: deploymentProblems,
+  problems: exitedServerProblems,
   serve: nodeResourceQueries,
 } satisfies ManagerFeature;

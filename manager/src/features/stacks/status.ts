@@ -17,7 +17,7 @@ export function deploymentProblems(
   services: ServiceHealth[],
 ): DetectedProblem[] {
   const failures = services
-    .flatMap(({ findings }) => findings)
+    .flatMap(({ problems }) => problems)
     .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
   return latestDeployments(view).flatMap((deployment): DetectedProblem[] => {
     const { stack, number, state, error, steps } = deployment;

@@ -71,6 +71,6 @@ function longPauses(view: StoreView): Risk[] {
 /** Copies of volumes on a second node. */
 export const standby = {
   controllers: (manager) => ({ "standby copies": new StandbyController(manager) }),
-  findings: ({ view, now }) => staleCopies(view, now),
+  problems: ({ view, now }) => staleCopies(view, now),
   risks: longPauses,
 } satisfies ManagerFeature;

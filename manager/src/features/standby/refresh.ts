@@ -35,7 +35,7 @@ export async function refresh(context: StandbyContext, group: StandbyGroup, isLa
       copy = await updateStandbyCopy(context, blank, { nodeId: chooseNode(context, group) });
     const prepared = await prepareStandby(context, copy);
     copy = prepared.copy;
-    const update = await transferGeneration(context, copy, { room: prepared.room });
+    const update = await transferGeneration(context, copy, { capacity: prepared.capacity });
     // A restore may have been planned from the current generation meanwhile, so do not replace it.
     if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
     copy = await updateStandbyCopy(context, copy, { ...update, error: "" });

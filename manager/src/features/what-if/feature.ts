@@ -5,7 +5,7 @@ import type { ManagerFeature } from "../../feature.ts";
 import { isDown } from "../../state/store/mod.ts";
 import { imagesOnlyOn } from "./images.ts";
 import { impactOf } from "./impact.ts";
-import { simulateNodeFailure } from "./rehearsal.ts";
+import { simulateNodeFailure } from "./simulation.ts";
 
 const MAX_QUEUED = 16;
 

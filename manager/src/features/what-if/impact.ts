@@ -18,7 +18,7 @@ import { failoverGroups, leaseOf } from "../failover/policy.ts";
 import { type Blocker, bestSource, missingCopyAdvice } from "../failover/readiness.ts";
 import { type Claim, claimsOf } from "../sites/claims.ts";
 import { standbyGroupOf } from "../standby/groups.ts";
-import { type FailureSimulation, NEEDS_CAPACITY } from "./rehearsal.ts";
+import { type FailureSimulation, NEEDS_CAPACITY } from "./simulation.ts";
 
 const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
 const ADD_COPY = "add the label creel.standby, or for PostgreSQL creel.backup.continuous";

@@ -106,7 +106,7 @@ export class NodeInfo {
   }
 
   /** The weight of the service's recent failures here if it reaches the limit, otherwise 0. */
-  manyFailures(serviceId: string, now: Millis): number {
+  failurePenalty(serviceId: string, now: Millis): number {
     let recent = 0;
     for (const { at, weight } of this.failures?.get(serviceId)?.values() ?? [])
       if (at > now - FAILURE_WINDOW) recent += weight;

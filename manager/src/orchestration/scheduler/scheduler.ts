@@ -23,10 +23,10 @@ import {
 } from "../../state/store/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
-import { restrictToNamespaceOwners } from "./neighbours.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
 import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
+import { restrictToNamespaceOwners } from "./shared-namespaces.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
 import { assignWoken } from "./woken.ts";
@@ -146,7 +146,7 @@ function assignToContainer(
   const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
   const restarts = source && source.id === task.madeBy?.subject && !couldNotStart(source);
   const nodeId = restarts ? source.nodeId : originalDockerNode(view, task);
-  if (!nodeId || usage.node(nodeId)?.manyFailures(task.serviceId, now)) return [];
+  if (!nodeId || usage.node(nodeId)?.failurePenalty(task.serviceId, now)) return [];
   const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];
 }

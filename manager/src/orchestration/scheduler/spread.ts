@@ -51,10 +51,10 @@ export function spreadOver(
     },
   };
   for (const info of serviceNodes) {
-    if (info.tasksOf(requirements.serviceId) === 0 && info.manyFailures(requirements.serviceId, now) === 0)
+    if (info.tasksOf(requirements.serviceId) === 0 && info.failurePenalty(requirements.serviceId, now) === 0)
       continue;
     const leaf = pool.candidateOf(info)?.leaf;
-    const failing = info.manyFailures(requirements.serviceId, now) > 0 ? 1 : 0;
+    const failing = info.failurePenalty(requirements.serviceId, now) > 0 ? 1 : 0;
     for (let branch: Branch | undefined = leaf; branch; branch = branch.parent) {
       const known = context.serviceNodes.getOrInsertComputed(branch, () => ({
         tasks: 0,
@@ -198,7 +198,7 @@ class LeafSource implements NodeSource {
 
   private key(info: NodeInfo): number {
     const { requirements, now } = this.context;
-    const failures = Math.min(info.manyFailures(requirements.serviceId, now), MAX_FAILURES);
+    const failures = Math.min(info.failurePenalty(requirements.serviceId, now), MAX_FAILURES);
     const ofService = clamp(info.tasksOf(requirements.serviceId), MAX_SERVICE_TASKS);
     return (failures * MAX_SERVICE_TASKS + ofService) * MAX_TASKS + clamp(info.tasks, MAX_TASKS);
   }

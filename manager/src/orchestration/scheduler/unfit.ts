@@ -9,7 +9,7 @@ export interface Unfit {
   /**
    * True if nodes match its constraints but not its platforms. Waiting for a node that matches the constraints is not an error.
    */
-  isFault: boolean;
+  isPlatformMismatch: boolean;
   text: string;
 }
 
@@ -24,7 +24,7 @@ export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   const matching = view.nodes().filter((node) => !hasLeft(node) && constraints.every((c) => meets(node, c)));
   if (matching.length === 0) {
     const text = `no node meets ${task.placement?.constraints.join(" and ")}`;
-    return constraints.length > 0 ? { isFault: false, text } : undefined;
+    return constraints.length > 0 ? { isPlatformMismatch: false, text } : undefined;
   }
   const needed = platformsOf(task);
   // a node that has not connected yet may turn out to fit
@@ -32,5 +32,5 @@ export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   if (present.length < matching.length || present.some((each) => fitsPlatform(needed, each)))
     return undefined;
   const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(present)}`;
-  return { isFault: true, text };
+  return { isPlatformMismatch: true, text };
 }

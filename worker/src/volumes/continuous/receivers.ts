@@ -10,10 +10,10 @@ import {
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "../environment.ts";
-import { uploadWalRange } from "../log-pieces.ts";
-import { WalDirectory } from "./log-folder.ts";
+import { uploadWalRange } from "../wal-ranges.ts";
 import { runSession } from "./session.ts";
 import { SPOOL_FULL, spoolUse } from "./spool.ts";
+import { WalDirectory } from "./wal-directory.ts";
 
 /** Interval between the starts of uploads, and the retry delay after a failure. */
 const UPLOAD_MS = { every: 30_000, retry: 5_000 };

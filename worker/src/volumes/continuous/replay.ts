@@ -3,16 +3,16 @@ import { chmodSync, lstatSync, mkdirSync, renameSync, truncateSync } from "node:
 import { join, posix } from "node:path";
 import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { LogTail, Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { covers, mergeWalRanges } from "@creel/shared/log-spans";
+import { covers, mergeWalRanges } from "@creel/shared/recovery-windows";
 import { permanentError, type StepContext, withTimeLimit } from "../environment.ts";
-import { listWalRanges, type StoredWalRange } from "../log-pieces.ts";
 import { restic } from "../restic.ts";
 import { rsync } from "../rsync.ts";
+import { listWalRanges, type StoredWalRange } from "../wal-ranges.ts";
 import { type BaseBackupMetadata, readBaseMetadata } from "./base.ts";
 import { type Database, PATHS } from "./database.ts";
-import { readIdleMarks } from "./log-folder.ts";
 import { runInSandbox, type Sandbox } from "./programs.ts";
 import { databaseOf } from "./servers.ts";
+import { readIdleMarks } from "./wal-directory.ts";
 
 const TIMEOUT_MS = 24 * 3_600_000;
 /** Margin for asynchronous commits, which reach the disk after their commit time. */

@@ -11,9 +11,9 @@ import { connectForHandOver, connectForTransfer } from "@creel/shared/tls";
 import { permanentError, type StepContext, withPeriodicCheck } from "../environment.ts";
 import { startRelay } from "../link.ts";
 import { PATHS } from "./database.ts";
-import { RECEIVER_OWNER, type WalDirectory } from "./log-folder.ts";
 import { runInSandbox } from "./programs.ts";
 import { requireSpoolSpace } from "./spool.ts";
+import { RECEIVER_OWNER, type WalDirectory } from "./wal-directory.ts";
 
 const SILENCE_MS = 30_000;
 const MAX_CONNECTIONS = 4;

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { usableDiskBytes } from "../disk-space.ts";
 import { permanentError } from "../environment.ts";
-import type { WalDirectory } from "./log-folder.ts";
+import type { WalDirectory } from "./wal-directory.ts";
 
 /**
  * `share` refers to the space that would be free without the spool. A replication slot on the same disk may use as much again.

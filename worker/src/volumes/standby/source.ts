@@ -36,7 +36,7 @@ export async function capture(
   context: StepContext,
   keeper: MirrorKeeper,
   offers: Offers,
-  { copy, room: standbyCapacity }: StandbyStep,
+  { copy, capacity: standbyCapacity }: StandbyStep,
 ): Promise<Captured> {
   const places = await placesOf(context, copy);
   const paths = pathsOf(places);

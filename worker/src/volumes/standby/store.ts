@@ -171,7 +171,7 @@ export async function prune(context: StepContext, copy: StandbyCopy): Promise<Pa
   const folder = folderOf(context, copy.id);
   const ready = copy.generation !== "" && existsSync(await completeGeneration(context, copy));
   await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
-  return { ready, numbers: { room: await capacityForCopy(context, copy.id, folder) } };
+  return { ready, numbers: { capacity: await capacityForCopy(context, copy.id, folder) } };
 }
 
 /** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */

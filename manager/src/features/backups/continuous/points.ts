@@ -6,7 +6,7 @@ import { timeText } from "@creel/shared/cron";
 import type { LogPiece, LogStream, Receiver, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { baseFor, type RecoveryWindow, recoveryWindowsOf } from "@creel/shared/log-spans";
+import { baseFor, type RecoveryWindow, recoveryWindowsOf } from "@creel/shared/recovery-windows";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
 import { isOwnSnapshot, isRehearsal } from "../recovery.ts";
 import { formatVolumeName } from "../volume-instance.ts";

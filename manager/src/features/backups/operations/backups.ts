@@ -7,16 +7,16 @@ import { allows, placeOn, placeText } from "@creel/shared/places";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { chainFor } from "../continuous/streams.ts";
-import { homeOn } from "../folders.ts";
+import { homeOn } from "../directories.ts";
 import { instancesNamed } from "../inventory.ts";
 import { dumpOf, isWholeDump } from "../labels.ts";
 import { requireWritableRepository, writerOf } from "../recovery.ts";
 import { hasSize } from "../results.ts";
 import { changeConfig, PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
 import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./context.ts";
 import { backUpState, prune } from "./repository.ts";
 import { verify } from "./verify.ts";
-import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
 
 const METHODS: Record<string, string> = {
   snapshot: "from a snapshot of its file system",

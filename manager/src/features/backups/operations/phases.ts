@@ -14,6 +14,7 @@ import {
   switchOver,
 } from "../volume-holds.ts";
 import { runAndRecord } from "./backups.ts";
+import type { OperationContext } from "./context.ts";
 import { promote } from "./promotion.ts";
 import {
   completeReplacement,
@@ -21,7 +22,6 @@ import {
   installScratchVolumes,
   runCopyPass,
 } from "./replacements.ts";
-import type { OperationContext } from "./work.ts";
 
 type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, OperationContext>;
 

@@ -11,8 +11,8 @@ import { allInstances } from "../inventory.ts";
 import { planOfCopy } from "../plan/standby.ts";
 import { blankCopy, prepareStandby, transferGeneration, updateStandbyCopy } from "../standby-steps.ts";
 import type { VolumeInstance } from "../volume-instance.ts";
+import { type OperationContext, permanentError } from "./context.ts";
 import { fillScratchVolumes } from "./replacements.ts";
-import { type OperationContext, permanentError } from "./work.ts";
 
 /** Fills the scratch volumes from a final copy. If that fails and is optional, falls back to the planned source. */
 export async function promote(work: OperationContext): Promise<void> {

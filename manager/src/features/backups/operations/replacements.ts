@@ -15,8 +15,8 @@ import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
 import { formatVolumeName } from "../volume-instance.ts";
+import type { OperationContext } from "./context.ts";
 import { planNewest, unpack, unpackStandby } from "./unpack.ts";
-import type { OperationContext } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
 const SHORT_PASS_MS = 2_000;

@@ -12,7 +12,7 @@ import { detectDuplicateCluster, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
 import { surveyNodes } from "../survey.ts";
-import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./context.ts";
 
 /** Backs up the state with the images of its services and of the deployments in their history. */
 export async function backUpState(work: OperationContext): Promise<OperationOutcome> {

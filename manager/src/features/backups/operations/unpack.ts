@@ -12,7 +12,7 @@ import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
 import { WalStreamClient } from "../continuous/nodes.ts";
 import { readCatalog } from "../plan/catalog.ts";
 import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
-import { type OperationContext, permanentError } from "./work.ts";
+import { type OperationContext, permanentError } from "./context.ts";
 
 /** Plans a restore of the newest data for each snapshot's volume. */
 export async function planNewest(

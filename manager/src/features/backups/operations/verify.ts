@@ -8,14 +8,14 @@ import { assignedData } from "../../../dispatcher/secrets.ts";
 import { specWithHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isJob, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { formatToSecond } from "../continuous/points.ts";
-import { isNodeInterface } from "../folders.ts";
+import { isNodeInterface } from "../directories.ts";
 import { restorerOf, writersOf } from "../labels.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
 import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
+import { type OperationContext, type OperationOutcome, permanentError } from "./context.ts";
 import { checkPassword, pickBackupManager } from "./repository.ts";
 import { planNewest, unpack } from "./unpack.ts";
-import { type OperationContext, type OperationOutcome, permanentError } from "./work.ts";
 
 /**
  * Test-restores backups into scratch volumes and, if safe, starts the service on them. With no instances, verifies the cluster

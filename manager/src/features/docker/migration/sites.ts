@@ -13,7 +13,7 @@ export async function checkSites(turn: MigrationTurn, io: StepIo): Promise<Migra
   const broken: MigratedSite[] = [];
   for (const [nodeId, known] of Map.groupBy(data.plan.sites, (site) => site.nodeId)) {
     const { sites } = await runInDocker(turn, io, nodeId, {
-      $case: "visit",
+      $case: "probeSites",
       value: SiteSearch.fromPartial({ known }),
     });
     for (const [i, site] of sites.entries())

@@ -13,7 +13,7 @@ import { expandName } from "@creel/shared/task-template";
 import { EPHEMERAL_PATH, hostPathOf, PATH_LABEL } from "@creel/shared/volume-mounts";
 import { createdOn, existsOnAnyNode, Locations, replacementOf } from "../../../state/locations/mod.ts";
 import { isJob, isPerNode } from "../../../state/store/mod.ts";
-import { isSystemPath } from "../../backups/folders.ts";
+import { isSystemPath } from "../../backups/directories.ts";
 import { type MigrationDraft, megabytes, type NodeContainer, nameInDocker } from "./draft.ts";
 
 const MAX_SLOTS = 1_000;

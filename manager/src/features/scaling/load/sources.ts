@@ -29,20 +29,24 @@ export function nodeSources({ peers, clock, identity, stopped }: ManagerContext)
         .filter(({ rule }) => rule.requests !== undefined)
         .map(({ service }) => service.id);
       const requests = Map.groupBy(measured.flatMap(measurementRequests), ({ nodeId }) => nodeId);
-      const [activity, { answers }] = await Promise.all([
+      const [activity, { responses }] = await Promise.all([
         routed.length > 0 ? proxies.read(context, routed) : undefined,
-        nodes.askAll(
+        nodes.callAll(
           view.nodes().filter(({ id }) => requests.has(id)),
           (calls, { id }) => calls.measure({ tasks: (requests.get(id) ?? []).map(({ request }) => request) }),
         ),
       ]);
-      return { at, activity, tasks: new Map(answers.flatMap(({ answer }) => Object.entries(answer.tasks))) };
+      return {
+        at,
+        activity,
+        tasks: new Map(responses.flatMap(({ answer }) => Object.entries(answer.tasks))),
+      };
     },
     record(view, span, services) {
       const own = view.node(identity.current().nodeId);
       // Not awaited: a gap in a chart is better than a delayed reading.
       if (own && !stopped.aborted && span > 0)
-        void nodes.ask(own, (calls) => calls.record({ span: Math.round(span), services }));
+        void nodes.call(own, (calls) => calls.record({ span: Math.round(span), services }));
     },
   };
 }

@@ -95,7 +95,7 @@ export function keepsRunning({ round, step, verdict: { state, progress } }: Obse
   const { spec } = serviceIn(round, step.service);
   const { role } = policyOf(spec, contextIn(round.content.services, step.service));
   const isPresumedJob = role.kind === "job" && role.isGuess;
-  if (!isPresumedJob || state === "converged" || progress.unheard) return false;
+  if (!isPresumedJob || state === "converged" || progress.unconfirmedTask) return false;
   return progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, ONE_OFF_MS)) >= progress.wanted;
 }
 

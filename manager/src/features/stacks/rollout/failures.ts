@@ -80,7 +80,7 @@ export function probeFailureCause(view: StoreView, { taskId, text }: Objection):
 export function lostNodesCause({ round: { view }, service, phase, verdict }: Observation): FailureCause {
   const { progress } = verdict;
   if (phase === "finishing" || !isPerNode(service)) return undefined;
-  if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
+  if (progress.wanted > 0 || progress.completed > 0 || progress.unconfirmedTask) return undefined;
   const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
   if (!task) return undefined;
   return {
@@ -150,8 +150,8 @@ function unreachable({ round, service, verdict, awaited }: Observation, { earlie
     return round.now >= until && (isRunning || isDown || isWrong || isUnroutable);
   });
   if (!port) return undefined;
-  const { task, obstacle } = port;
-  const reason = task.err === "" ? `${obstacle}. To deploy it anyway: creel up --now` : obstacle;
+  const { task, reason: portError } = port;
+  const reason = task.err === "" ? `${portError}. To deploy it anyway: creel up --now` : portError;
   const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
   const heading = earlier.length > 0 ? "could not be updated" : "cannot converge";
   return withPrefix(heading, { code: "unreachable", text, task });

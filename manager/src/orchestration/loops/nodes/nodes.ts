@@ -16,7 +16,7 @@ import { newCause, stopTasks } from "../actions.ts";
 import { changedTasks } from "../changed-services.ts";
 import { handoverOf, startHandover } from "../handover.ts";
 import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
-import { memberWait } from "../member-turns.ts";
+import { memberWait } from "../member-stops.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
 import { tasksToHandOver } from "./shutdown.ts";

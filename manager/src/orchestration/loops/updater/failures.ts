@@ -11,7 +11,7 @@ export interface UpdateTaskFailure {
   /** A description to append to the task's name; absent if the task exited. */
   text?: string | undefined;
   /** Why it does not serve a port, if that is the failure. */
-  obstacle?: string;
+  portError?: string;
   /** It was running before the update. */
   isKept?: boolean;
   /** The update rolls back instead of pausing, since a port would stay down. */
@@ -19,8 +19,8 @@ export interface UpdateTaskFailure {
 }
 
 /** The failure of a task that does not serve a port. */
-export function portFailure(task: TaskRecord, obstacle: string): UpdateTaskFailure {
-  return { task, text: `cannot be reached: ${obstacle}`, obstacle };
+export function portFailure(task: TaskRecord, portError: string): UpdateTaskFailure {
+  return { task, text: `cannot be reached: ${portError}`, portError };
 }
 
 /** Whether new tasks have failed in more slots than the service's settings allow. */

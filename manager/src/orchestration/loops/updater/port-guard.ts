@@ -35,7 +35,7 @@ const START_TIME_FACTOR = 3;
 /** A port for which an update waits. */
 export interface AwaitedPort {
   task: TaskRecord;
-  obstacle: string;
+  reason: string;
   /** The update has stopped the last task that served it. */
   isDown: boolean;
   /** When the task counts as failed. */
@@ -66,7 +66,7 @@ export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
         );
         return {
           task,
-          obstacle: `it ${conditionText(regression)}`,
+          reason: `it ${conditionText(regression)}`,
           isDown,
           until: deadlineOf(service, regression, old, isDown),
         };
@@ -119,7 +119,7 @@ function isStandby({ port, mayBeStarting }: PortFailure, old: TaskRecord[], runn
 function unresponsivePorts(service: Service, task: TaskRecord, isDown: boolean): AwaitedPort[] {
   if (errorCodeOf(task) !== "unreachable") return [];
   const limit = extendTimeout(service, PORT_TIMEOUT_MS[isMisdirected(task) ? "elsewhere" : "slow"]);
-  return [{ task, obstacle: task.err, isDown, until: task.updatedAt + limit }];
+  return [{ task, reason: task.err, isDown, until: task.updatedAt + limit }];
 }
 
 function deadlineOf(

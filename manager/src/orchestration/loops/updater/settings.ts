@@ -29,7 +29,7 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
   return {
-    // members are serialized by member-turns.ts instead
+    // members are serialized by member-stops.ts instead
     parallelism:
       config.parallelism === 0 || hasMembers(service) ? Number.POSITIVE_INFINITY : config.parallelism,
     delay: config.delay,

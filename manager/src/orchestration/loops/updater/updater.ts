@@ -22,7 +22,7 @@ import {
 import { adoptTasks, createTasks, newCause, rollBack, stopTasks } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
-import { memberWait, rosterOf } from "../member-turns.ts";
+import { memberWait, rosterOf } from "../member-stops.ts";
 import { slotsOf } from "../slots.ts";
 import { exceedsFailureRatio, portFailure, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
 import { awaitedPorts, mustRestore } from "./port-guard.ts";
@@ -132,10 +132,10 @@ function failureOfSlots(
   const failures = slots.flatMap((slot): UpdateTaskFailure[] => {
     const { ended, awaited } = slot;
     if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
-    return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.obstacle)] : [];
+    return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.reason)] : [];
   });
   const [first] = exceedsFailureRatio(service, failures.length, slots.length) ? failures : [];
-  return first && { ...first, mustRestore: first.obstacle !== undefined && mustRestore(view, service) };
+  return first && { ...first, mustRestore: first.portError !== undefined && mustRestore(view, service) };
 }
 
 function start(service: Service, now: Millis): Action {
@@ -165,7 +165,7 @@ function updateSlots(
   // a member that is being drained or moved gets the new spec with its replacement
   const isLeaving = (member: TaskRecord) =>
     hasMembers(service) &&
-    rosterOf(view, service).turns.some(({ task, reason }) => task === member && reason !== "update");
+    rosterOf(view, service).pendingStops.some(({ task, reason }) => task === member && reason !== "update");
   const hasTurn = ({ old }: SlotState) =>
     !old.some((task) => memberWait(view, task, now) || (isDelayed && acceptsTraffic(task)));
   const replacement: NewTask[] = outdated
@@ -222,13 +222,14 @@ function minRollbackDuration({ spec }: Service): Millis {
 function pauseOrRollBack(
   service: Service,
   { failureAction }: UpdateSettings,
-  { task: failed, text, obstacle, isKept, mustRestore }: UpdateTaskFailure,
+  { task: failed, text, portError, isKept, mustRestore }: UpdateTaskFailure,
 ): Action[] {
   const reason = text
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
     : `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
-  if (obstacle) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle };
+  if (portError)
+    status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle: portError };
   const rollsBack = failureAction === "rollback" || (failureAction === "pause" && mustRestore);
   if (!rollsBack || !service.previousSpec || status.restart) {
     const state = isRollback(service) ? "rollback_paused" : "paused";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
-import { StepExecutor } from "../../src/orchestration/runner/performer.ts";
+import { StepExecutor } from "../../src/orchestration/runner/step-executor.ts";
 
 function start() {
   const state = { step: "copy" };
@@ -11,30 +11,30 @@ function start() {
     attempts.push({ ...result, ...state, signal });
     return result.promise;
   };
-  const performer = new StepExecutor(() => [{ id: "1", step: state.step, attempt }]);
+  const executor = new StepExecutor(() => [{ id: "1", step: state.step, attempt }]);
   const context = {
     signal: new AbortController().signal,
     clock: { after: (_: number, run: () => void) => timers.push(run) && { cancel() {} } },
     logger: { warn() {} },
-    wake: () => queueMicrotask(() => performer.reconcile(context)),
+    wake: () => queueMicrotask(() => executor.reconcile(context)),
   } as unknown as ControllerContext;
-  performer.reconcile(context);
-  return { state, attempts, timers, performer, context };
+  executor.reconcile(context);
+  return { state, attempts, timers, executor, context };
 }
 
 const settle = (): Promise<unknown> => new Promise(setImmediate);
 
 describe("the step executor", () => {
   it("aborts a step that is no longer due, and begins the next only when it has stopped", async () => {
-    const { state, attempts, performer, context } = start();
+    const { state, attempts, executor, context } = start();
     state.step = "clean up";
-    performer.reconcile(context);
+    executor.reconcile(context);
     await settle();
     assert.deepEqual(
       attempts.map(({ signal }) => signal.aborted),
       [true],
     );
-    assert.ok(performer.isBusy("1"));
+    assert.ok(executor.isBusy("1"));
     attempts[0]?.reject(new Error("aborted"));
     await settle();
     assert.deepEqual(
@@ -44,12 +44,12 @@ describe("the step executor", () => {
   });
 
   it("retries a failed step after a delay, during which it is not busy", async () => {
-    const { attempts, timers, performer } = start();
+    const { attempts, timers, executor } = start();
     attempts[0]?.reject(new Error("no connection"));
     await settle();
-    assert.deepEqual([attempts.length, performer.isBusy("1")], [1, false]);
+    assert.deepEqual([attempts.length, executor.isBusy("1")], [1, false]);
     timers[0]?.();
     await settle();
-    assert.deepEqual([attempts.length, performer.isBusy("1")], [2, true]);
+    assert.deepEqual([attempts.length, executor.isBusy("1")], [2, true]);
   });
 });

@@ -15,7 +15,7 @@ import {
   bindMountExclusion,
   directoryInstances,
   isNodeInterface,
-} from "./folders.ts";
+} from "./directories.ts";
 import { allInstances } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";

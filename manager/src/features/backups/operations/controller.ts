@@ -6,7 +6,7 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
-import { type DueStep, StepExecutor } from "../../../orchestration/runner/performer.ts";
+import { type DueStep, StepExecutor } from "../../../orchestration/runner/step-executor.ts";
 import {
   involvesVolume,
   isActive,
@@ -22,9 +22,9 @@ import { assignOperationIds, draft, operationsOn, verificationsOf } from "../req
 import { nextExtraBackupTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
 import type { VolumeInstance } from "../volume-instance.ts";
+import { OperationContext } from "./context.ts";
 import { stepOnNodes } from "./phases.ts";
 import { cleanUpOperation } from "./replacements.ts";
-import { OperationContext } from "./work.ts";
 
 /** Limit on concurrent restores and moves. */
 const MAX_REPLACEMENTS = 4;

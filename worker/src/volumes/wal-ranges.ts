@@ -2,7 +2,7 @@
 import { hostname } from "node:os";
 import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Repository, RepositorySnapshot, type Retention } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { baseFor, recoveryWindowsOf } from "@creel/shared/log-spans";
+import { baseFor, recoveryWindowsOf } from "@creel/shared/recovery-windows";
 import type { StepContext } from "./environment.ts";
 import { type ResticSnapshot, store, tagOf, unescaped } from "./repository.ts";
 import { restic } from "./restic.ts";

@@ -37,7 +37,7 @@ export interface Roster {
   /** The slots without a healthy task. */
   missing: number[];
   /** Pending stops, in execution order. */
-  turns: PendingMemberStop[];
+  pendingStops: PendingMemberStop[];
   /** When the last member to start will have settled. */
   settledAt: Millis;
 }
@@ -67,7 +67,7 @@ function readRoster(view: StoreView, service: Service): Roster {
     drainOrder(view, a.task, b.task) ||
     Number(addressed.has(a.task)) - Number(addressed.has(b.task)) ||
     b.task.slot - a.task.slot;
-  const turns = healthy.flatMap((task) => {
+  const stops = healthy.flatMap((task) => {
     const reason = reasonToStop(view, service, task);
     return reason ? [{ task, reason }] : [];
   });
@@ -75,7 +75,7 @@ function readRoster(view: StoreView, service: Service): Roster {
   return {
     healthy,
     missing: [...slots].sort((a, b) => a - b),
-    turns: turns.sort(order),
+    pendingStops: stops.sort(order),
     settledAt: maxOf(startTimes, 0) + SETTLE_MS,
   };
 }
@@ -113,10 +113,10 @@ export type MemberWait =
 export function memberWait(view: StoreView, task: TaskRecord, now: Millis): MemberWait | undefined {
   const service = view.service(task.serviceId);
   if (!service || !hasMembers(service)) return undefined;
-  const { healthy, missing, turns, settledAt } = rosterOf(view, service);
+  const { healthy, missing, pendingStops, settledAt } = rosterOf(view, service);
   if (!healthy.includes(task)) return undefined;
   if (missing.length > 0) return { code: "missing", slots: missing };
-  const [first] = turns;
+  const [first] = pendingStops;
   if (first && first.task !== task) return { code: "turn", slots: [first.task.slot] };
   return healthy.length > 1 && now < settledAt ? { code: "settling" } : undefined;
 }
@@ -144,7 +144,7 @@ export interface ExplainedWait extends PendingMemberStop {
 
 /** Explains a service's pending stops, omitting the short wait for a member to settle. */
 export function memberWaits(view: StoreView, service: Service): ExplainedWait[] {
-  return (hasMembers(service) ? rosterOf(view, service).turns : []).flatMap(({ task, reason }) => {
+  return (hasMembers(service) ? rosterOf(view, service).pendingStops : []).flatMap(({ task, reason }) => {
     const wait = memberWait(view, task, Number.POSITIVE_INFINITY);
     if (!wait || wait.code === "settling") return [];
     const name = memberNames(service, [task.slot]);

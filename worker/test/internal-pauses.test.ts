@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as tick } from "node:timers/promises";
 import { CreelError } from "@creel/shared";
-import { retryingAfterInternalPause, withInternalPause } from "../src/engine/own-pauses.ts";
+import { retryingAfterInternalPause, withInternalPause } from "../src/engine/internal-pauses.ts";
 
 describe("a command in a paused container", () => {
   let isPaused: boolean;

@@ -7,7 +7,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { reassignNodePath } from "../../state/locations/directories.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { directoryInstances, folderSeries, homeOn } from "./folders.ts";
+import { directoryInstances, folderSeries, homeOn } from "./directories.ts";
 
 /**
  * Records `node` as the home of the operation's next directory; returns no actions once all are switched. Handles one directory

@@ -21,7 +21,7 @@ import { isDown, type StoreView } from "../../../state/store/mod.ts";
 import { giveUpAt } from "../down-nodes.ts";
 import { requireConfig } from "../settings.ts";
 import { runVolumeStep } from "../steps.ts";
-import { valuesToRedact } from "./hidden-values.ts";
+import { valuesToRedact } from "./redaction.ts";
 
 /** Enough attempts to outlast a restart of creeld or the engine. */
 const ATTEMPTS = 8;

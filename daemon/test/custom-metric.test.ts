@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { fetchCustomMetric, parseCustomMetric } from "../src/usage/reported-number.ts";
+import { fetchCustomMetric, parseCustomMetric } from "../src/usage/custom-metric.ts";
 
 describe("a task's custom autoscaling metric", () => {
   it("is the whole response body, or the sum of a Prometheus metric's samples", () => {

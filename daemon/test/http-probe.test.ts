@@ -4,7 +4,7 @@ import { createServer as httpServer } from "node:http";
 import { createServer as http2Server } from "node:http2";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { sendHttpProbe } from "../src/proxy/ask.ts";
+import { sendHttpProbe } from "../src/proxy/http-probe.ts";
 
 describe("HTTP probes of a task", () => {
   const servers: Server[] = [];
