@@ -59,7 +59,9 @@ export function eventsOf(changes: ChangeSet, view: () => StoreView): ClusterEven
   add("network", changes.networks);
   for (const type of ["secret", "config"] as const) {
     const visible = new Map([...changes[`${type}s`]].filter(([, change]) => !onlyDeletesRevisions(change)));
-    add(type, visible, (before, after) => changed({ revision: [`${before.revision}`, `${after.revision}`] }));
+    add(type, visible, (before, after) =>
+      changed(before, after, { revision: ({ revision }) => `${revision}` }),
+    );
   }
   for (const [id, change] of changes.tasks) {
     if (changesState(change)) events.push(new TaskEvent(sequence(), timeNanos, id, change, view));
@@ -107,16 +109,11 @@ class TaskEvent implements ClusterEvent {
     const { before, after } = this.change;
     const view = this.view();
     const task = after ?? before;
-    const state = (each: TaskRecord | undefined) => enumName(TaskState, "TASK_STATE_", each?.state ?? 0);
-    const desired = (each: TaskRecord | undefined) =>
-      enumName(TaskState, "TASK_STATE_", each?.desiredState ?? 0);
     const attributes: Record<string, string> = {
       name: taskName(view, task),
       serviceID: task.serviceId,
       ...(task.nodeId && { nodeID: task.nodeId }),
-      ...(before &&
-        after &&
-        changed({ state: [state(before), state(after)], desiredstate: [desired(before), desired(after)] })),
+      ...(before && after && changed(before, after, TASK_FIELDS)),
     };
     if (task.err !== "") attributes.error = task.err;
     if (task.state === TaskState.TASK_STATE_SHUTDOWN && errorCodeOf(task) === "hook-failed")
@@ -129,14 +126,20 @@ class TaskEvent implements ClusterEvent {
   }
 }
 
-type Pairs = Record<string, [before: string, after: string]>;
+/** The fields whose changes are reported, each with its formatter. */
+type Fields<T> = Record<string, (object: T) => string>;
 
-function changed(pairs: Pairs): Record<string, string> {
+const TASK_FIELDS: Fields<TaskRecord> = {
+  state: ({ state }) => enumName(TaskState, "TASK_STATE_", state),
+  desiredstate: ({ desiredState }) => enumName(TaskState, "TASK_STATE_", desiredState),
+};
+
+function changed<T>(before: T, after: T, fields: Fields<T>): Record<string, string> {
   const attributes: Record<string, string> = {};
-  for (const [name, [before, after]] of Object.entries(pairs)) {
-    if (before === after) continue;
-    attributes[`${name}.old`] = before;
-    attributes[`${name}.new`] = after;
+  for (const [name, format] of Object.entries(fields)) {
+    if (format(before) === format(after)) continue;
+    attributes[`${name}.old`] = format(before);
+    attributes[`${name}.new`] = format(after);
   }
   return attributes;
 }
@@ -150,11 +153,7 @@ function nodeDifferences(before: Node, after: Node): Record<string, string> {
   const state = (node: Node) => enumName(NodeState, "NODE_STATE_", node.status?.state ?? 0);
   const role = (node: Node) => enumName(NodeRole, "NODE_ROLE_", node.spec?.role ?? 0);
   const availability = (node: Node) => enumName(Availability, "AVAILABILITY_", node.spec?.availability ?? 0);
-  return changed({
-    state: [state(before), state(after)],
-    role: [role(before), role(after)],
-    availability: [availability(before), availability(after)],
-  });
+  return changed(before, after, { state, role, availability });
 }
 
 function serviceDifferences(before: Service, after: Service): Record<string, string> {
@@ -162,10 +161,7 @@ function serviceDifferences(before: Service, after: Service): Record<string, str
     spec?.mode?.$case === "replicated" ? String(spec.mode.value.replicas) : "";
   const image = (service: Service) => service.spec?.task?.container?.image ?? "";
   const update = (service: Service) => service.updateStatus?.state ?? "";
-  const attributes = changed({
-    replicas: [replicas(before), replicas(after)],
-    image: [image(before), image(after)],
-  });
+  const attributes = changed(before, after, { replicas, image });
   const scaled = scaleChangeBetween(before, after);
   if (scaled) attributes.cause = scaleCauseText(scaled);
   for (const { kind, total } of scaled?.loads ?? []) attributes[`load.${kind}`] = String(rounded(total));

@@ -138,7 +138,8 @@ describe("three managers", () => {
         const backends = agent.received.get(ingress.id)?.balancers.get(service.id)?.backends ?? [];
         const dead = leader.manager
           .view()
-          .tasksOnNode(lost.id)
+          .recordsOnNode(lost.id)
+          .map((record) => record.toTask())
           .flatMap((task) => task.attachments.map((at) => at.address));
         return backends.length === 8 && backends.every((backend) => !dead.includes(backend.address));
       }),

@@ -230,7 +230,7 @@ describe("all loops together", () => {
     sim.run(10_000);
     sim.apply({ kind: { $case: "removeService", value: "web" } });
     sim.run(5_000);
-    assert.equal(sim.view.counts().tasks, 0);
+    assert.equal(sim.view.tasks().length, 0);
   });
 
   it("remove a service's tasks all at once, including those of its history", () => {
@@ -240,12 +240,12 @@ describe("all loops together", () => {
     const task = aTaskSpec({ container: { ...aTaskSpec().container!, env: ["A=1"] } });
     sim.service("web", aServiceSpec("web", 3, { task }));
     sim.run(30_000);
-    const counts = [sim.view.counts().tasks];
+    const counts = [sim.view.tasks().length];
     assert.equal(counts[0], 6);
     sim.apply({ kind: { $case: "removeService", value: "web" } });
     for (let i = 0; i < 100; i++) {
       sim.run(50);
-      const { tasks } = sim.view.counts();
+      const tasks = sim.view.tasks().length;
       if (tasks !== counts.at(-1)) counts.push(tasks);
     }
     assert.deepEqual(counts, [6, 0]);

@@ -152,7 +152,7 @@ function dump(view: StoreView) {
     networks: byId(view.networks()),
     secrets: byId(view.secrets()),
     tasks: byId(view.tasks()),
-    onNodes: byId(view.nodes()).map((n) => byId(view.tasksOnNode(n.id)).map((t) => t.id)),
+    onNodes: byId(view.nodes()).map((n) => byId(view.recordsOnNode(n.id)).map((t) => t.id)),
     ofServices: [0, 1, 2, 3, 4, 5].map((i) => byId(view.tasksOfService(`s${i}`)).map((t) => t.id)),
     inStates: STATES.map((s) => byId(view.recordsInState(s)).map((t) => t.id)),
     waiting: view

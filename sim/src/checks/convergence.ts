@@ -97,7 +97,7 @@ function checkContainers(world: World, view: StoreView): string | undefined {
       if (!task) return `task ${id} runs on ${machine.name}, but is missing in the store`;
       if (task.desiredState > TaskState.TASK_STATE_RUNNING) return `task ${id} still runs on ${machine.name}`;
     }
-    for (const task of view.tasksOnNode(machine.id)) {
+    for (const task of view.recordsOnNode(machine.id).map((record) => record.toTask())) {
       const service = view.service(task.serviceId);
       if (task.status?.state !== TaskState.TASK_STATE_RUNNING || !service || neverConverges(service))
         continue;

@@ -9,7 +9,7 @@ import type {
   SetDesiredState,
   StatusBatch,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { setNodeStatus } from "./apply-objects.ts";
 import { freeze } from "./freeze.ts";
 import { TaskRow } from "./task-row.ts";
@@ -156,23 +156,14 @@ export function statusBatch(tx: Transaction, { nodeId, updates }: StatusBatch): 
       return deny("conflict", { message: `task ${taskId} has already passed this state` });
     }
     const row = existing.clone();
-    row.state = status.state;
+    tx.tables.setStatus(row, status);
     if (row.state === TaskState.TASK_STATE_RUNNING) row.runningSince ||= tx.time;
-    row.statusAt = status.timestamp || tx.time;
-    row.message = tx.tables.intern(status.message);
-    row.err = tx.tables.intern(status.err);
-    row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
-    row.containerId = status.containerId;
-    row.pid = status.pid;
-    row.exitCode = status.exitCode;
-    row.listeners = tx.tables.internListeners(status.listeners);
-    if (status.dataUnchanged) row.dataUnchanged = true;
+    row.statusAt ||= tx.time;
     if (row.spec.members) {
       row.checkExit = status.checkExit;
       if (row.checkExit !== 0) row.promotedAt = 0;
       else if (existing.checkExit) row.promotedAt = tx.index;
     }
-    if (status.hostPorts.length > 0 || row.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
     if (!sameStatus(existing, row)) tx.putTask(row);
   });
 }

@@ -47,6 +47,16 @@ export interface ChangeSet {
   readonly refusals: readonly Refusal[];
 }
 
+const TABLES = [
+  "nodes",
+  "services",
+  "networks",
+  "secrets",
+  "configs",
+  "volumes",
+  "objects",
+  "tasks",
+] as const;
 const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 
 /** A change set without changes, for a loop that runs because its `wakeAt` has come. */
@@ -75,18 +85,7 @@ export function fullChange(index: number, time: Millis): ChangeSet {
 }
 
 export function isEmpty(c: ChangeSet): boolean {
-  return (
-    !c.full &&
-    !c.cluster &&
-    c.nodes.size === 0 &&
-    c.services.size === 0 &&
-    c.networks.size === 0 &&
-    c.secrets.size === 0 &&
-    c.configs.size === 0 &&
-    c.volumes.size === 0 &&
-    c.objects.size === 0 &&
-    c.tasks.size === 0
-  );
+  return !c.full && !c.cluster && TABLES.every((name) => c[name].size === 0);
 }
 
 /**
@@ -95,22 +94,9 @@ export function isEmpty(c: ChangeSet): boolean {
  */
 export function mergeChanges(first: ChangeSet, second: ChangeSet): ChangeSet {
   if (first.full || second.full) return { ...fullChange(second.index, second.time), from: first.from };
-  return {
-    from: first.from,
-    index: second.index,
-    time: second.time,
-    full: false,
-    cluster: first.cluster || second.cluster,
-    nodes: mergeMaps(first.nodes, second.nodes),
-    services: mergeMaps(first.services, second.services),
-    networks: mergeMaps(first.networks, second.networks),
-    secrets: mergeMaps(first.secrets, second.secrets),
-    configs: mergeMaps(first.configs, second.configs),
-    volumes: mergeMaps(first.volumes, second.volumes),
-    objects: mergeMaps(first.objects, second.objects),
-    tasks: mergeMaps(first.tasks, second.tasks),
-    refusals: [],
-  };
+  const merged = { ...second, from: first.from, cluster: first.cluster || second.cluster, refusals: [] };
+  for (const name of TABLES) merged[name] = mergeMaps<unknown>(first[name], second[name]) as never;
+  return merged;
 }
 
 /** Maps created by merging. Only the merged set refers to them, so the next merge may extend them in place. */

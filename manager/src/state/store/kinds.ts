@@ -1,6 +1,6 @@
 // Objects of the kinds that `defineKind` makes: stored as bytes, decoded when they are first read.
 import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { ABSENT, type Kind, type Objects, type Stored, type WithMeta } from "@creel/shared/kind";
+import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import type { Change, ChangeSet } from "./changes.ts";
 import type { CowTableView } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
@@ -37,9 +37,4 @@ export function hasChangesOf({ objects }: ChangeSet, ...kinds: { name: string }[
   return objects
     .values()
     .some(({ before, after }) => kinds.some(({ name }) => name === (before ?? after)?.kind));
-}
-
-/** Whether the object is in the state that a write is based on. */
-export function hasVersion(row: StoredObject | undefined, ifVersion: number): boolean {
-  return ifVersion === 0 || ifVersion === (row?.meta?.version ?? ABSENT);
 }

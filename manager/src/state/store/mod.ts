@@ -65,7 +65,7 @@ export {
   lacksCommand,
   lacksImage,
 } from "./task-error.ts";
-export { nextTask, type TaskGroup, type TaskNetwork, type TaskRecord } from "./task-row.ts";
+export { nextTask, type TaskGroup, type TaskRecord } from "./task-row.ts";
 export {
   acceptsTraffic,
   hasFailed,

@@ -123,21 +123,8 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
   row.madeBy = tables.internCause(task.madeBy);
   row.stoppedBy = tables.internCause(task.stoppedBy);
   if (task.genericResources.length > 0) row.genericResources = freeze(task.genericResources);
-  const status = task.status;
-  if (status) {
-    row.state = status.state;
-    row.statusAt = status.timestamp;
-    row.message = tables.intern(status.message);
-    row.err = tables.intern(status.err);
-    if (status.errCode) row.errCode = status.errCode;
-    row.containerId = status.containerId;
-    row.pid = status.pid;
-    row.exitCode = status.exitCode;
-    if (status.dataUnchanged) row.dataUnchanged = true;
-    row.listeners = tables.internListeners(status.listeners);
-    row.checkExit = status.checkExit;
-    if (status.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
-  }
+  if (task.status) tables.setStatus(row, task.status);
+  row.checkExit = task.status?.checkExit;
   row.attach(tables.taskNetworksOf(group, task.attachments), task.attachments);
   return row;
 }

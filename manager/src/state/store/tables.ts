@@ -9,8 +9,10 @@ import {
   type Secret,
   type Service,
   type TaskAttachment,
+  TaskError,
   type TaskListeners,
   TaskState,
+  type TaskStatus,
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CowTable } from "./cow-table.ts";
@@ -83,11 +85,8 @@ export class Tables {
   /** Returns one string object for equal texts, as many tasks have the same. */
   intern(text: string): string {
     if (text === "") return "";
-    const known = this.texts.get(text);
-    if (known !== undefined) return known;
-    if (this.texts.size >= MAX_INTERNED) this.texts.clear();
-    this.texts.set(text, text);
-    return text;
+    if (this.texts.size > MAX_INTERNED) this.texts.clear();
+    return this.texts.getOrInsert(text, text);
   }
 
   /** Returns one object for equal successive causes, as tasks created together have the same. */
@@ -97,11 +96,22 @@ export class Tables {
     return this.lastCause;
   }
 
-  /** Likewise for listeners, which the replicas of a service have in common. */
-  internListeners(listeners: TaskListeners | undefined): TaskListeners | undefined {
-    if (!listeners) return undefined;
-    if (!isDeepStrictEqual(listeners, this.lastListeners)) this.lastListeners = Object.freeze(listeners);
-    return this.lastListeners;
+  /** Copies a status into a row that is not stored yet, except `checkExit`. Replicas share their equal listeners. */
+  setStatus(row: TaskRow, status: TaskStatus): void {
+    const { listeners, hostPorts } = status;
+    if (listeners && !isDeepStrictEqual(listeners, this.lastListeners))
+      this.lastListeners = Object.freeze(listeners);
+    row.listeners = listeners && this.lastListeners;
+    row.state = status.state;
+    row.statusAt = status.timestamp;
+    row.message = this.intern(status.message);
+    row.err = this.intern(status.err);
+    row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
+    row.containerId = status.containerId;
+    row.pid = status.pid;
+    row.exitCode = status.exitCode;
+    if (status.dataUnchanged) row.dataUnchanged = true;
+    if (hostPorts.length > 0 || row.hostPorts.length > 0) row.hostPorts = freeze(hostPorts);
   }
 
   tasksOnNode(nodeId: string): TaskRow[] {

@@ -11,7 +11,7 @@ import type {
   Service,
   VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Stored } from "@creel/shared/kind";
+import { ABSENT, type Stored } from "@creel/shared/kind";
 import { type Change, type ChangeSet, noteChange, type Refusal } from "./changes.ts";
 import type { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
@@ -160,5 +160,5 @@ export function metaOf(tx: Transaction, known: { meta: Meta | undefined } | unde
 
 /** Whether the object still has the version on which the change is based; 0 matches any version. */
 export function versionMatches(known: { meta: Meta | undefined } | undefined, ifVersion: number): boolean {
-  return ifVersion === 0 || known?.meta?.version === ifVersion;
+  return ifVersion === 0 || (known?.meta?.version ?? ABSENT) === ifVersion;
 }

@@ -136,19 +136,6 @@ export class StoreView {
     return [...this.tables.kinds.values()].flatMap((table) => [...table]);
   }
 
-  /** The number of objects of each kind. */
-  counts(): Record<"nodes" | "services" | "networks" | "secrets" | "configs" | "tasks", number> {
-    const { nodes, services, networks, secrets, configs, tasks } = this.tables;
-    return {
-      nodes: nodes.size,
-      services: services.size,
-      networks: networks.size,
-      secrets: secrets.size,
-      configs: configs.size,
-      tasks: tasks.size,
-    };
-  }
-
   task(id: string): Task | undefined {
     return this.tables.tasks.get(id)?.toTask();
   }
@@ -157,9 +144,6 @@ export class StoreView {
   }
   tasksOfService(serviceId: string): Task[] {
     return this.recordsOfService(serviceId).map((t) => t.toTask());
-  }
-  tasksOnNode(nodeId: string): Task[] {
-    return this.recordsOnNode(nodeId).map((t) => t.toTask());
   }
 
   /** The stored task; cheaper than {@link task}. */
