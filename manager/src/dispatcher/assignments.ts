@@ -45,9 +45,8 @@ export class AssignmentTracker {
   #applied = new Map<string, number>();
   readonly #data = new SecretTracker();
   readonly #routing = new RoutingTracker();
-  #attachments = "";
-  #leases = "";
-  #primaries = Primaries.fromPartial({});
+  /** The lists that are always sent whole, as last sent. */
+  readonly #lists: Record<string, unknown> = { leases: [], primaries: Primaries.fromPartial({}) };
 
   constructor(nodeId: string) {
     this.nodeId = nodeId;
@@ -98,11 +97,12 @@ export class AssignmentTracker {
     const networks = networksFor(this.nodeId, this.#needed.networks.keys(), view);
     this.#diffNetworks(networks, message);
     this.#diffEndpoints(networks, endpoints, message);
-    this.#diffAttachments(view, message);
-    this.#diffLeases(view, message);
-    const primaries = primariesOf(view);
-    if (!isDeepStrictEqual(primaries, this.#primaries)) message.primaries = primaries;
-    this.#primaries = primaries;
+    const attachments = attachmentsOf(this.nodeId, view);
+    if (this.#replaceList("attachments", attachments)) message.attachments = { attachments };
+    const leases = leasesOn(view, this.nodeId);
+    const revocations = leases.map(({ id, state }) => [id, state === "revoked"]);
+    if (this.#replaceList("leases", revocations)) message.leases = { leases };
+    if (this.#replaceList("primaries", primariesOf(view))) message.primaries = primariesOf(view);
     if (!message.full && isEmpty(message)) return undefined;
     this.#full = false;
     this.#sequence = message.sequence;
@@ -136,19 +136,11 @@ export class AssignmentTracker {
     if (live) add(this.#needed.specs, spec, sign);
   }
 
-  #diffAttachments(view: StoreView, message: Assignments): void {
-    const attachments = attachmentsOf(this.nodeId, view);
-    const text = JSON.stringify(attachments);
-    if (!message.full && text === this.#attachments) return;
-    this.#attachments = text;
-    message.attachments = { attachments };
-  }
-
-  #diffLeases(view: StoreView, message: Assignments): void {
-    const leases = leasesOn(view, this.nodeId);
-    const text = leases.map(({ id, state }) => `${id} ${state === "revoked"}`).join();
-    if (text !== this.#leases) message.leases = { leases };
-    this.#leases = text;
+  /** Returns whether the list has changed. */
+  #replaceList(name: keyof Assignments, list: unknown): boolean {
+    const before = this.#lists[name];
+    this.#lists[name] = list;
+    return !isDeepStrictEqual(list, before);
   }
 
   #diffNetworks(networks: Map<string, AssignedNetwork>, message: Assignments): void {

@@ -7,13 +7,8 @@ import {
   messageOf,
   type Timer,
 } from "@creel/shared";
-import type {
-  AttachmentReport,
-  DispatcherServer,
-  Hello,
-  StatusReport,
-} from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { type NodeDescription, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DispatcherServer } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
@@ -36,16 +31,14 @@ import {
   type TaskRecord,
 } from "../state/store/mod.ts";
 import { isAssigned } from "./assignments.ts";
-import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, startsDraining } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
 import { heartbeatPeriodOf } from "./liveness.ts";
 import { MAX_PAUSE_MS, pauseAfter } from "./pause.ts";
 import { Presence } from "./presence.ts";
-import { withRedactedErrors } from "./redaction.ts";
 import { affectsRetainedResources, RetainedResources } from "./retained-resources.ts";
 import type { Routing } from "./routing.ts";
-import { type AgentStream, Session, type SessionHandler } from "./session.ts";
+import { type AgentStream, Session } from "./session.ts";
 
 /** Changes within this time are sent in one message. */
 const FLUSH_DELAY_MS = 5;
@@ -56,7 +49,7 @@ const MAX_SESSIONS_PER_TURN = 64;
  * The leader's side of the agents' sessions: stores the task statuses they report, sends them their assignments, and
  * marks nodes as down that miss their heartbeats.
  */
-export class Dispatcher implements SessionHandler {
+export class Dispatcher {
   readonly #replica: Replica;
   readonly #server: NodeServer;
   readonly #clock: Clock;
@@ -88,7 +81,7 @@ export class Dispatcher implements SessionHandler {
     this.#presence = new Presence({
       replica: this.#replica,
       batcher: this.#batcher,
-      heartbeatPeriod: () => this.#heartbeatPeriod(),
+      heartbeatPeriod: () => heartbeatPeriodOf(replica.view()),
       onSilent: (id) => this.#sessions.get(id)?.close(new CreelError("heartbeat_failure", { id })),
       clock,
       logger: this.#log,
@@ -215,64 +208,6 @@ export class Dispatcher implements SessionHandler {
     }
   }
 
-  // ---- called by sessions
-
-  async register(session: Session, hello: Hello): Promise<void> {
-    const running = new Set(hello.tasks?.running);
-    // never revoke a stop that the node has already begun
-    session.tracker.keepsRunning = (task) => running.has(task.id) && this.#draining.keepsRunning(task);
-    await this.#presence.register(session.nodeId, session.addr, hello);
-    if (!this.#serving) return;
-    session.begin(this.#heartbeatPeriod(), this.#replica.view().cluster().id);
-    this.#pending.add(session);
-    this.#schedule();
-  }
-
-  onMessage(session: Session): void {
-    if (this.#sessions.get(session.nodeId) === session) this.#presence.onHeartbeat(session.nodeId);
-  }
-
-  async report(session: Session, report: StatusReport): Promise<void> {
-    if (report.updates.length === 0) return;
-    const updates = withRedactedErrors(this.#replica.view(), report.updates);
-    await this.#batcher.add({
-      kind: { $case: "statusBatch", value: { nodeId: session.nodeId, updates } },
-    });
-  }
-
-  async updateDescription({ nodeId }: Session, description: NodeDescription): Promise<void> {
-    await this.#batcher.add({
-      kind: { $case: "setNodeStatus", value: { nodeId, status: undefined, description, dataPathAddr: "" } },
-    });
-  }
-
-  async updateAttachments(session: Session, report: AttachmentReport): Promise<void> {
-    const { nodeId } = session;
-    const { attachments, refusals } = checkAttachments(report, nodeId, this.#replica.view());
-    await this.#batcher.add({ kind: { $case: "setAttachments", value: { nodeId, attachments } } });
-    for (const refusal of refusals) session.sendRefusal(refusal);
-  }
-
-  async unregister(session: Session): Promise<void> {
-    await this.#presence.unregister(session.nodeId);
-    session.close();
-  }
-
-  onAcknowledged(session: Session): void {
-    this.#presence.confirm(session.nodeId, session.addr).catch((error) => session.close(error));
-    this.#pending.add(session);
-    this.#schedule();
-  }
-
-  onClosed(session: Session): void {
-    this.#pending.delete(session);
-    if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
-  }
-
-  refuse(stream: AgentStream, error: unknown): void {
-    stream.emit("error", errorStatus(error, this.#replica.leaderAddr()));
-  }
-
   // ---- streams and nodes
 
   #accept(stream: AgentStream): void {
@@ -287,23 +222,33 @@ export class Dispatcher implements SessionHandler {
         throw new CreelError("node_copied", { id: peer.nodeId, addr: older.addr });
       // Shows the agent immediately that the connection is accepted.
       stream.sendMetadata(new Metadata());
-      const session = new Session(stream, peer, addr, this, this.#log);
+      const session: Session = new Session(stream, peer, addr, {
+        replica: this.#replica,
+        logger: this.#log,
+        batcher: this.#batcher,
+        presence: this.#presence,
+        draining: this.#draining,
+        onReady: () => {
+          this.#pending.add(session);
+          this.#schedule();
+        },
+        onClosed: () => {
+          this.#pending.delete(session);
+          if (this.#sessions.get(peer.nodeId) === session) this.#sessions.delete(peer.nodeId);
+        },
+      });
       this.#sessions.set(peer.nodeId, session);
       // The heartbeat timeout also applies to streams that never send Hello.
       this.#presence.onHeartbeat(peer.nodeId);
       older?.close(new CreelError("session_replaced", { id: peer.nodeId }));
     } catch (error) {
-      this.refuse(stream, error);
+      stream.emit("error", errorStatus(error, this.#replica.leaderAddr()));
     }
   }
 
   #requireServing(): void {
     this.#replica.requireLeader();
     if (!this.#serving) throw new CreelError("no_leader");
-  }
-
-  #heartbeatPeriod(): number {
-    return heartbeatPeriodOf(this.#replica.view());
   }
 
   #onNodeRemoved(nodeId: string): void {
@@ -339,14 +284,13 @@ export class Dispatcher implements SessionHandler {
   #flush(due: Session[]): void {
     const view = this.#replica.view();
     const managers = managerAddrs(view, this.#replica.leaderAddr());
-    const welcome = { heartbeatPeriod: this.#heartbeatPeriod(), clusterId: view.cluster().id };
     const plugins = view.list(CLUSTER_PLUGINS);
     const { rootCa } = view.cluster();
     const roots = rootCa && trustedRoots(rootCa);
     for (const session of due.splice(0, MAX_SESSIONS_PER_TURN)) {
       try {
         const node = view.node(session.nodeId);
-        session.sendSetting({ $case: "welcome", value: welcome });
+        session.sendWelcome(view);
         if (node) session.sendSetting({ $case: "role", value: effectiveRole(node) });
         session.sendSetting({ $case: "managers", value: { addrs: managers } });
         if (roots) session.sendSetting({ $case: "trustedRoots", value: roots });

@@ -79,7 +79,7 @@ export class Presence {
       if (!afterOutage) continue;
       this.#unconfirmed.add(node.id);
       const status = this.#status(node.id, NodeState.NODE_STATE_UNKNOWN, "the managers have restarted");
-      this.#write(node.id, status).catch((error) =>
+      this.write(node.id, status).catch((error) =>
         this.#options.logger.warn(
           { node: node.id, error: messageOf(error) },
           "could not mark the node as unknown",
@@ -121,7 +121,7 @@ export class Presence {
         ...(status ?? this.#status(nodeId, NodeState.NODE_STATE_UNKNOWN, "it is back")),
         survivors: { taskIds },
       };
-    const refusals = await this.#write(nodeId, status, hello.description, hello.dataPathAddr);
+    const refusals = await this.write(nodeId, status, hello.description, hello.dataPathAddr);
     if (refusals.length > 0) throw new CreelError("node_removed", { id: nodeId });
     if (this.#registrations.get(nodeId) !== registration) return;
     this.#timedOut.delete(nodeId);
@@ -133,7 +133,7 @@ export class Presence {
   async confirm(nodeId: string, addr: string): Promise<void> {
     if (!this.#unconfirmed.has(nodeId)) return;
     const registration = this.#registrations.get(nodeId);
-    await this.#write(nodeId, this.#ready(addr));
+    await this.write(nodeId, this.#ready(addr));
     if (this.#registrations.get(nodeId) === registration) this.#unconfirmed.delete(nodeId);
   }
 
@@ -153,7 +153,7 @@ export class Presence {
     if (!isReady(node) || isLastNode || !isSupported) return { remainingTasks: 0, isIgnored: true };
     this.onHeartbeat(nodeId);
     if (!isShuttingDown(node))
-      await this.#write(nodeId, {
+      await this.write(nodeId, {
         ...this.#status(nodeId, NodeState.NODE_STATE_READY, SHUTDOWN),
         shuttingDown: true,
       });
@@ -216,7 +216,7 @@ export class Presence {
     this.#unconfirmed.delete(nodeId);
     const message = "the leader has lost most nodes at once";
     const status = this.#status(nodeId, NodeState.NODE_STATE_DISCONNECTED, message);
-    await this.#write(nodeId, { ...status, lostWithMost: true });
+    await this.write(nodeId, { ...status, lostWithMost: true });
   }
 
   async #markDown(nodeId: string, message: string, lostWithMost = false): Promise<void> {
@@ -227,7 +227,7 @@ export class Presence {
     const status = this.#status(nodeId, NodeState.NODE_STATE_DOWN, message);
     if (isShuttingDown(node) && message !== LEFT)
       Object.assign(status, { message: SHUTDOWN, shuttingDown: true });
-    await this.#write(nodeId, lostWithMost ? { ...status, lostWithMost } : status);
+    await this.write(nodeId, lostWithMost ? { ...status, lostWithMost } : status);
   }
 
   #ready(addr: string): NodeStatus {
@@ -239,7 +239,8 @@ export class Presence {
     return { state, message, addr: replica.view().node(nodeId)?.status?.addr ?? "", since: clock.now() };
   }
 
-  #write(nodeId: string, status: NodeStatus | undefined, description?: NodeDescription, dataPathAddr = "") {
+  /** Stores the given parts of the node. */
+  write(nodeId: string, status: NodeStatus | undefined, description?: NodeDescription, dataPathAddr = "") {
     return this.#options.batcher.add({
       kind: { $case: "setNodeStatus", value: { nodeId, status, description, dataPathAddr } },
     });

@@ -2,18 +2,25 @@ import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, type Logger, type Millis, messageOf } from "@creel/shared";
 import type {
   AgentMessage,
-  AttachmentRefusal,
   AttachmentReport,
   DispatcherMessage,
   Hello,
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
+import type { CoreContext } from "../cluster/context.ts";
+import { errorStatus } from "../cluster/grpc/unary-method.ts";
+import type { Batcher } from "../state/replica/batcher.ts";
 import type { StoreView } from "../state/store/mod.ts";
 import { AssignmentTracker } from "./assignments.ts";
+import { checkAttachments } from "./attachments.ts";
+import type { DrainingTasks } from "./draining.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { heartbeatPeriodOf } from "./liveness.ts";
+import type { Presence } from "./presence.ts";
+import { withRedactedErrors } from "./redaction.ts";
 import type { Routing } from "./routing.ts";
 
 export type AgentStream = ServerDuplexStream<AgentMessage, DispatcherMessage>;
@@ -24,30 +31,23 @@ export const PROTOCOL = 1;
 /** Limit of reports for which an agent has no acknowledgement yet. */
 const MAX_PENDING_REPORTS = 16;
 
-/** Handles the messages of a session; implemented by the dispatcher. */
-export interface SessionHandler {
-  /** Marks the node as ready; resolves once that is committed. */
-  register(session: Session, hello: Hello): Promise<void>;
-  onMessage(session: Session): void;
-  report(session: Session, report: StatusReport): Promise<void>;
-  /** The node description has changed since Hello. */
-  updateDescription(session: Session, description: NodeDescription): Promise<void>;
-  /** The attachments that the node's containers have or request. */
-  updateAttachments(session: Session, report: AttachmentReport): Promise<void>;
-  unregister(session: Session): Promise<void>;
-  /** The last assignments were acknowledged: the next can be sent. */
-  onAcknowledged(session: Session): void;
-  onClosed(session: Session): void;
-  refuse(stream: AgentStream, error: unknown): void;
+/** The dispatcher's components that a session uses. */
+export interface SessionContext extends Pick<CoreContext, "replica" | "logger"> {
+  batcher: Batcher;
+  presence: Presence;
+  draining: DrainingTasks;
+  /** The session has opened, or its last assignments were acknowledged: the next can be sent. */
+  onReady(): void;
+  onClosed(): void;
 }
 
-/** The stream of one agent: passes its messages to the dispatcher, and sends it assignments, one message at a time. */
+/** The stream of one agent: stores what it reports, and sends it assignments, one message at a time. */
 export class Session {
   readonly nodeId: string;
   readonly addr: string;
   readonly tracker: AssignmentTracker;
   readonly #stream: AgentStream;
-  readonly #handler: SessionHandler;
+  readonly #context: SessionContext;
   readonly #log: Logger;
   #state: "new" | "joining" | "open" | "closed" = "new";
   #unacknowledged = 0;
@@ -60,16 +60,15 @@ export class Session {
     stream: AgentStream,
     peer: { nodeId: string; certifiedRole: NodeRole },
     addr: string,
-    handler: SessionHandler,
-    log: Logger,
+    context: SessionContext,
   ) {
     this.nodeId = peer.nodeId;
     this.#settings.set("role", peer.certifiedRole).set("managers", { addrs: [] });
     this.addr = addr;
     this.tracker = new AssignmentTracker(peer.nodeId);
     this.#stream = stream;
-    this.#handler = handler;
-    this.#log = log.child({ node: peer.nodeId });
+    this.#context = context;
+    this.#log = context.logger.child({ node: peer.nodeId });
     stream.on("data", (message: AgentMessage) => this.#handleMessage(message));
     stream.on("end", () => this.close());
     stream.on("cancelled", () => this.close());
@@ -85,11 +84,10 @@ export class Session {
     return this.#unacknowledged === 0 ? undefined : this.#sentAt;
   }
 
-  /** Sends the first message, once the node is marked as ready. */
-  begin(heartbeatPeriod: number, clusterId: string): void {
-    if (this.#state !== "joining") return;
-    this.#state = "open";
-    this.sendSetting({ $case: "welcome", value: { heartbeatPeriod, clusterId } });
+  /** Sends the session's first message, and repeats it if the heartbeat period has changed. */
+  sendWelcome(view: StoreView): void {
+    const value = { heartbeatPeriod: heartbeatPeriodOf(view), clusterId: view.cluster().id };
+    this.sendSetting({ $case: "welcome", value });
   }
 
   /** Sends the message unless the node already has its value. */
@@ -99,7 +97,7 @@ export class Session {
     this.#settings.set(kind.$case, kind.value);
   }
 
-  /** Sends changed assignments, unless the last ones are not acknowledged yet; `onAcknowledged` is called then. */
+  /** Sends changed assignments, unless the last ones are not acknowledged yet; `onReady` is called then. */
   flush(view: StoreView, endpoints: Endpoints, routing: Routing, now: Millis): void {
     if (!this.open || this.#unacknowledged !== 0) return;
     const assignments = this.tracker.next(view, endpoints, routing);
@@ -115,57 +113,82 @@ export class Session {
       this.sendSetting({ $case: "plugins", value: { plugins } });
   }
 
-  /** Reports why a container cannot be attached to a network. */
-  sendRefusal(refusal: AttachmentRefusal): void {
-    if (this.open) this.#stream.write({ kind: { $case: "refusal", value: refusal } });
-  }
-
   /** Ends the stream, with an error if one is given. */
   close(error?: unknown): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
-    this.#handler.onClosed(this);
+    this.#context.onClosed();
     if (error === undefined) this.#stream.end();
-    else this.#handler.refuse(this.#stream, error);
+    else this.#stream.emit("error", errorStatus(error, this.#context.replica.leaderAddr()));
   }
 
   #handleMessage({ kind }: AgentMessage): void {
     if (this.#state === "closed") return;
-    if (kind?.$case === "hello") {
-      this.#hello(kind.value);
-    } else if (this.#state === "new") {
-      this.close(invalid("the first message of a session must be Hello"));
-    } else {
-      this.#handler.onMessage(this);
-      if (kind?.$case === "heartbeat" && this.open)
-        this.#stream.write({ kind: { $case: "heartbeat", value: {} } });
-      else if (kind?.$case === "ack") this.#acknowledged(kind.value.sequence);
-      else if (kind?.$case === "report") this.#report(kind.value);
-      else if (kind?.$case === "description")
-        this.#handler.updateDescription(this, kind.value).catch((error) => this.close(error));
-      else if (kind?.$case === "attachments")
-        this.#handler.updateAttachments(this, kind.value).catch((error) => this.close(error));
-      else if (kind?.$case === "goodbye") this.#handler.unregister(this).catch((error) => this.close(error));
+    if (kind?.$case === "hello") this.#hello(kind.value);
+    else if (this.#state === "new") this.close(invalid("the first message of a session must be Hello"));
+    else this.#handleUpdate({ kind }).catch((error) => this.close(error));
+  }
+
+  async #handleUpdate({ kind }: AgentMessage): Promise<void> {
+    const { presence } = this.#context;
+    presence.onHeartbeat(this.nodeId);
+    if (kind?.$case === "heartbeat") this.#send({ $case: "heartbeat", value: {} });
+    else if (kind?.$case === "ack") this.#acknowledged(kind.value.sequence);
+    else if (kind?.$case === "report") this.#report(kind.value);
+    else if (kind?.$case === "description") await presence.write(this.nodeId, undefined, kind.value);
+    else if (kind?.$case === "attachments") await this.#storeAttachments(kind.value);
+    else if (kind?.$case === "goodbye") {
+      await presence.unregister(this.nodeId);
+      this.close();
     }
   }
 
+  #send(kind: Message): void {
+    if (this.open) this.#stream.write({ kind });
+  }
+
   #hello(hello: Hello): void {
-    if (this.#state !== "new") {
-      this.close(invalid("a session has one Hello only"));
-    } else if (hello.protocol !== PROTOCOL) {
+    if (this.#state !== "new") this.close(invalid("a session has one Hello only"));
+    else if (hello.protocol !== PROTOCOL)
       this.close(new CreelError("protocol_mismatch", { found: hello.protocol, known: PROTOCOL }));
-    } else {
-      this.#state = "joining";
-      this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
-      this.#handler.register(this, hello).catch((error) => this.close(error));
-    }
+    else this.#register(hello).catch((error) => this.close(error));
+  }
+
+  /** Opens the session once the node's new state is committed. */
+  async #register(hello: Hello): Promise<void> {
+    const { replica, presence, draining, onReady } = this.#context;
+    this.#state = "joining";
+    this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
+    const running = new Set(hello.tasks?.running);
+    // never revoke a stop that the node has already begun
+    this.tracker.keepsRunning = (task) => running.has(task.id) && draining.keepsRunning(task);
+    await presence.register(this.nodeId, this.addr, hello);
+    if (this.#state !== "joining") return;
+    this.#state = "open";
+    this.sendWelcome(replica.view());
+    onReady();
+  }
+
+  async #storeAttachments(report: AttachmentReport): Promise<void> {
+    const { replica, batcher } = this.#context;
+    const { attachments, refusals } = checkAttachments(report, this.nodeId, replica.view());
+    await batcher.add({ kind: { $case: "setAttachments", value: { nodeId: this.nodeId, attachments } } });
+    for (const value of refusals) this.#send({ $case: "refusal", value });
+  }
+
+  async #storeStatuses(report: StatusReport): Promise<void> {
+    if (report.updates.length === 0) return;
+    const { replica, batcher } = this.#context;
+    const updates = withRedactedErrors(replica.view(), report.updates);
+    await batcher.add({ kind: { $case: "statusBatch", value: { nodeId: this.nodeId, updates } } });
   }
 
   #acknowledged(sequence: number): void {
     if (sequence !== this.#unacknowledged) return;
     this.#unacknowledged = 0;
     this.tracker.acknowledged();
-    this.#handler.onAcknowledged(this);
+    this.#context.presence.confirm(this.nodeId, this.addr).catch((error) => this.close(error));
+    this.#context.onReady();
   }
 
   #report(report: StatusReport): void {
@@ -174,7 +197,7 @@ export class Session {
       return;
     }
     this.#pendingReports++;
-    this.#handler.report(this, report).then(
+    this.#storeStatuses(report).then(
       () => {
         this.#pendingReports--;
         if (this.#state === "closed") return;
