@@ -56,10 +56,7 @@ export class Control {
   service(): ControlServer {
     const { replica } = this.#options;
     return {
-      do: unaryMethod(
-        () => replica.leaderAddr(),
-        (request) => this.#execute(request),
-      ),
+      do: unaryMethod(replica, (request) => this.#execute(request)),
     };
   }
 

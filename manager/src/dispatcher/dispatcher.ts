@@ -92,17 +92,14 @@ export class Dispatcher {
   service(): DispatcherServer {
     return {
       session: (stream) => this.#accept(stream),
-      announceShutdown: unaryMethod(
-        () => this.#replica.leaderAddr(),
-        async ({ stage }, call) => {
-          this.#requireServing();
-          const { nodeId } = this.#server.identityOf(call);
-          const addr = this.#sessions.get(nodeId)?.addr;
-          if (addr !== undefined && addr !== peerHost(call.getPeer()))
-            throw new CreelError("node_copied", { id: nodeId, addr });
-          return await this.#presence.onShutdown(nodeId, stage);
-        },
-      ),
+      announceShutdown: unaryMethod(this.#replica, async ({ stage }, call) => {
+        this.#requireServing();
+        const { nodeId } = this.#server.identityOf(call);
+        const addr = this.#sessions.get(nodeId)?.addr;
+        if (addr !== undefined && addr !== peerHost(call.getPeer()))
+          throw new CreelError("node_copied", { id: nodeId, addr });
+        return await this.#presence.onShutdown(nodeId, stage);
+      }),
     };
   }
 

@@ -37,14 +37,14 @@ export class CertificateAuthority {
 
   /** The gRPC service. Its methods accept calls without a client certificate, and check their callers themselves. */
   service(): CaServer {
-    const leader = () => this.#context.replica.leaderAddr();
+    const { replica } = this.#context;
     return {
-      getRoot: unaryMethod(leader, async () => ({
+      getRoot: unaryMethod(replica, async () => ({
         certificate: Buffer.from(this.#root().certificate),
         time: this.#context.clock.now(),
       })),
-      issue: unaryMethod(leader, (request, call) => this.#issue(request, call)),
-      recertify: unaryMethod(leader, (request) => this.#recertify(request)),
+      issue: unaryMethod(replica, (request, call) => this.#issue(request, call)),
+      recertify: unaryMethod(replica, (request) => this.#recertify(request)),
     };
   }
 

@@ -9,10 +9,10 @@ export function errorStatus(error: unknown, leaderAddr: string) {
   return status;
 }
 
-/** A unary gRPC method from an async function; `leaderAddr` is used only for `not_leader`. */
+/** A unary gRPC method from an async function. A `not_leader` error redirects the caller. */
 export function unaryMethod<Q, R>(
-  leaderAddr: () => string,
+  replica: { leaderAddr(): string },
   handler: (request: Q, call: ServerUnaryCall<Q, R>) => Promise<R>,
 ): handleUnaryCall<Q, R> {
-  return unary(handler, (error) => errorStatus(error, leaderAddr()));
+  return unary(handler, (error) => errorStatus(error, replica.leaderAddr()));
 }

@@ -1,9 +1,7 @@
 import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
-import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
-import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer, RaftStatus } from "node-raft-server";
 import type { CoreContext } from "../context.ts";
+import { openMembership } from "./service.ts";
 
 const LEAVE_TIMEOUT_MS = 20_000;
 const RETRY_MS = 200;
@@ -33,18 +31,15 @@ export async function leaveRaftGroup({ raft, replica, peers, clock }: CoreContex
       if (role === "leader") await transferLeadership(raft);
       // A manager that was removed while it was down never learns of a leader, so it asks the others in turn.
       const others = members.filter((member) => member.id !== id);
-      return await requestLeave(replica.leaderAddr() || others[attempt % others.length]?.address, peers);
+      const address = replica.leaderAddr() || others[attempt % others.length]?.address;
+      if (address === undefined) throw new CreelError("no_leader");
+      using peer = openMembership(peers, address, LEAVE_TIMEOUT_MS);
+      await peer.calls.leave({});
+      return;
     } catch (error) {
       if (raft.status().removed || isCreelError(error, "node_removed")) return;
       if (elapsed(clock) >= deadline) throw error;
       await sleep(clock, RETRY_MS);
     }
   }
-}
-
-async function requestLeave(address: string | undefined, peers: NodeConnector): Promise<void> {
-  if (address === undefined) throw new CreelError("no_leader");
-  const expected = { role: NodeRole.NODE_ROLE_MANAGER };
-  using peer = peers.open<MembershipServer>(MembershipService, address, expected, LEAVE_TIMEOUT_MS);
-  await peer.calls.leave({});
 }

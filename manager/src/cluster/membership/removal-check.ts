@@ -1,7 +1,6 @@
 import { messageOf, sleep } from "@creel/shared";
-import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
-import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CoreContext } from "../context.ts";
+import { openMembership } from "./service.ts";
 
 const CHECK_INTERVAL_MS = 10_000;
 const CALL_TIMEOUT_MS = 15_000;
@@ -23,8 +22,7 @@ export async function watchForRemoval(context: CoreContext, onRemoved: () => voi
     const manager = others[attempts++ % others.length]?.address;
     if (manager === undefined) continue;
     try {
-      const expected = { role: NodeRole.NODE_ROLE_MANAGER };
-      using peer = peers.open<MembershipServer>(MembershipService, manager, expected, CALL_TIMEOUT_MS);
+      using peer = openMembership(peers, manager, CALL_TIMEOUT_MS);
       const { removed } = await peer.calls.standing({ raftId: id });
       if (!removed || stopped.aborted) continue;
       logger.warn({ manager }, "this manager was removed from the Raft group");

@@ -1,14 +1,16 @@
 import { CreelError, type Random, retryOutOfSequence } from "@creel/shared";
-import type {
-  JoinReply,
-  JoinRequest,
-  LeaveReply,
-  LeaveRequest,
-  MembershipServer,
-  RemovalCheckReply,
-  RemovalCheckRequest,
+import {
+  type JoinReply,
+  type JoinRequest,
+  type LeaveReply,
+  type LeaveRequest,
+  type MembershipServer,
+  MembershipService,
+  type RemovalCheckReply,
+  type RemovalCheckRequest,
 } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeConnector } from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 import type { RaftServer } from "node-raft-server";
 import type { CoreContext } from "../context.ts";
@@ -31,11 +33,11 @@ export class Membership {
 
   /** The gRPC service. */
   service(): MembershipServer {
-    const leader = () => this.#context.replica.leaderAddr();
+    const { replica } = this.#context;
     return {
-      join: unaryMethod(leader, (request, call) => this.#join(request, call)),
-      leave: unaryMethod(leader, (_request, call) => this.#leave(call)),
-      standing: unaryMethod(leader, (request) => this.#checkRemoval(request)),
+      join: unaryMethod(replica, (request, call) => this.#join(request, call)),
+      leave: unaryMethod(replica, (_request, call) => this.#leave(call)),
+      standing: unaryMethod(replica, (request) => this.#checkRemoval(request)),
     };
   }
 
@@ -46,8 +48,8 @@ export class Membership {
       await this.#updateAddress(node, node.manager.raftId, address);
   }
 
-  /** Removes the node from the Raft group and gives it the role `role`. */
-  async removeManager(node: Node, role: NodeRole): Promise<void> {
+  /** Removes the node from the Raft group and makes it a worker. */
+  async removeManager(node: Node): Promise<void> {
     const { raft, logger } = this.#context;
     const raftId = node.manager?.raftId ?? 0;
     if (isMember(raft, raftId)) {
@@ -56,7 +58,7 @@ export class Membership {
     }
     await this.#update(node.id, (current) => ({
       ...current,
-      spec: { ...current.spec, role },
+      spec: { ...current.spec, role: NodeRole.NODE_ROLE_WORKER },
       manager: undefined,
     }));
   }
@@ -114,7 +116,7 @@ export class Membership {
     replica.requireLeader();
     const { nodeId } = server.identityOf(call);
     const node = replica.view().node(nodeId);
-    if (node) await this.removeManager(node, NodeRole.NODE_ROLE_WORKER);
+    if (node) await this.removeManager(node);
     return {};
   }
 
@@ -156,4 +158,14 @@ function advertisedAddress(addr: string, peer: string): string {
   if (colon > 0 && !["", "0.0.0.0", "[::]"].includes(host)) return addr;
   const source = peerHost(peer);
   return `${source.includes(":") ? `[${source}]` : source}:${addr.slice(colon + 1)}`;
+}
+
+/** Connects to the membership service of another manager. */
+export function openMembership(peers: NodeConnector, addr: string, timeoutMs: number) {
+  return peers.open<MembershipServer>(
+    MembershipService,
+    addr,
+    { role: NodeRole.NODE_ROLE_MANAGER },
+    timeoutMs,
+  );
 }

@@ -1,11 +1,10 @@
 import { join } from "node:path";
 import { CreelError, invalid, messageOf } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
-import { type JoinReply, type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
-import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { JoinReply } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { callLeader } from "@creel/shared/tls";
 import type { Peer, RaftStatus } from "node-raft-server";
-import { newRaftId } from "../membership/service.ts";
+import { newRaftId, openMembership } from "../membership/service.ts";
 import { dependenciesOf } from "./dependencies.ts";
 import type { ManagerOptions } from "./options.ts";
 import { stateOfOnlyManager } from "./restored-cluster.ts";
@@ -118,10 +117,9 @@ export async function requestJoin(
 ): Promise<JoinReply> {
   const { addr, clock } = options;
   const { peers } = dependenciesOf(options);
-  const role = NodeRole.NODE_ROLE_MANAGER;
   const retry = { managers, clock, retryForMs, retryUnreachable: true };
   return await callLeader(retry, async (manager) => {
-    using peer = peers.open<MembershipServer>(MembershipService, manager, { role }, CALL_TIMEOUT_MS);
+    using peer = openMembership(peers, manager, CALL_TIMEOUT_MS);
     return await peer.calls.join({ addr, raftId, featureLevel: FEATURE_LEVEL });
   });
 }

@@ -42,10 +42,7 @@ export class LeaseGranter {
     this.#termStartedAt = elapsed(context.clock);
     const { server, replica } = manager;
     const service: LeasesServer = {
-      renew: unaryMethod(
-        () => replica.leaderAddr(),
-        (request, call) => this.#renew(server.identityOf(call).nodeId, request),
-      ),
+      renew: unaryMethod(replica, (request, call) => this.#renew(server.identityOf(call).nodeId, request)),
     };
     context.signal.throwIfAborted();
     server.add(LeasesService, service, { renew: [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER] });

@@ -21,18 +21,15 @@ export function serveLastCopies(
 ): ReadonlySet<string> {
   const waiting = new Set<string>();
   const service: StandbysServer = {
-    makeLastCopies: unaryMethod(
-      () => replica.leaderAddr(),
-      async (_, call) => {
-        const { nodeId } = server.identityOf(call);
-        const groups = standbyGroups(context.view()).filter((group) => group.nodeId === nodeId);
-        waiting.add(nodeId);
-        await Promise.all(groups.map((group) => stopAndCopy(context, group))).finally(() =>
-          waiting.delete(nodeId),
-        );
-        return {};
-      },
-    ),
+    makeLastCopies: unaryMethod(replica, async (_, call) => {
+      const { nodeId } = server.identityOf(call);
+      const groups = standbyGroups(context.view()).filter((group) => group.nodeId === nodeId);
+      waiting.add(nodeId);
+      await Promise.all(groups.map((group) => stopAndCopy(context, group))).finally(() =>
+        waiting.delete(nodeId),
+      );
+      return {};
+    }),
   };
   context.signal.throwIfAborted();
   server.add(StandbysService, service, {
