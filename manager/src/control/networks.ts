@@ -1,5 +1,5 @@
 import { CreelError, conflict, invalid, newId } from "@creel/shared";
-import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Network, type NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
   type Cidr,
@@ -19,11 +19,6 @@ import { ipv6Subnet } from "./network-ipv6.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkName } from "./validation.ts";
 
-/** A network object before the allocator has set its VNI and subnet. */
-export function newNetwork(id: string, spec: NetworkSpec): Network {
-  return { id, meta: undefined, spec, vni: 0, subnet: "", gateway: "", encrypted: false };
-}
-
 /** Creates an overlay network. */
 export function createNetwork(spec: NetworkSpec, { view, random }: RequestContext): Proposal {
   checkName(spec.name);
@@ -36,7 +31,7 @@ export function createNetwork(spec: NetworkSpec, { view, random }: RequestContex
   checkAddresses(spec, view);
   checkMtu(spec);
   const id = newId(random);
-  const network = newNetwork(id, { ...spec, driver, subnet6: ipv6Subnet(id, spec, view) });
+  const network = Network.fromPartial({ id, spec: { ...spec, driver, subnet6: ipv6Subnet(id, spec, view) } });
   network.encrypted = isEncryptionRequested(network);
   if (network.encrypted) checkEncryption(view);
   return { actions: [{ kind: { $case: "putNetwork", value: { network } } }], id, warnings: [] };

@@ -9,7 +9,7 @@ import type {
 import {
   Availability,
   type Cluster,
-  type Node,
+  Node,
   NodeRole,
   NodeState,
   type RootCa,
@@ -151,19 +151,7 @@ function roleForToken(token: string, root: RootCa, now: Millis): NodeRole {
 
 /** A node whose agent has not connected yet. */
 export function newNode(id: string, role: NodeRole, availability: Availability): Node {
-  return {
-    id,
-    meta: undefined,
-    spec: { name: "", labels: {}, role, availability: validAvailability(availability) },
-    description: undefined,
-    status: { state: NodeState.NODE_STATE_UNKNOWN, message: "", addr: "", since: 0 },
-    manager: undefined,
-    dataPathAddr: "",
-    addresses: {},
-    attachments: [],
-  };
-}
-
-function validAvailability(availability: Availability): Availability {
-  return Object.values(Availability).includes(availability) ? availability : Availability.AVAILABILITY_ACTIVE;
+  const isValid = Object.values(Availability).includes(availability);
+  const spec = { role, availability: isValid ? availability : Availability.AVAILABILITY_ACTIVE };
+  return Node.fromPartial({ id, spec, status: { state: NodeState.NODE_STATE_UNKNOWN } });
 }

@@ -1,5 +1,5 @@
 import { type Clock, invalid, newId, type Random } from "@creel/shared";
-import { Availability, Cluster, type ClusterSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, Cluster, ClusterSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import { checkClusterSpec, checkPool } from "../../control/cluster.ts";
 import { DEFAULT_POOLS, DEFAULT_SUBNET_SIZE } from "../../state/store/subnets.ts";
@@ -61,16 +61,10 @@ export async function newCluster(
   return { identity, cluster, availability: options.availability ?? Availability.AVAILABILITY_ACTIVE };
 }
 
-const DEFAULT_SPEC: ClusterSpec = {
+const DEFAULT_SPEC: ClusterSpec = ClusterSpec.fromPartial({
   name: "default",
-  labels: {},
   taskHistoryLimit: 5,
   snapshotInterval: 10_000,
   heartbeatPeriod: 5_000,
   nodeCertExpiry: DEFAULT_CERT_LIFE_MS,
-  autolock: false,
-  allowHostAccess: false,
-  logDriver: undefined,
-  oldSnapshots: 0,
-  forceRotate: 0,
-};
+});

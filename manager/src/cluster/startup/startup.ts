@@ -1,10 +1,11 @@
-import { CreelError, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { CreelError, elapsed, isCreelError, type Millis, messageOf, newId, sleep } from "@creel/shared";
+import { Network, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftServer } from "node-raft-server";
 import type { Dispatcher } from "../../dispatcher/dispatcher.ts";
 import type { Replica } from "../../state/replica/replica.ts";
+import { newNode } from "../ca/service.ts";
 import type { CoreContext } from "../context.ts";
 import type { Membership } from "../membership/service.ts";
-import { bootstrap } from "./bootstrap.ts";
 import type { ManagerOptions } from "./options.ts";
 import { requestJoin } from "./raft-member.ts";
 
@@ -113,10 +114,18 @@ export class Startup {
     return this.#options.identity.current().nodeId;
   }
 
+  /** Writes the first objects of a new cluster, unless the store has them. */
   async #bootstrap(): Promise<void> {
     const { create, addr, random } = this.#options;
-    const firstManager = { nodeId: this.#nodeId, raftId: this.#raft.status().id, addr };
-    if (create) await bootstrap(create, firstManager, this.#replica, random);
+    if (!create || this.#replica.view().cluster().id !== "") return;
+    const node = newNode(this.#nodeId, NodeRole.NODE_ROLE_MANAGER, create.availability);
+    node.manager = { raftId: this.#raft.status().id, addr };
+    const spec = { name: "ingress", driver: "overlay", ingress: true };
+    await this.#replica.commit([
+      { kind: { $case: "putCluster", value: { cluster: create.cluster, ifVersion: 0 } } },
+      { kind: { $case: "putNode", value: { node, ifVersion: 0 } } },
+      { kind: { $case: "putNetwork", value: { network: Network.fromPartial({ id: newId(random), spec }) } } },
+    ]);
   }
 
   /** Reports this manager's address to the group if it changed across the restart. */
