@@ -9,6 +9,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   CONFIGS,
+  dataOf,
   isSameServiceSpec,
   SECRETS,
   SECRETS_AND_CONFIGS,
@@ -54,11 +55,7 @@ export function withRevisionsOf(existing: ServiceSpec, spec: ServiceSpec, view: 
 }
 
 function sizeOf(kind: SecretOrConfigKind, refs: SecretReference[], view: StoreView): number {
-  let bytes = 0;
-  for (const { id, revision } of refs) {
-    bytes += kind.get(view, id)!.revisions.find(({ number }) => number === revision)!.data.length;
-  }
-  return bytes;
+  return refs.reduce((bytes, { id, revision }) => bytes + dataOf(kind.get(view, id), revision)!.length, 0);
 }
 
 function pin<R extends SecretReference>(kind: SecretOrConfigKind, ref: R, view: StoreView): R {

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, maxOf, newId } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
   Revision,
   Rotation,
@@ -9,6 +8,7 @@ import type {
   Service,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  dataOf,
   keepCompletedTasks,
   type SecretOrConfigKind,
   servicesUsing,
@@ -71,32 +71,26 @@ export function updateSecretOrConfig(
       `only the labels and the value of a ${kind.name} can be changed: for another name or driver, create another ${kind.name}`,
     );
   }
-  const value = existing.revisions.find(({ number }) => number === existing.revision)!.data;
-  const isSameValue = data.length === 0 || data.equals(value);
+  const isSameValue = data.length === 0 || dataOf(existing)?.equals(data);
   const stack = stackOf(existing);
   const isOfStack = (service: Service) => stack !== undefined && stackOf(service) === stack;
-  if (!isSameValue && servicesUsing(context.view, kind, id).some(isOfStack)) {
-    const { add, rotation } = nextRevision(kind, existing, data, context);
+  const labelled: Secret = { ...existing, spec: { ...existing.spec, labels: spec.labels } };
+  const actions = isDeepStrictEqual(labels, spec.labels) ? [] : [kind.put(labelled, version)];
+  if (isSameValue) return { actions, id, warnings: [] };
+  const { add, rotation } = nextRevision(kind, existing, data, context);
+  if (servicesUsing(context.view, kind, id).some(isOfStack)) {
     const staged: Secret = {
-      ...existing,
-      spec: { ...existing.spec, labels: spec.labels },
+      ...labelled,
       revisions: [...existing.revisions, add],
       revision: add.number,
       rotation: { ...rotation, state: "staged" },
     };
     return { actions: [kind.put(staged, version)], id, warnings: [] };
   }
-  const rotation = isSameValue ? [] : rotateSecretOrConfig(kind, { id, data }, context).actions;
-  if (isDeepStrictEqual(labels, spec.labels)) return { actions: rotation, id, warnings: [] };
-  const labelled = kind.put({ ...existing, spec: { ...existing.spec, labels: spec.labels } }, version);
-  return { actions: [labelled, ...rotation.map(withoutVersion)], id, warnings: [] };
-}
-
-/** Drops the version precondition, since an earlier action in the same entry changes the object. */
-function withoutVersion({ kind }: Action): Action {
-  return kind?.$case === "setRevision"
-    ? { kind: { $case: "setRevision", value: { ...kind.value, ifVersion: 0 } } }
-    : { kind };
+  // no version precondition if an earlier action in the same entry changes the object
+  const meta = actions.length > 0 ? undefined : existing.meta;
+  actions.push(setRevision({ ...existing, meta }, add.number, rotation, add));
+  return { actions: [...actions, ...keepCompletedTasks(context.view, kind, id)], id, warnings: [] };
 }
 
 /** Removes a secret or config; the store refuses it while a service uses it. */

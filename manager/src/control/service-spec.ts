@@ -54,6 +54,12 @@ function checkCount(what: string, count: number): void {
   if (!(count >= 0 && count <= MAX_REPLICAS)) throw invalid(`${what} must be between 0 and ${MAX_REPLICAS}`);
 }
 
+/** An empty value selects the default. */
+function checkChoice(problem: string, value: string, known: readonly string[], advice?: string): void {
+  if (value === "" || known.includes(value)) return;
+  throw invalid(`${problem} ${value}: use ${advice ?? known.join(", ").replace(/, (\S+)$/, " or $1")}`);
+}
+
 function checkTask(task: TaskSpec): void {
   if (task.runtime !== "" && task.runtime !== "container") {
     throw invalid(`TaskSpec: unknown runtime ${task.runtime}`);
@@ -65,9 +71,7 @@ function checkTask(task: TaskSpec): void {
   checkLimitsFit(task.limits, task.reservations);
   const { restart, placement } = task;
   if (restart) {
-    if (!["", "any", "none", "on-failure"].includes(restart.condition)) {
-      throw invalid(`TaskSpec: unknown restart condition ${restart.condition}: use none, on-failure or any`);
-    }
+    checkChoice("TaskSpec: unknown restart condition", restart.condition, ["none", "on-failure", "any"]);
     if (restart.delay < 0) throw invalid("TaskSpec: restart-delay cannot be negative");
     if (restart.window < 0) throw invalid("TaskSpec: restart-window cannot be negative");
   }
@@ -116,10 +120,7 @@ function checkContainer(container: ContainerSpec | undefined): void {
     const value = container[stored];
     if (type === "bytes" && Number(value) < 0) throw invalid(`ContainerSpec: ${name} cannot be negative`);
     if (typeof value !== "string" || value === "") continue;
-    if (choice && !choice.values.includes(value))
-      throw invalid(
-        `ContainerSpec: unknown ${choice.name} ${value}: use ${choice.values.join(", ").replace(/, (\S+)$/, " or $1")}`,
-      );
+    if (choice) checkChoice(`ContainerSpec: unknown ${choice.name}`, value, choice.values);
     if (type === "numbers" && !value.split(",").every((range) => /^\d+(-\d+)?$/.test(range)))
       throw invalid(`ContainerSpec: ${name} ${value} is not a list of numbers, such as 0-1,3`);
   }
@@ -197,15 +198,9 @@ function checkLimitsFit(limits: Resources | undefined, reservations: Reservation
 
 function checkUpdate(what: "update" | "rollback", config: UpdateConfig | undefined): void {
   if (!config) return;
-  const known = what === "update" ? ["", "pause", "continue", "rollback"] : ["", "pause", "continue"];
-  if (!known.includes(config.failureAction)) {
-    throw invalid(
-      `unknown ${what}-failure-action ${config.failureAction}: use ${known.slice(1).join(" or ")}`,
-    );
-  }
-  if (!["", "stop-first", "start-first"].includes(config.order)) {
-    throw invalid(`unknown ${what}-order ${config.order}: use stop-first or start-first`);
-  }
+  const actions = what === "update" ? ["pause", "continue", "rollback"] : ["pause", "continue"];
+  checkChoice(`unknown ${what}-failure-action`, config.failureAction, actions, actions.join(" or "));
+  checkChoice(`unknown ${what}-order`, config.order, ["stop-first", "start-first"]);
   if (config.delay < 0) throw invalid(`TaskSpec: ${what}-delay cannot be negative`);
   if (config.monitor < 0) throw invalid(`TaskSpec: ${what}-monitor cannot be negative`);
   if (!(config.maxFailureRatio >= 0 && config.maxFailureRatio <= 1)) {
@@ -214,9 +209,7 @@ function checkUpdate(what: "update" | "rollback", config: UpdateConfig | undefin
 }
 
 function checkEndpoint(endpoint: EndpointSpec): void {
-  if (!["", "vip", "dnsrr"].includes(endpoint.mode)) {
-    throw invalid(`EndpointSpec: unknown mode ${endpoint.mode}: use vip or dnsrr`);
-  }
+  checkChoice("EndpointSpec: unknown mode", endpoint.mode, ["vip", "dnsrr"]);
   const published = new Set<string>();
   for (const port of endpoint.ports) {
     checkPort(port);
@@ -232,12 +225,8 @@ function checkEndpoint(endpoint: EndpointSpec): void {
 }
 
 function checkPort(port: PortConfig): void {
-  if (!["", "tcp", "udp", "sctp"].includes(port.protocol)) {
-    throw invalid(`EndpointSpec: unknown protocol ${port.protocol}: use tcp or udp`);
-  }
-  if (!["", "ingress", "host"].includes(port.publishMode)) {
-    throw invalid(`EndpointSpec: unknown publish mode ${port.publishMode}: use ingress or host`);
-  }
+  checkChoice("EndpointSpec: unknown protocol", port.protocol, ["tcp", "udp", "sctp"], "tcp or udp");
+  checkChoice("EndpointSpec: unknown publish mode", port.publishMode, ["ingress", "host"]);
   if (port.hostIp !== "" && parseIp(port.hostIp) === undefined) {
     throw invalid(`EndpointSpec: ${port.hostIp} is not an IPv4 address of the nodes`);
   }

@@ -2,7 +2,7 @@ import type { AssignedData, DataKey } from "@creel/shared/gen/cluster/v1/dispatc
 import type { TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { sentParts } from "@creel/shared/stack";
-import { SECRETS_AND_CONFIGS } from "../state/secrets-and-configs.ts";
+import { dataOf, SECRETS_AND_CONFIGS } from "../state/secrets-and-configs.ts";
 import type { StoreView } from "../state/store/mod.ts";
 
 /** A message is full once its values reach this size. */
@@ -52,6 +52,6 @@ export function assignedData(key: DataKey, view: StoreView): AssignedData | unde
   const sent = key.revision === 0 ? view.of(STACK_VALUES).get(key.id) : undefined;
   if (sent) return { key, template: false, data: sent.data };
   const object = view.secret(key.id) ?? view.config(key.id);
-  const found = object?.revisions.find(({ number }) => number === key.revision);
-  return found && { key, template: object?.spec?.templating !== undefined, data: found.data };
+  const data = dataOf(object, key.revision);
+  return data && { key, template: object?.spec?.templating !== undefined, data };
 }

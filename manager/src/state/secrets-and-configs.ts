@@ -115,3 +115,8 @@ export function setRevision(
   const value = { id, revision, add, forget: [], rotation, ifVersion: meta?.version ?? 0 };
   return { kind: { $case: "setRevision", value } };
 }
+
+/** A value of a secret or config: by default the current one. */
+export function dataOf(object: Secret | undefined, revision = object?.revision): Buffer | undefined {
+  return object?.revisions.find(({ number }) => number === revision)?.data;
+}

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { dataOf } from "../../src/features/stacks/target.ts";
+import { dataOf } from "../../src/state/secrets-and-configs.ts";
 import { Cluster, service } from "./cluster.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);

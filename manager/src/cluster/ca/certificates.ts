@@ -86,18 +86,11 @@ export async function newCertificateRequest(): Promise<{ key: string; csr: Uint8
   return { key: await exportKey(keys.privateKey), csr: new Uint8Array(request.rawData) };
 }
 
-/** The node that a certificate identifies. */
-export interface CertificateSubject {
-  nodeId: string;
-  role: NodeRole;
-  clusterId: string;
-}
-
 /** Signs a node's request (DER) with the root and returns PEM. Only the public key is taken from the request. */
 export async function issueCertificate(
   root: RootKeys,
   csr: Uint8Array,
-  subject: CertificateSubject,
+  subject: { nodeId: string; role: NodeRole; clusterId: string },
   lifeMs: number,
   now: Millis,
   random: Random,

@@ -60,13 +60,9 @@ export async function joinCluster(options: JoinOptions, clock: Clock = systemClo
 }
 
 /** Requests a certificate for a new key, for a node that already has one: before it expires, or after a role change. */
-export async function renewIdentity(
-  source: IdentitySource,
-  managers: string[],
-  clock: Clock = systemClock,
-): Promise<Identity> {
+export async function renewIdentity(source: IdentitySource, managers: string[]): Promise<Identity> {
   const { key, csr } = await newCertificateRequest();
-  return await callLeader({ managers, clock, retryForMs: 0 }, async (addr) => {
+  return await callLeader({ managers, clock: systemClock, retryForMs: 0 }, async (addr) => {
     using client = connect(CaClient, addr, source, { role: NodeRole.NODE_ROLE_MANAGER });
     const reply = await callsTo(client, addr).issue({ csr: Buffer.from(csr), token: "", availability: 0 });
     return identityFrom(reply, key);
@@ -74,15 +70,10 @@ export async function renewIdentity(
 }
 
 /** Requests a certificate for a node whose own has expired. `token`: a join token; empty: none. */
-export async function recertify(
-  expired: Identity,
-  managers: string[],
-  token: string,
-  clock: Clock = systemClock,
-): Promise<Identity> {
+export async function recertify(expired: Identity, managers: string[], token: string): Promise<Identity> {
   const { key, csr } = await newCertificateRequest();
   const credentials = oneWayTlsCredentials(expired.root, { role: NodeRole.NODE_ROLE_MANAGER });
-  return await callLeader({ managers, clock, retryForMs: 0 }, async (addr) => {
+  return await callLeader({ managers, clock: systemClock, retryForMs: 0 }, async (addr) => {
     using client = openClient(CaClient, addr, credentials);
     const request = recertifyRequest(expired, csr, token.trim());
     return identityFrom(await callsTo(client, addr).recertify(request), key);

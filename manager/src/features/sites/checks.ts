@@ -5,6 +5,7 @@ import { CreelError, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@creel/shared/policy";
+import { dataOf } from "../../state/secrets-and-configs.ts";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
@@ -20,7 +21,7 @@ import {
 import { dnsDomainOf } from "./dns-domains.ts";
 import { describePortConflict, holdersOf } from "./port-holders.ts";
 import { findRedirectLoop } from "./redirect-loops.ts";
-import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
+import { readSecrets, secretNamed } from "./secrets.ts";
 
 const MAX_ROUTES = 5_000;
 
@@ -44,7 +45,7 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
     const owner = served.get(route.id)?.service;
     if (owner && owner.id !== id)
       throw new CreelError("route_taken", { route: route.id, service: owner.spec.name });
-    const { error } = readSecrets(view, spec, route, currentValue);
+    const { error } = readSecrets(view, spec, route);
     if (error !== "") throw invalid(error);
   }
   checkCallees(spec, routes, view);
@@ -156,7 +157,7 @@ export function checkSecretRemoval(secretId: string, view: StoreView): void {
 export function checkSecretValue(secretId: string, value: Uint8Array, view: StoreView): void {
   for (const { route, service } of readersOf(secretId, view)) {
     const { error } = readSecrets(view, service.spec, route, (it) =>
-      it.id === secretId ? value : currentValue(it),
+      it.id === secretId ? value : dataOf(it),
     );
     if (error !== "") throw invalid(error);
   }

@@ -1,10 +1,12 @@
 // Parses the secrets that routes refer to: basic-auth users and certificates. Errors never quote a secret's value.
+
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { invalid, messageOf } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyUser, SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ANY_HOST, type LabelledRoute, nameCandidates } from "@creel/shared/policy";
 import { decodeText } from "@creel/shared/text";
+import { dataOf } from "../../state/secrets-and-configs.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 
 const MAX_USERS = 1_000;
@@ -14,12 +16,6 @@ const MAX_CHAIN = 10;
 /** Certificates with a shorter lifetime are renewed after half of it, others after two thirds. */
 const SHORT_LIFE_MS = 10 * 86_400_000;
 const PEM = /-----BEGIN ([A-Z ]{1,30})-----[^-]*-----END \1-----/g;
-
-/** Gives the value of a secret. */
-export type ValueOf = (secret: Secret) => Uint8Array;
-
-export const currentValue: ValueOf = ({ revisions, revision }) =>
-  revisions.find(({ number }) => number === revision)?.data ?? new Uint8Array();
 
 /** Resolves a secret name from a service's label. */
 export function secretNamed(view: StoreView, spec: ServiceSpec, name: string): Secret | undefined {
@@ -45,7 +41,7 @@ export function secretsOf(view: StoreView, spec: ServiceSpec, route: LabelledRou
   const secrets = [route.basicAuth, ...route.certificate].map((name) => secretNamed(view, spec, name));
   const before = cache.get(route);
   if (before?.secrets.every((secret, i) => secret === secrets[i])) return before.read;
-  const read = readSecrets(view, spec, route, currentValue);
+  const read = readSecrets(view, spec, route);
   cache.set(route, { secrets, read });
   return read;
 }
@@ -54,7 +50,7 @@ export function readSecrets(
   view: StoreView,
   spec: ServiceSpec,
   route: LabelledRoute,
-  value: ValueOf,
+  value: (secret: Secret) => Uint8Array | undefined = dataOf,
 ): RouteSecrets {
   let error = "";
   function read<T>(names: string[], parse: (text: string, salt: string) => T): T | undefined {
@@ -62,7 +58,10 @@ export function readSecrets(
     try {
       const secrets = names.map((name) => secretNamed(view, spec, name));
       if (secrets.includes(undefined)) throw invalid("it does not exist");
-      return parse(secrets.map((secret) => decodeText(value(secret!)).text).join("\n"), secrets[0]!.id);
+      return parse(
+        secrets.map((secret) => decodeText(value(secret!) ?? new Uint8Array()).text).join("\n"),
+        secrets[0]!.id,
+      );
     } catch (thrown) {
       error ||= `secret ${names.join(", ")} of route ${route.id}: ${messageOf(thrown)}`;
       return undefined;

@@ -16,13 +16,13 @@ import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deploy
 import { hasSchedule } from "@creel/shared/schedule";
 import { sentParts } from "@creel/shared/stack";
 import { applyScalingRule } from "../../state/feature-state/scaling-rule.ts";
-import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../state/secrets-and-configs.ts";
+import { CONFIGS, dataOf, SECRETS, type SecretOrConfigKind } from "../../state/secrets-and-configs.ts";
 import { isJob, type StoreView } from "../../state/store/mod.ts";
 import { updatedNetwork } from "./networks.ts";
 import { renamedHostWarnings } from "./renamed-hosts.ts";
 import { hasFailedRun, rerunsOf } from "./reruns.ts";
 import type { Round } from "./round.ts";
-import { dataOf, type NewValues, targetOf } from "./target.ts";
+import { type NewValues, targetOf } from "./target.ts";
 
 /** The detail of a change that gives a secret or config another value. */
 export const NEW_VALUE = "value";

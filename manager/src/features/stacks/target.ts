@@ -1,6 +1,5 @@
 import {
   Placement,
-  type Secret,
   type SecretReference,
   type Service,
   type ServiceSpec,
@@ -12,6 +11,7 @@ import { credentialsFor } from "@creel/shared/stack";
 import { withKeptReplicas } from "../../state/feature-state/scaling-rule.ts";
 import {
   CONFIGS,
+  dataOf,
   SECRETS,
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
@@ -31,11 +31,6 @@ export interface Target {
   spec: ServiceSpec;
   /** Empty if the service has this spec already. */
   differences: string[];
-}
-
-/** A value of a secret or config: by default the current one. */
-export function dataOf(object: Secret | undefined, revision = object?.revision): Buffer | undefined {
-  return object?.revisions.find(({ number }) => number === revision)?.data;
 }
 
 /**

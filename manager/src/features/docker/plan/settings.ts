@@ -7,9 +7,8 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { hostnameOf } from "@creel/shared/node-name";
 import { fitsSpec } from "../../../orchestration/scheduler/mod.ts";
-import { CONFIGS, SECRETS } from "../../../state/secrets-and-configs.ts";
+import { CONFIGS, dataOf, SECRETS } from "../../../state/secrets-and-configs.ts";
 import { acceptsTasks } from "../../../state/store/mod.ts";
-import { dataOf } from "../../stacks/target.ts";
 import { type MigrationDraft, megabytes, nameInDocker } from "./draft.ts";
 
 const sha256 = (data: string | Buffer): string => createHash("sha256").update(data).digest("hex");

@@ -7,15 +7,17 @@ import type { StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { nextRevision } from "../../../control/secrets.ts";
 import {
+  dataOf,
   keepCompletedTasks,
   SECRETS,
   type SecretOrConfigKind,
   servicesUsing,
+  setRevision,
 } from "../../../state/secrets-and-configs.ts";
 import { filesOf, NEW_VALUE } from "../changes.ts";
 import { updatedNetwork } from "../networks.ts";
 import { type Round, rejectionOf, request } from "../round.ts";
-import { dataOf, outdatedValues } from "../target.ts";
+import { outdatedValues } from "../target.ts";
 
 /** The content of one of the stack's files. */
 export function readValue({ view }: Round, id: string): Buffer {
@@ -97,9 +99,7 @@ export function propagateValues(round: Round): void {
     if (!servicesUsing(view, kind, object.id).some(({ spec }) => outdatedValues(view, spec).includes(name)))
       continue;
     const rotation = { ...object.rotation!, state: "rotating", completedAt: 0 } as const;
-    const { id, revision } = object;
-    const value = { id, revision, add: undefined, forget: [], rotation, ifVersion: 0 };
-    round.actions.push({ kind: { $case: "setRevision", value } });
+    round.actions.push(setRevision({ ...object, meta: undefined }, object.revision, rotation));
     append(round.actions, keepCompletedTasks(view, kind, object.id));
   }
 }
