@@ -6,11 +6,12 @@ import { policyOf } from "@creel/shared/policy";
 import { type ScaleReason, withChange } from "../../state/feature-state/scaling-rule.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** An autoscaled service with its rule and desired replica count. */
+/** An autoscaled service with its rule, desired replica count and scaling history (oldest first). */
 export interface AutoscaledService {
   service: Service;
   rule: ScalingRule;
   replicas: number;
+  changes: Scaling["changes"];
 }
 
 /** Undefined if the service has no rule. */
@@ -18,7 +19,7 @@ export function scaledOf(service: Service | undefined): AutoscaledService | unde
   const rule = service && policyOf(service.spec).scaling;
   const mode = service?.spec.mode;
   return service && rule && mode?.$case === "replicated"
-    ? { service, rule, replicas: mode.value.replicas }
+    ? { service, rule, replicas: mode.value.replicas, changes: service.scaling?.changes ?? [] }
     : undefined;
 }
 

@@ -6,14 +6,7 @@ import { minAwakeReplicas, type ScalingRule } from "@creel/shared/policy";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { type AutoscaledService, setReplicas, setScalingStatus } from "../replicas.ts";
 import { hasFailedSpec, isChanging, unplacedReplicas } from "../spare-replicas.ts";
-import {
-  addReading,
-  decide,
-  EMPTY_LOAD_HISTORY,
-  type LoadHistory,
-  type ScaleStatus,
-  sustainedDemand,
-} from "./decide.ts";
+import { addReading, decide, EMPTY_LOAD_HISTORY, type LoadHistory, sustainedDemand } from "./decide.ts";
 import type { ReadingResult } from "./readings.ts";
 
 /** A condition is reported after this long, or after the rule's scale-down delay if that is shorter. */
@@ -31,10 +24,6 @@ export interface AutoscalerState {
 }
 
 export const INITIAL_AUTOSCALER_STATE: AutoscalerState = { history: EMPTY_LOAD_HISTORY };
-
-export function scaleStatusOf({ service, rule, replicas }: AutoscaledService): ScaleStatus {
-  return { rule, replicas, changes: service.scaling?.changes ?? [] };
-}
 
 /** Processes one reading. The action either scales the service or updates its reported conditions. */
 export function advance(
@@ -58,7 +47,7 @@ export function advance(
   };
 
   const mayScale = reading.loads.length > 0 && !isChanging(view, service);
-  const decision = mayScale ? decide(history, scaleStatusOf(scaled), now) : undefined;
+  const decision = mayScale ? decide(history, scaled, now) : undefined;
   const canGrow = (): boolean => !hasFailedSpec(service) && unplacedReplicas(view, service) === 0;
   if (decision && (decision.replicas <= replicas || canGrow()))
     return { state, action: setReplicas(scaled, decision.replicas, decision, now) };

@@ -9,12 +9,7 @@ import { byAge } from "../../../orchestration/loops/slots.ts";
 import { isAwake, servingTasks, sleepChanges } from "../../../state/feature-state/mod.ts";
 import type { ChangeSet, StoreView } from "../../../state/store/mod.ts";
 import { type AutoscaledService, scaledOf, scaledServices } from "../replicas.ts";
-import {
-  type AutoscalerState,
-  advance,
-  INITIAL_AUTOSCALER_STATE,
-  scaleStatusOf,
-} from "./autoscaler-state.ts";
+import { type AutoscalerState, advance, INITIAL_AUTOSCALER_STATE } from "./autoscaler-state.ts";
 import { isUrgent } from "./decide.ts";
 import { computeReading, type LoadSamples, type MeasuredService } from "./readings.ts";
 import type { LoadSources } from "./sources.ts";
@@ -88,7 +83,7 @@ export class LoadScaler implements Controller {
       const { state, action } = advance(view, scaled, before, outcome, now);
       this.#states.set(id, { rule: scaled.rule, state });
       if (action) actions.push(action);
-      isSurging ||= isUrgent(state.history, scaleStatusOf(scaled), now);
+      isSurging ||= isUrgent(state.history, scaled, now);
       const loads = outcome.reading.loads.map(({ kind, total }) => [LOAD_NAMES[kind], total]);
       values[id] = { values: { Replicas: sampled.tasks.length, ...Object.fromEntries(loads) } };
     }

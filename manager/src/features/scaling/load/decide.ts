@@ -1,8 +1,10 @@
 // The autoscaling algorithm, as pure functions. It scales up quickly and down slowly.
+
 import { type Millis, maxOf } from "@creel/shared";
 import type { Load, ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { clampToRule, minAwakeReplicas, type ScalingRule } from "@creel/shared/policy";
 import type { ScaleReason } from "../../../state/feature-state/scaling-rule.ts";
+import type { AutoscaledService } from "../replicas.ts";
 
 /** Dead band: the load must exceed the target by this factor to scale up, and be below it by this factor to scale down. */
 const TOLERANCE = 1.1;
@@ -54,12 +56,7 @@ export interface LoadHistory {
 export const EMPTY_LOAD_HISTORY: LoadHistory = { readings: [], peaks: [], known: undefined };
 
 /** The service's stored scaling state. */
-export interface ScaleStatus {
-  rule: ScalingRule;
-  replicas: number;
-  /** Oldest first. */
-  changes: readonly ScaleChange[];
-}
+export type ScaleStatus = Omit<AutoscaledService, "service">;
 
 export interface Decision extends ScaleReason {
   replicas: number;
