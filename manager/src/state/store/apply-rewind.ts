@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import type { RewindTime } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { freeze } from "./freeze.ts";
 import type { Transaction } from "./transaction.ts";
-import type { StoreView } from "./view.ts";
+import { StoreView } from "./view.ts";
 
 /** The timestamp fields of the core's objects. Part of the log's format: all managers must agree on it. */
 const TIMES = new Set(
@@ -47,5 +47,9 @@ export function mapCoreTimes(view: StoreView, map: TimeMap, tx?: Transaction): v
 /** Replaces times that a wrong clock has put into the future. Versions stay. */
 export function rewindTime(tx: Transaction, { from, to }: RewindTime): undefined {
   const table = new Map(from.map((time, i) => [time, to[i]]));
-  mapCoreTimes(tx.tables.view(tx.index, tx.time), (time) => table.get(time) ?? Math.min(time, tx.time), tx);
+  mapCoreTimes(
+    new StoreView(tx.tables, tx.index, tx.time),
+    (time) => table.get(time) ?? Math.min(time, tx.time),
+    tx,
+  );
 }

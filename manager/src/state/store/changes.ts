@@ -57,9 +57,15 @@ const TABLES = [
   "objects",
   "tasks",
 ] as const;
-const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 
-/** A change set without changes, for a loop that runs because its `wakeAt` has come. */
+/** A change set that is being recorded. */
+export type ChangeLog = {
+  -readonly [K in keyof ChangeSet]: ChangeSet[K] extends ReadonlyMap<string, infer C>
+    ? Map<string, C>
+    : ChangeSet[K];
+} & { refusals: Refusal[] };
+
+/** A change set without changes: at the start of an entry, or for a loop that runs because its `wakeAt` has come. */
 export function noChange(index: number, time: Millis): ChangeSet {
   return {
     from: index,
@@ -67,14 +73,14 @@ export function noChange(index: number, time: Millis): ChangeSet {
     time,
     full: false,
     cluster: false,
-    nodes: NONE,
-    services: NONE,
-    networks: NONE,
-    secrets: NONE,
-    configs: NONE,
-    volumes: NONE,
-    objects: NONE,
-    tasks: NONE,
+    nodes: new Map(),
+    services: new Map(),
+    networks: new Map(),
+    secrets: new Map(),
+    configs: new Map(),
+    volumes: new Map(),
+    objects: new Map(),
+    tasks: new Map(),
     refusals: [],
   };
 }

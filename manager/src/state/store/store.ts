@@ -11,7 +11,7 @@ import { type ChangeSet, fullChange } from "./changes.ts";
 import { readSnapshot } from "./snapshot.ts";
 import { Tables } from "./tables.ts";
 import { type Outcome, Transaction } from "./transaction.ts";
-import type { StoreView } from "./view.ts";
+import { StoreView } from "./view.ts";
 
 type ActionKind = NonNullable<Action["kind"]>;
 type ActionHandlers = { [K in ActionKind as K["$case"]]: (tx: Transaction, value: K["value"]) => Outcome };
@@ -54,12 +54,12 @@ export class Store {
     this.index = index;
     this.time = tx.time;
     this.current = undefined;
-    return tx.changeSet();
+    return tx.changes;
   }
 
   /** An immutable view of the current state; O(1). */
   view(): StoreView {
-    this.current ??= this.tables.view(this.index, this.time);
+    this.current ??= new StoreView(this.tables, this.index, this.time);
     return this.current;
   }
 

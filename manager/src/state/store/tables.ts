@@ -19,9 +19,10 @@ import { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import { HandleIndex } from "./handle-index.ts";
 import { groupOf, sameNetworks, type TaskGroup, type TaskNetwork, type TaskRow } from "./task-row.ts";
-import { StoreView, WAITING } from "./view.ts";
 
 const MAX_INTERNED = 4096;
+/** The only key of the index of waiting tasks. */
+export const WAITING = "waiting";
 
 /** All tables with their indexes. */
 export class Tables {
@@ -145,10 +146,9 @@ export class Tables {
     return before;
   }
 
-  view(index: number, time: number): StoreView {
-    return new StoreView({
-      index,
-      time,
+  /** Immutable views of all tables and indexes. */
+  views() {
+    return {
       cluster: this.cluster,
       nodes: this.nodes.view(),
       services: this.services.view(),
@@ -162,7 +162,7 @@ export class Tables {
       byNode: this.byNode.view(),
       byState: this.byState.view(),
       waiting: this.waiting.view(),
-    });
+    };
   }
 }
 

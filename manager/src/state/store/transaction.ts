@@ -12,11 +12,11 @@ import type {
   VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ABSENT, type Stored } from "@creel/shared/kind";
-import { type Change, type ChangeSet, noteChange, type Refusal } from "./changes.ts";
+import { type Change, type ChangeLog, noChange, noteChange } from "./changes.ts";
 import type { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import type { Tables } from "./tables.ts";
-import type { TaskRecord, TaskRow } from "./task-row.ts";
+import type { TaskRow } from "./task-row.ts";
 
 /** Why an action, or an item of it, was refused; undefined if it was applied. */
 export type Outcome = { code: ErrorCode; params: Record<string, string | number> } | undefined;
@@ -27,11 +27,12 @@ export function deny(code: ErrorCode, params: Record<string, string | number> = 
 
 /** Writes to one table during a transaction, and records the changes. */
 class TableWriter<R extends Stored> {
-  readonly changes = new Map<string, Change<R>>();
+  private readonly changes: Map<string, Change<R>>;
   private readonly tx: Transaction;
   private readonly table: CowTable<R>;
 
-  constructor(tx: Transaction, table: CowTable<R>) {
+  constructor(tx: Transaction, table: CowTable<R>, changes: Map<string, Change<R>>) {
+    this.changes = changes;
     this.tx = tx;
     this.table = table;
   }
@@ -66,28 +67,24 @@ export class Transaction {
   readonly volumes: TableWriter<VolumeRecord>;
   /** Position of the current action. */
   action = 0;
-  private readonly from: number;
-  private clusterChanged = false;
-  private readonly objects = new Map<string, Change<StoredObject>>();
-  private readonly tasks = new Map<string, Change<TaskRecord>>();
-  private readonly refusals: Refusal[] = [];
+  readonly changes: ChangeLog;
 
   constructor(tables: Tables, from: number, index: number, time: Millis) {
     this.tables = tables;
-    this.from = from;
+    this.changes = { ...noChange(index, time), from } as ChangeLog;
     this.index = index;
     this.time = time;
-    this.nodes = new TableWriter(this, tables.nodes);
-    this.services = new TableWriter(this, tables.services);
-    this.networks = new TableWriter(this, tables.networks);
-    this.secrets = new TableWriter(this, tables.secrets);
-    this.configs = new TableWriter(this, tables.configs);
-    this.volumes = new TableWriter(this, tables.volumes);
+    this.nodes = new TableWriter(this, tables.nodes, this.changes.nodes);
+    this.services = new TableWriter(this, tables.services, this.changes.services);
+    this.networks = new TableWriter(this, tables.networks, this.changes.networks);
+    this.secrets = new TableWriter(this, tables.secrets, this.changes.secrets);
+    this.configs = new TableWriter(this, tables.configs, this.changes.configs);
+    this.volumes = new TableWriter(this, tables.volumes, this.changes.volumes);
   }
 
   /** Records a refusal of the action, or of the item at that position in its list. */
   record(outcome: Outcome, item = -1): void {
-    if (outcome) this.refusals.push({ action: this.action, item, ...outcome });
+    if (outcome) this.changes.refusals.push({ action: this.action, item, ...outcome });
   }
 
   /** Applies each item of an action's list. A refused item does not affect the others. */
@@ -102,13 +99,13 @@ export class Transaction {
 
   setCluster(cluster: Cluster): void {
     this.tables.cluster = cluster;
-    this.clusterChanged = true;
+    this.changes.cluster = true;
   }
 
   /** Stores the object, or removes it. */
   setObject(kind: string, id: string, object: StoredObject | undefined): void {
     const table = this.tables.tableOf(kind);
-    noteChange(this.objects, `${kind}/${id}`, table.get(id), object);
+    noteChange(this.changes.objects, `${kind}/${id}`, table.get(id), object);
     if (object) table.put(object);
     else table.remove(id);
   }
@@ -122,30 +119,11 @@ export class Transaction {
   /** Like `putTask`, but keeps the row's version and update time. */
   replaceTask(row: TaskRow): void {
     const before = this.tables.putTask(row);
-    noteChange(this.tasks, row.id, before, row);
+    noteChange(this.changes.tasks, row.id, before, row);
   }
   removeTask(id: string): void {
     const before = this.tables.removeTask(id);
-    if (before) noteChange(this.tasks, id, before, undefined);
-  }
-
-  changeSet(): ChangeSet {
-    return {
-      from: this.from,
-      index: this.index,
-      time: this.time,
-      full: false,
-      cluster: this.clusterChanged,
-      nodes: this.nodes.changes,
-      services: this.services.changes,
-      networks: this.networks.changes,
-      secrets: this.secrets.changes,
-      configs: this.configs.changes,
-      volumes: this.volumes.changes,
-      objects: this.objects,
-      tasks: this.tasks,
-      refusals: this.refusals,
-    };
+    if (before) noteChange(this.changes.tasks, id, before, undefined);
   }
 }
 

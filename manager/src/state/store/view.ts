@@ -12,30 +12,11 @@ import {
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
-import type { CowTableView } from "./cow-table.ts";
 import type { HandleIndexView } from "./handle-index.ts";
 import { objectsIn } from "./kinds.ts";
 import { stackOf } from "./service-state.ts";
-import type { TaskRecord, TaskRow } from "./task-row.ts";
-
-/** The views that {@link StoreView} combines. */
-export interface TableViews {
-  index: number;
-  time: Millis;
-  cluster: Cluster | undefined;
-  nodes: CowTableView<Node>;
-  services: CowTableView<Service>;
-  networks: CowTableView<Network>;
-  secrets: CowTableView<Secret>;
-  configs: CowTableView<Config>;
-  volumes: CowTableView<VolumeRecord>;
-  kinds: ReadonlyMap<string, CowTableView<StoredObject>>;
-  tasks: CowTableView<TaskRow>;
-  byService: HandleIndexView;
-  byNode: HandleIndexView;
-  byState: HandleIndexView;
-  waiting: HandleIndexView;
-}
+import { type Tables, WAITING } from "./tables.ts";
+import type { TaskRecord } from "./task-row.ts";
 
 const NO_CLUSTER: Cluster = Object.freeze(Cluster.fromPartial({}));
 
@@ -47,12 +28,12 @@ export class StoreView {
   readonly index: number;
   /** Time of the last entry. */
   readonly time: Millis;
-  private readonly tables: TableViews;
+  private readonly tables: ReturnType<Tables["views"]>;
 
-  constructor(tables: TableViews) {
-    this.tables = tables;
-    this.index = tables.index;
-    this.time = tables.time;
+  constructor(tables: Tables, index: number, time: Millis) {
+    this.tables = tables.views();
+    this.index = index;
+    this.time = time;
   }
 
   /** The cluster object; its id is empty before the cluster is created. */
@@ -181,6 +162,3 @@ export class StoreView {
     return found;
   }
 }
-
-/** The only key of the index of waiting tasks. */
-export const WAITING = "waiting";
