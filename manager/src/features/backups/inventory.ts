@@ -5,7 +5,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/mod.ts";
-import { isPerNode, type StoreView } from "../../state/store/mod.ts";
+import { isPerNode, perView, type StoreView } from "../../state/store/mod.ts";
 import { directoryInstances } from "./directories.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
 import { linkedInstances, stateOn, type VolumeInstance } from "./volume-instance.ts";
@@ -42,14 +42,10 @@ export function allRecordedInstances(view: StoreView): VolumeInstance[] {
   return [...Locations.of(view).names()].sort().flatMap((name) => recordedInstances(view, name));
 }
 
-const instanceCache = new WeakMap<StoreView, VolumeInstance[]>();
-
 /** The recorded volumes, and the services' own folders. */
-export function allInstances(view: StoreView): VolumeInstance[] {
-  return instanceCache.getOrInsertComputed(view, () =>
-    allRecordedInstances(view).concat(directoryInstances(view)),
-  );
-}
+export const allInstances = perView((view): VolumeInstance[] =>
+  allRecordedInstances(view).concat(directoryInstances(view)),
+);
 
 /** The instances that scheduled backups include. */
 export function backedUpInstances(view: StoreView): VolumeInstance[] {

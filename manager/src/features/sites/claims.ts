@@ -6,7 +6,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf } from "@creel/shared/policy";
-import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
+import { type ChangeSet, perView, type StoreView } from "../../state/store/mod.ts";
 
 export const HTTP_PORT = 80;
 export const HTTPS_PORT = 443;
@@ -27,13 +27,7 @@ export interface Claims {
   byHost: ReadonlyMap<string, Claim[]>;
 }
 
-const claimsByView = new WeakMap<StoreView, Claims>();
-
-export function claimsOf(view: StoreView): Claims {
-  return claimsByView.getOrInsertComputed(view, () => collect(view));
-}
-
-function collect(view: StoreView): Claims {
+export const claimsOf = perView((view): Claims => {
   const served = new Map<string, Claim>();
   const shadowed: Claim[] = [];
   const services = view.services().filter((service) => policyOf(service.spec).routes.length > 0);
@@ -45,7 +39,7 @@ function collect(view: StoreView): Claims {
     }
   }
   return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
-}
+});
 
 /** The routes that get requests. */
 export const servedClaims = (view: StoreView): Claim[] => [...claimsOf(view).served.values()];

@@ -6,7 +6,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import type { SleepPolicy } from "@creel/shared/policy";
 import { nameCandidates, policyOf } from "@creel/shared/policy";
 import { isPreview } from "../../state/feature-state/mod.ts";
-import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import { perView, type StoreView, stackOf } from "../../state/store/mod.ts";
 
 /** A service that may sleep. */
 export interface Sleeper extends Omit<SleepPolicy, "dependents"> {
@@ -30,17 +30,11 @@ function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service 
     .find((other) => other && stackOf(other) === stackOf({ spec }));
 }
 
-const sleepersByView = new WeakMap<StoreView, Map<string, Sleeper>>();
-
 /**
  * The services that may sleep, by id. Excludes services that a user scaled to 0, and services with a dependent that never
  * sleeps or does not exist. Empty while any node's proxy is too old to request a wake.
  */
-export function sleepersOf(view: StoreView): Map<string, Sleeper> {
-  return sleepersByView.getOrInsertComputed(view, () => collect(view));
-}
-
-function collect(view: StoreView): Map<string, Sleeper> {
+export const sleepersOf = perView((view): Map<string, Sleeper> => {
   const sleepers = new Map<string, Sleeper>();
   const visited = new Set<string>();
   // In a cycle, a service is found visited but not yet added, so the whole cycle is excluded.
@@ -64,7 +58,7 @@ function collect(view: StoreView): Map<string, Sleeper> {
   }
   // the proxy of a node that is too old cannot wake a site
   return sleepers.size > 0 && connectedOldNodes(view.nodes()).length > 0 ? new Map() : sleepers;
-}
+});
 
 /** Why a service that is meant to sleep with others never does; undefined if it may, or is not meant to. */
 export function sleeplessText(view: StoreView, { id, spec }: Service): string | undefined {

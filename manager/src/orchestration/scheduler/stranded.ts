@@ -1,6 +1,6 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSleepers, isAsleep } from "../../state/feature-state/mod.ts";
-import { nextTask, type StoreView } from "../../state/store/mod.ts";
+import { nextTask, perView } from "../../state/store/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { filters } from "./filters.ts";
 import { NodeInfo } from "./node-info.ts";
@@ -21,23 +21,19 @@ export interface Stranded {
   nodeIds: string[];
 }
 
-const cache = new WeakMap<StoreView, Map<string, Stranded>>();
-
 /** Finds sleeping services that no node could run, by service id. They have no pending task that would reveal this. */
-export function strandedSleepers(view: StoreView): Map<string, Stranded> {
-  return cache.getOrInsertComputed(view, () => {
-    const stranded = new Map<string, Stranded>();
-    if (!hasSleepers(view)) return stranded;
-    const infos = view.nodes().map((node) => new NodeInfo(node));
-    const volumes = new VolumePlacement(view);
-    for (const service of view.services().filter((each) => isAsleep(view, each))) {
-      const task = nextTask(service);
-      const requirements = { ...requirementsOf(view, task.group), data: volumes.nodesFor(task) };
-      if (infos.some((info) => PERSISTENT_FILTERS.every((filter) => filter.passes(requirements, info))))
-        continue;
-      const nodeIds = [...(requirements.data?.ids ?? [])];
-      stranded.set(service.id, { service, reason: noSuitableNode(requirements, infos), nodeIds });
-    }
-    return stranded;
-  });
-}
+export const strandedSleepers = perView((view): Map<string, Stranded> => {
+  const stranded = new Map<string, Stranded>();
+  if (!hasSleepers(view)) return stranded;
+  const infos = view.nodes().map((node) => new NodeInfo(node));
+  const volumes = new VolumePlacement(view);
+  for (const service of view.services().filter((each) => isAsleep(view, each))) {
+    const task = nextTask(service);
+    const requirements = { ...requirementsOf(view, task.group), data: volumes.nodesFor(task) };
+    if (infos.some((info) => PERSISTENT_FILTERS.every((filter) => filter.passes(requirements, info))))
+      continue;
+    const nodeIds = [...(requirements.data?.ids ?? [])];
+    stranded.set(service.id, { service, reason: noSuitableNode(requirements, infos), nodeIds });
+  }
+  return stranded;
+});

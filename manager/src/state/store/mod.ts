@@ -74,4 +74,4 @@ export {
   isWanted,
   occupiesNode,
 } from "./task-state.ts";
-export type { StoreView } from "./view.ts";
+export { perView, type StoreView } from "./view.ts";

@@ -162,3 +162,9 @@ export class StoreView {
     return found;
   }
 }
+
+/** Caches a function's result for each view. */
+export function perView<T>(compute: (view: StoreView) => T): (view: StoreView) => T {
+  const cache = new WeakMap<StoreView, T>();
+  return (view) => cache.getOrInsertComputed(view, compute);
+}
