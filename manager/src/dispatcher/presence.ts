@@ -1,4 +1,4 @@
-import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
+import { CreelError, type Millis, messageOf } from "@creel/shared";
 import { ANNOUNCED_SHUTDOWNS, nodesWithout } from "@creel/shared/features";
 import type { Hello, ShutdownNotice, ShutdownReply } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import {
@@ -7,9 +7,9 @@ import {
   type NodeStatus,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { CoreContext } from "../cluster/context.ts";
 import { hasExclusiveTask, tasksToHandOver } from "../orchestration/loops/nodes/shutdown.ts";
 import type { Batcher } from "../state/replica/batcher.ts";
-import type { Replica } from "../state/replica/replica.ts";
 import {
   isAwaited,
   isDown,
@@ -29,14 +29,11 @@ const MASS_LOSS_GRACE_PERIODS = 12;
 const SILENT_PERIODS = 1.5;
 const SHUTDOWN = "orderly shutdown";
 
-export interface PresenceOptions {
-  replica: Replica;
+export interface PresenceOptions extends Pick<CoreContext, "replica" | "clock" | "logger"> {
   batcher: Batcher;
   heartbeatPeriod(): Millis;
   /** The node has missed its heartbeats. */
   onSilent(nodeId: string): void;
-  clock: Clock;
-  logger: Logger;
 }
 
 /** Maintains the nodes' states in the store while this manager leads, based on their sessions and heartbeats. */

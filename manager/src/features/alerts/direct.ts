@@ -1,9 +1,9 @@
-import { type Clock, type Logger, messageOf, newId, type Random, sleep } from "@creel/shared";
+import { messageOf, newId, sleep } from "@creel/shared";
 import type { AlertMessage, AlertTest } from "@creel/shared/api/alerts";
 import type { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { ALERT_RECEIVERS, toStoredProblem } from "@creel/shared/kinds/alerts";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
+import type { CoreContext } from "../../cluster/context.ts";
 import { toProblem } from "../../diagnostics/causes/problem.ts";
 import { noLeaderProblem, type RaftHealth } from "../../diagnostics/status/nodes.ts";
 import {
@@ -23,14 +23,10 @@ const ALERT_DELAY_MS = 20_000;
 /** About an hour, including backoff. */
 const MAX_ATTEMPTS = 36;
 
-export interface DirectAlertsOptions {
+export interface DirectAlertsOptions extends Pick<CoreContext, "peers" | "clock" | "random" | "logger"> {
   replica: Pick<Replica, "view">;
   raftHealth(): RaftHealth;
-  peers: NodeConnector;
   callWebhook: CallWebhook;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
 }
 
 /** Sends test messages and the "no leader" alert. Any manager sends these directly, bypassing the queue in the store. */

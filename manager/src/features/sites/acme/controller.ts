@@ -1,4 +1,4 @@
-import { type Millis, messageOf, minOf } from "@creel/shared";
+import { type Millis, messageOf, minOf, Semaphore } from "@creel/shared";
 import type { AcmeCertificate, HttpSettings, Revocation } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
@@ -10,12 +10,11 @@ import { claimsOf, routesChanged } from "../claims.ts";
 import { dnsDomainOf } from "../dns-domains.ts";
 import { probeOf } from "../name-check.ts";
 import type { Web } from "../web.ts";
-import { Accounts } from "./account.ts";
+import { type Attempt, replaceLostAccount } from "./account.ts";
 import { AcmeClient } from "./client.ts";
 import { failureOf, isCaRejection, mayOrderAnyway } from "./failure.ts";
 import type { OrderByDns } from "./lego.ts";
 import {
-  type Attempt,
   awaitChallengeServed,
   obtainByDns,
   obtainByHttp,
@@ -34,7 +33,7 @@ const WINDOW_CHECK_MS = 6 * HOUR_MS;
 export class AcmeController implements Controller {
   readonly #web: Web;
   readonly #orderByDns: OrderByDns;
-  readonly #accounts = new Accounts();
+  readonly #accountLock = new Semaphore(1);
   readonly #busy = new Set<string>();
   /** When each host's renewal window is polled next. A new leader polls immediately. */
   readonly #windowCheckAt = new Map<string, Millis>();
@@ -118,9 +117,9 @@ export class AcmeController implements Controller {
     isDue: boolean,
   ): Promise<void> {
     const { clock, signal, logger } = context;
-    const [web, directory] = [this.#web, directoryOf(settings)];
+    const [web, accountLock, directory] = [this.#web, this.#accountLock, directoryOf(settings)];
     const client = new AcmeClient({ web, clock, directory, ca: settings.acmeCa, signal });
-    const attempt: Attempt = { host, directory, settings, context, web, client, accounts: this.#accounts };
+    const attempt: Attempt = { host, directory, settings, context, web, client, accountLock };
     this.#busy.add(host);
     this.#notBefore.delete(host);
     try {
@@ -137,7 +136,7 @@ export class AcmeController implements Controller {
 
   /** Performs due revocations, or else orders a certificate. A failed name check delays a first order, but never a renewal. */
   async #order(attempt: Attempt): Promise<void> {
-    const { host, context, client, directory } = attempt;
+    const { host, context, directory } = attempt;
     const stored = storedCertificate(attempt);
     let nameProblem = "";
     const fail = (error: unknown, isOrderLost: boolean) => {
@@ -167,7 +166,7 @@ export class AcmeController implements Controller {
       if (context.signal.aborted) return;
       // the next attempt begins at once, with a new account
       const mayReplace = !this.#hasNewAccount.has(host);
-      if (mayReplace && (await this.#accounts.replaceIfLost(context, client, directory, error))) {
+      if (mayReplace && (await replaceLostAccount(attempt, error))) {
         this.#hasNewAccount.add(host);
         return await updateCertificate(attempt, { order: undefined });
       }

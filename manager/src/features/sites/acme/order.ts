@@ -4,26 +4,16 @@ import {
   AcmeCertificate,
   type AcmeOrder,
   type DnsDomain,
-  type HttpSettings,
   type ProxyChallenge,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
 import { importKey, importPublicKey, SIGNING_ALGORITHM, x509 } from "../../../cluster/ca/signing-keys.ts";
-import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { hasKnownLimits } from "../authorities.ts";
 import { checkName, type NameCheck } from "../name-check.ts";
 import { parseCertificate } from "../secrets.ts";
-import type { Web } from "../web.ts";
-import { type Accounts, newKey } from "./account.ts";
-import {
-  type AcmeClient,
-  AcmeError,
-  certificateId,
-  keyAuthorization,
-  type Problem,
-  type Signer,
-} from "./client.ts";
+import { type Attempt, countOrder, newKey, openAccount } from "./account.ts";
+import { AcmeError, certificateId, keyAuthorization, type Problem, type Signer } from "./client.ts";
 import type { OrderByDns } from "./lego.ts";
 
 /** Time allowed for a new route or challenge to reach all nodes. */
@@ -51,17 +41,6 @@ interface Authorization {
   challenges?: { type: string; url: string; token: string; status: string; error?: Problem }[];
 }
 
-/** The context of one attempt to order a host's certificate. */
-export interface Attempt {
-  host: string;
-  directory: string;
-  settings: HttpSettings;
-  context: ControllerContext;
-  web: Web;
-  client: AcmeClient;
-  accounts: Accounts;
-}
-
 export function storedCertificate({ context, host }: Attempt): AcmeCertificate {
   return context.view().of(ACME_CERTIFICATES).get(host) ?? AcmeCertificate.fromPartial({ id: host });
 }
@@ -74,11 +53,11 @@ export function updateCertificate(attempt: Attempt, change: Partial<AcmeCertific
 
 /** Obtains and stores a certificate by HTTP-01, resuming the stored order if there is one. */
 export async function obtainByHttp(attempt: Attempt): Promise<void> {
-  const { host, directory, settings, context, client, accounts } = attempt;
+  const { host, directory, context, client } = attempt;
   const { clock, signal } = context;
   const stored = storedCertificate(attempt);
   const existing = stored.order?.directory === directory ? stored.order : undefined;
-  const account = await accounts.open(context, client, directory, settings);
+  const account = await openAccount(attempt);
   const order = existing ?? (await placeOrder(attempt, account));
   const deadline = clock.now() + ORDER_TIMEOUT_MS;
   for (let polls = 1; ; polls++) {
@@ -100,8 +79,8 @@ export async function obtainByHttp(attempt: Attempt): Promise<void> {
 
 /** Obtains and stores a certificate by DNS-01. No progress is stored, so a new leader starts over. */
 export async function obtainByDns(attempt: Attempt, domain: DnsDomain, order: OrderByDns): Promise<void> {
-  const { host, directory, settings, context, client, accounts } = attempt;
-  const account = await accounts.open(context, client, directory, settings);
+  const { host, directory, settings, context, client } = attempt;
+  const account = await openAccount(attempt);
   // throws if the CA has deactivated the account, which makes the caller replace it
   await client.post(account, account.url);
   await enforceRateLimits(attempt);
@@ -137,13 +116,13 @@ function issuedThisWeek(attempt: Attempt): Millis[] {
 
 /** Throws `rateLimited` if a new order would exceed the CA's known rate limits. */
 async function enforceRateLimits(attempt: Attempt): Promise<void> {
-  const { directory, context, accounts } = attempt;
+  const { directory } = attempt;
   const { signed, directory: previous } = storedCertificate(attempt);
   const isRenewal = signed !== undefined && previous === directory;
   // Renewals are not throttled here: Let's Encrypt exempts those that it suggested, and reports the limit itself for others.
   if (isRenewal || !hasKnownLimits(directory)) return;
   const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
-  const waitUntil = weekBegins ? weekBegins + WEEK_MS : await accounts.countOrder(context, directory);
+  const waitUntil = weekBegins ? weekBegins + WEEK_MS : await countOrder(attempt);
   if (waitUntil === undefined) return;
   const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
   error.message = "the order is delayed to stay within the certificate authority's rate limits";
