@@ -17,7 +17,15 @@ export interface ConstraintError {
   hint: string;
 }
 
-const KEYS = ["node.id", "node.hostname", "node.ip", "node.role", "node.platform.os", "node.platform.arch"];
+const ATTRIBUTES = new Map<string, (node: Node) => string | undefined>([
+  ["node.id", ({ id }) => id],
+  ["node.hostname", ({ description }) => description?.hostname],
+  ["node.ip", ({ status }) => status?.addr],
+  ["node.role", ({ spec }) => (spec?.role === NodeRole.NODE_ROLE_MANAGER ? "manager" : "worker")],
+  ["node.platform.os", ({ description }) => description?.platform?.os],
+  ["node.platform.arch", ({ description }) => architectureOf(description?.platform?.architecture ?? "")],
+]);
+const KEYS_HINT = `the keys are ${[...ATTRIBUTES.keys()].join(", ")}, node.labels.NAME and engine.labels.NAME`;
 const PREFIXES = ["node.labels.", "engine.labels."] as const;
 const KEY = /^[a-z_][a-z0-9\-_.]+$/i;
 const VALUE = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i;
@@ -34,7 +42,7 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
   }
   const key = text.slice(0, operator.index).trim();
   const value = text.slice(operator.index + 2).trim();
-  if (!KEY.test(key)) return { message: `key '${key}' is invalid`, position: 0, hint: keysHint() };
+  if (!KEY.test(key)) return { message: `key '${key}' is invalid`, position: 0, hint: KEYS_HINT };
   if (!VALUE.test(value)) {
     return {
       message: `value '${value}' is invalid`,
@@ -44,8 +52,8 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
   }
   const lowerKey = key.toLowerCase();
   const isLabel = PREFIXES.some((prefix) => lowerKey.startsWith(prefix) && lowerKey.length > prefix.length);
-  if (!KEYS.includes(lowerKey) && !isLabel)
-    return { message: `key '${key}' is unknown`, position: 0, hint: keysHint() };
+  if (!ATTRIBUTES.has(lowerKey) && !isLabel)
+    return { message: `key '${key}' is unknown`, position: 0, hint: KEYS_HINT };
   if (lowerKey === "node.ip" && parseIp(value) === undefined && !parseCidr(value)) {
     return {
       message: `value '${value}' is not an IP address`,
@@ -59,12 +67,12 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
 /** Whether the node satisfies the constraint. */
 export function meets(node: Node, { key, equal, value }: Constraint): boolean {
   const lowerKey = key.toLowerCase();
+  const found = ATTRIBUTES.get(lowerKey)?.(node) ?? labelOf(node, key);
   if (lowerKey === "node.ip") {
-    const ip = parseIp(node.status?.addr ?? "");
+    const ip = parseIp(found ?? "");
     const range = parseCidr(value.includes("/") ? value : `${value}/32`);
     return ip !== undefined && range !== undefined && contains(range, ip) === equal;
   }
-  const found = attributeOf(node, key, lowerKey);
   const wanted = lowerKey === "node.platform.arch" ? architectureOf(value) : value;
   return (found?.toLowerCase() === wanted.toLowerCase()) === equal;
 }
@@ -78,25 +86,4 @@ export function labelOf(node: Node, descriptor: string): string | undefined {
     if (descriptor.toLowerCase().startsWith(prefix)) return labels?.[descriptor.slice(prefix.length)];
   }
   return undefined;
-}
-
-function attributeOf(node: Node, key: string, lowerKey: string): string | undefined {
-  switch (lowerKey) {
-    case "node.id":
-      return node.id;
-    case "node.hostname":
-      return node.description?.hostname;
-    case "node.role":
-      return node.spec?.role === NodeRole.NODE_ROLE_MANAGER ? "manager" : "worker";
-    case "node.platform.os":
-      return node.description?.platform?.os;
-    case "node.platform.arch":
-      return architectureOf(node.description?.platform?.architecture ?? "");
-    default:
-      return labelOf(node, key);
-  }
-}
-
-function keysHint(): string {
-  return `the keys are ${KEYS.join(", ")}, node.labels.NAME and engine.labels.NAME`;
 }

@@ -13,6 +13,7 @@ import { BACKUP_CONFIG_ID, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kind
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
+import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   findHome,
   lastWrittenOn,
@@ -86,9 +87,8 @@ export class DirectoryPlacement {
     const own = task && users[pathUser(service, task)];
     if (own) return [own];
     // replicas of the same service may use the directory on different nodes
-    const mode = service.spec?.mode;
     const isSibling = (user: string) =>
-      mode?.$case === "replicated" && mode.value.replicas > 1 && user.startsWith(`${service.spec?.name}.`);
+      replicasIn(service.spec) > 1 && user.startsWith(`${service.spec?.name}.`);
     const used = Object.entries(users).flatMap(([user, id]) => (isSibling(user) ? [] : id));
     return used.length > 0 ? [...new Set(used)] : path.nodeIds;
   }

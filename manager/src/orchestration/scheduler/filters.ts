@@ -110,7 +110,7 @@ export const filters: readonly Filter[] = [
   {
     name: "resources",
     stable: false,
-    passes: (requirements, info) => info.hasResources(requirements),
+    passes: ({ amounts }, info) => info.hasResources(amounts),
     short: onNodes("insufficient resources"),
     detail: () => "not enough resources are free",
   },

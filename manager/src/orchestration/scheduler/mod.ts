@@ -2,9 +2,7 @@ export { type Constraint, type ConstraintError, parseConstraint } from "./constr
 export {
   amountText,
   type Explanation,
-  type NodeName,
   type Rejection,
-  type Shortage,
 } from "./explanation.ts";
 export { fitsSpec } from "./filters.ts";
 export { planMoves, planSpreading } from "./moves.ts";

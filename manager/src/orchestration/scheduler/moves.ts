@@ -1,4 +1,4 @@
-import { append, type Millis } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -23,83 +23,56 @@ const MAX_ATTEMPTS = 20_000;
  * the destination.
  */
 export function planMoves(view: StoreView, max: number, now: Millis): Move[] {
-  return plan(new MovePlanner(view, now, () => true), [spreadsBetter, isEmptier], max);
+  return plan(view, [spreadsBetter, isEmptier], max, now);
 }
 
 /** Like `planMoves`, but only improves the spread of the given services. */
 export function planSpreading(view: StoreView, serviceIds: Set<string>, max: number, now: Millis): Move[] {
   if (serviceIds.size === 0) return [];
-  return plan(new MovePlanner(view, now, (id) => serviceIds.has(id)), [spreadsBetter], max);
+  return plan(view, [spreadsBetter], max, now, serviceIds);
 }
 
-function plan(planner: MovePlanner, goals: MoveCriterion[], max: number): Move[] {
-  const moves: Move[] = [];
-  for (const isImprovement of goals) {
-    for (let before = -1; before < moves.length && moves.length < max; ) {
-      before = moves.length;
-      for (const info of planner.fullestFirst()) {
-        if (moves.length < max) append(moves, planner.movesFrom(info, max - moves.length, isImprovement));
-      }
+function plan(view: StoreView, goals: MoveCriterion[], max: number, now: Millis, only?: Set<string>): Move[] {
+  const usage = new Usage();
+  usage.rebuild(view);
+  const nodes = usage.nodes().filter(({ node }) => acceptsTasks(node));
+  const moves = new Map<string, Move>();
+  let attempts = 0;
+
+  /** Moves the task in `usage` if that improves the distribution. */
+  function tryMove(task: TaskRecord, from: NodeInfo, isImprovement: MoveCriterion): void {
+    attempts++;
+    const requirements = requirementsOf(view, task.group);
+    usage.count(task, -1);
+    const [to] = spreadOver(usage, requirements, now);
+    if (to) usage.reserve(to, requirements, task.id);
+    if (to && to !== from && isImprovement(usage.pool(requirements), usage, task.serviceId, from, to)) {
+      moves.set(task.id, { taskId: task.id, fromNodeId: from.node.id, toNodeId: to.node.id });
+    } else {
+      usage.release(task.id);
+      usage.count(task, 1);
     }
-  }
-  return moves;
-}
-
-class MovePlanner {
-  private readonly view: StoreView;
-  private readonly now: Millis;
-  private readonly concerns: (serviceId: string) => boolean;
-  private readonly usage = new Usage();
-  private readonly moved = new Set<string>();
-  private attempts = 0;
-
-  constructor(view: StoreView, now: Millis, concerns: (serviceId: string) => boolean) {
-    this.concerns = concerns;
-    this.view = view;
-    this.now = now;
-    this.usage.rebuild(view);
-  }
-
-  fullestFirst(): NodeInfo[] {
-    return this.usage
-      .nodes()
-      .filter(({ node }) => acceptsTasks(node))
-      .sort((a, b) => b.tasks - a.tasks);
   }
 
   /** Moves at most one task of each service, so that the next pass takes the new distribution into account. */
-  movesFrom(info: NodeInfo, max: number, isImprovement: MoveCriterion): Move[] {
-    const moves: Move[] = [];
+  function moveFrom(info: NodeInfo, isImprovement: MoveCriterion): void {
     const tried = new Set<string>();
-    for (const task of this.view.recordsOnNode(info.node.id)) {
-      if (moves.length >= max || this.attempts >= MAX_ATTEMPTS) break;
-      if (!this.concerns(task.serviceId)) continue;
-      if (tried.has(task.serviceId) || this.moved.has(task.id) || !isMovable(this.view, task)) continue;
+    for (const task of view.recordsOnNode(info.node.id)) {
+      if (moves.size >= max || attempts >= MAX_ATTEMPTS) break;
+      if (only && !only.has(task.serviceId)) continue;
+      if (tried.has(task.serviceId) || moves.has(task.id) || !isMovable(view, task)) continue;
       tried.add(task.serviceId);
-      const to = this.move(task, info, isImprovement);
-      if (to) moves.push({ taskId: task.id, fromNodeId: info.node.id, toNodeId: to.node.id });
+      tryMove(task, info, isImprovement);
     }
-    return moves;
   }
 
-  /** Moves the task in `usage` if that improves the distribution. */
-  private move(task: TaskRecord, from: NodeInfo, isImprovement: MoveCriterion): NodeInfo | undefined {
-    this.attempts++;
-    const { usage } = this;
-    const requirements = requirementsOf(this.view, task.group);
-    usage.count(task, -1);
-    const pool = usage.pool(requirements);
-    const serviceNodes = usage.nodesWithService(requirements.serviceId);
-    const take = (info: NodeInfo) => usage.reserve(info, requirements, task.id);
-    const to = spreadOver(pool, requirements, serviceNodes, this.now, take).next();
-    if (to && to !== from && isImprovement(pool, usage, requirements.serviceId, from, to)) {
-      this.moved.add(task.id);
-      return to;
+  for (const isImprovement of goals) {
+    for (let before = -1; before < moves.size && moves.size < max; ) {
+      before = moves.size;
+      for (const info of nodes.toSorted((a, b) => b.tasks - a.tasks)) moveFrom(info, isImprovement);
     }
-    usage.release(task.id);
-    usage.count(task, 1);
-    return undefined;
   }
+  return [...moves.values()];
 }
 
 /** Whether a task can run on another node: it is running, not being replaced, no member, and has no data on its node. */

@@ -67,15 +67,11 @@ export class NodeInfo {
     return this.perService.has(serviceId) || this.failures?.has(serviceId) === true;
   }
 
-  hasResources(requirements: Requirements): boolean {
-    return this.has(requirements.amounts);
-  }
-
   hasDevices({ devices }: Requirements): boolean {
-    return devices.length === 0 || this.has(devices.map((amount) => amountOn(this.node, amount)));
+    return devices.length === 0 || this.hasResources(devices.map((amount) => amountOn(this.node, amount)));
   }
 
-  private has(amounts: ResourceAmount[]): boolean {
+  hasResources(amounts: ResourceAmount[]): boolean {
     for (const { resource, count, names } of amounts) {
       if (count > this.free(resource)) return false;
       if (names?.some((name) => !this.freeNames(resource).includes(name))) return false;

@@ -12,17 +12,10 @@ export type PendingTasks = Map<string, TaskRecord>;
 
 /** All tasks that wait for a node, updated with each change of the store. */
 export class Pending {
-  private index = -1;
   private readonly groups = new Map<TaskGroup, PendingTasks>();
   private readonly due = new Set<TaskGroup>();
 
-  sync(view: StoreView, changed: ChangeSet): void {
-    const follows = !changed.full && changed.from === this.index;
-    this.index = view.index;
-    if (!follows) {
-      this.rebuild(view);
-      return;
-    }
+  sync(changed: ChangeSet): void {
     for (const [id, { before, after }] of changed.tasks) {
       if (before && isPending(before)) this.remove(before.group, id);
       if (after && isPending(after)) this.add(after);
@@ -52,7 +45,7 @@ export class Pending {
     return this.due.size === 0;
   }
 
-  private rebuild(view: StoreView) {
+  rebuild(view: StoreView): void {
     this.groups.clear();
     this.due.clear();
     const pending = view.recordsInState(TaskState.TASK_STATE_PENDING).filter(isWanted);

@@ -24,9 +24,9 @@ import {
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
-import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { restrictToNamespaceOwners } from "./shared-namespaces.ts";
+import { spreadOver } from "./spread.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
 import { assignWoken } from "./woken.ts";
@@ -48,11 +48,15 @@ type ContainerSource = (view: StoreView, task: TaskRecord) => TaskRecord | undef
 export function scheduler(containerSource: ContainerSource = () => undefined): Scheduler {
   const usage = new Usage();
   const pending = new Pending();
+  let index = -1;
   /** When tasks that wait for the rest of their stack are due. */
   let deferredUntil = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
-    usage.sync(view, changed);
-    pending.sync(view, changed);
+    for (const cache of [usage, pending]) {
+      if (changed.full || changed.from !== index) cache.rebuild(view);
+      else cache.sync(changed);
+    }
+    index = view.index;
     if (mayFreeResources(changed) || deferredUntil <= now) {
       pending.retry();
       deferredUntil = Number.POSITIVE_INFINITY;
@@ -134,7 +138,10 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
     .flatMap((task) => assignToContainer(round, requirements, task))
     .toArray();
   if (restarts.length > 0) return { assignments: restarts, complete: restarts.length === tasks.size };
-  return assignToBestNodes(round, requirements, tasks, limit);
+  const restoreCounts = excludeReplacedTasks(view, usage, tasks.values().take(limit).toArray());
+  const batch = assignEach(tasks, limit, bestNodePlacer(round, requirements));
+  restoreCounts();
+  return batch;
 }
 
 /** Assigns the successor of a task that has exited to the node with its container, if that node still suits it. */
@@ -162,41 +169,31 @@ function originalDockerNode(view: StoreView, { serviceId, slot, madeBy }: TaskRe
   )?.nodeId;
 }
 
-/** `place` returns a task's assignment, or the reason why there is none. */
-function assignEach(
-  tasks: PendingTasks,
-  limit: number,
-  place: (task: TaskRecord) => TaskAssignment | string,
-): AssignmentBatch {
+/** Returns a task's assignment, or the reason why there is none. */
+type Placer = (task: TaskRecord) => TaskAssignment | string;
+
+function assignEach(tasks: PendingTasks, limit: number, place: Placer): AssignmentBatch {
   const assignments: TaskAssignment[] = [];
   for (const task of tasks.values()) {
     if (assignments.length >= limit) return { assignments, complete: false };
     const result = place(task);
     if (typeof result !== "string") assignments.push(result);
-    else if (task.err !== result) assignments.push(failedAssignment(task, result));
+    else if (task.err !== result)
+      assignments.push({ taskId: task.id, nodeId: "", err: result, genericResources: [] });
   }
   return { assignments, complete: true };
 }
 
-function assignToBestNodes(
-  { view, usage, now }: RoundContext,
-  requirements: Requirements,
-  tasks: PendingTasks,
-  limit: number,
-): AssignmentBatch {
-  const batch = tasks.values().take(limit).toArray();
-  const complete = batch.length === tasks.size;
-  const restoreCounts = excludeReplacedTasks(view, usage, batch);
-  const ids = batch.map((task) => task.id);
-  const { assignments, err } = placeTasks(usage, requirements, ids, now);
-  restoreCounts();
-  if (err === "") return { assignments, complete };
-  for (const task of [...tasks.values()].slice(assignments.length)) {
-    if (task.err === err) continue;
-    if (assignments.length >= limit) return { assignments, complete: false };
-    assignments.push(failedAssignment(task, err));
-  }
-  return { assignments, complete: true };
+/** Places successive tasks with the same requirements, and reserves their resources. */
+function bestNodePlacer({ usage, now }: RoundContext, requirements: Requirements): Placer {
+  const nodes = spreadOver(usage, requirements, now);
+  let reason: string | undefined;
+  return ({ id }) => {
+    const info = nodes.next().value;
+    if (info) return usage.reserve(info, requirements, id);
+    reason ??= noSuitableNode(requirements, usage.nodes());
+    return reason;
+  };
 }
 
 /**
@@ -204,11 +201,12 @@ function assignToBestNodes(
  * another service mounts it too.
  */
 function assignToVolumes(
-  { view, usage, volumes, now }: RoundContext,
+  round: RoundContext,
   requirements: Requirements,
   tasks: PendingTasks,
   limit: number,
 ): AssignmentBatch {
+  const { view, usage, volumes } = round;
   const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
   const batch = assignEach(tasks, limit, (task) => {
     const needs = { ...requirements, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
@@ -216,11 +214,8 @@ function assignToVolumes(
       id: task.id,
       nodeId: originalDockerNode(view, task) ?? "",
     });
-    if (typeof result === "string") {
-      const { assignments, err } = placeTasks(usage, needs, [task.id], now);
-      if (!assignments[0]) return err;
-      result = assignments[0];
-    }
+    if (typeof result === "string") result = bestNodePlacer(round, needs)(task);
+    if (typeof result === "string") return result;
     if (task.spec.members || volumes.isShared(task)) volumes.claim(task, result.nodeId);
     return result;
   });
@@ -228,10 +223,6 @@ function assignToVolumes(
   for (const { taskId, nodeId } of batch.assignments)
     if (nodeId !== "") volumes.claim(tasks.get(taskId)!, nodeId);
   return batch;
-}
-
-function failedAssignment(task: TaskRecord, err: string): TaskAssignment {
-  return { taskId: task.id, nodeId: "", err, genericResources: [] };
 }
 
 /** Assigns the task to its preset node, or returns the reason why that is not possible. */

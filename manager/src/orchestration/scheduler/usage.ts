@@ -24,7 +24,6 @@ interface PendingReservation {
 
 /** The resources in use on all nodes, updated with each change of the store. */
 export class Usage {
-  private index = -1;
   private infos = new Map<string, NodeInfo>();
   private readonly nodesByService = new Map<string, Set<NodeInfo>>();
   /** Reservations that the store does not contain yet, by task id. */
@@ -33,14 +32,8 @@ export class Usage {
   /** Changed nodes in order; each pool stores up to which position it is updated. */
   private changedNodes: NodeInfo[] = [];
 
-  /** Updates the counts to the view. Reservations since the last call are dropped unless the view contains them. */
-  sync(view: StoreView, changed: ChangeSet): void {
-    const isIncremental = !changed.full && changed.from === this.index;
-    this.index = view.index;
-    if (!isIncremental) {
-      this.rebuild(view);
-      return;
-    }
+  /** Applies the changes since the last call. Reservations are dropped unless the changes contain them. */
+  sync(changed: ChangeSet): void {
     const changedTasks: Change<TaskRecord>[] = [];
     for (const [id, change] of changed.tasks) {
       if (affectsUsage(change) && !this.isApplied(id, change)) changedTasks.push(change);

@@ -6,6 +6,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
   dataVolumes,
@@ -178,8 +179,7 @@ export class VolumePlacement {
     const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
     const copies = ofServices.length > 0 ? ofServices : all;
     // Match by name only where the cluster has no record: for user-created volumes, and for additional replicas.
-    const mode = service.spec?.mode;
-    const isFurtherReplica = mode?.$case === "replicated" && mode.value.replicas > 1 && !this.isShared(task);
+    const isFurtherReplica = replicasIn(service.spec) > 1 && !this.isShared(task);
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
