@@ -22,6 +22,15 @@ import type { Loop } from "./loops/loop.ts";
 const STAGED_PAUSE_MS = 15_000;
 const MAX_STAGED_MS = 600_000;
 
+/** A rotation that is staged or rolling out. */
+interface OpenRotation {
+  view: StoreView;
+  kind: SecretOrConfigKind;
+  object: Secret;
+  rotation: Rotation;
+  now: Millis;
+}
+
 /**
  * Finishes rotations of secrets and configs: a rotation is completed when all services use the new revision, and undone
  * for all services when the update of one fails. Removes revisions that are no longer used.
@@ -32,10 +41,11 @@ export const secretRotation: Loop = (view, _changed, { now }) => {
   for (const kind of SECRETS_AND_CONFIGS) {
     for (const object of kind.all(view)) {
       const { rotation } = object;
-      if (rotation?.state === "rotating") append(actions, advance(view, kind, object, rotation, now));
+      if (rotation?.state === "rotating") append(actions, advance({ view, kind, object, rotation, now }));
       else if (rotation?.state === "staged") {
-        const until = stagedUntil(view, kind, object, rotation);
-        const due = advanceStaged(view, kind, object, rotation, now, until <= now);
+        const open = { view, kind, object, rotation, now };
+        const until = stagedUntil(open);
+        const due = advanceStaged(open, until <= now);
         if (due.length === 0) wakeAt = Math.min(wakeAt, until);
         append(actions, due);
       } else if (object.revisions.length > 1 && !currentDeployment(view, stackOf(object)))
@@ -46,12 +56,7 @@ export const secretRotation: Loop = (view, _changed, { now }) => {
 };
 
 /** The deadline for the stack's services to pick up a staged value with their own updates. */
-function stagedUntil(
-  view: StoreView,
-  kind: SecretOrConfigKind,
-  object: Secret,
-  { to, startedAt }: Rotation,
-): Millis {
+function stagedUntil({ view, kind, object, rotation: { to, startedAt } }: OpenRotation): Millis {
   const stack = view.servicesOfStack(stackOf(object));
   if (stack.every(({ spec }) => pinnedRevisions(kind, spec, object.id).every((revision) => revision === to)))
     return 0;
@@ -59,18 +64,12 @@ function stagedUntil(
   return Math.min(lastChange + STAGED_PAUSE_MS, startedAt + MAX_STAGED_MS);
 }
 
-function advanceStaged(
-  view: StoreView,
-  kind: SecretOrConfigKind,
-  object: Secret,
-  rotation: Rotation,
-  now: Millis,
-  isDue: boolean,
-): Action[] {
+function advanceStaged(open: OpenRotation, isDue: boolean): Action[] {
+  const { view, kind, object, rotation } = open;
   const updated = servicesUsing(view, kind, object.id).filter(
     ({ updateStatus }) => (updateStatus?.startedAt ?? 0) >= rotation.startedAt,
   );
-  const undo = undoIfFailed(view, kind, object, updated, now);
+  const undo = undoIfFailed(open, updated);
   if (undo.length > 0 || !isDue) return undo;
   const rotating = setRevision(object, rotation.to, { ...rotation, state: "rotating" });
   const behind = (service: Service) =>
@@ -80,16 +79,11 @@ function advanceStaged(
     : [rotating];
 }
 
-function advance(
-  view: StoreView,
-  kind: SecretOrConfigKind,
-  object: Secret,
-  rotation: Rotation,
-  now: Millis,
-): Action[] {
+function advance(open: OpenRotation): Action[] {
+  const { view, kind, object, rotation, now } = open;
   const services = servicesUsing(view, kind, object.id);
-  const undo = undoIfFailed(view, kind, object, services, now);
-  if (undo.length > 0 || !services.every((service) => isUpdated(view, service, rotation, now))) return undo;
+  const undo = undoIfFailed(open, services);
+  if (undo.length > 0 || !services.every((service) => isUpdated(open, service))) return undo;
   return [setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now })];
 }
 
@@ -97,16 +91,10 @@ function advance(
  * Undoes the rotation if it failed for one of these services. Spec changes deployed together with the value are rolled back
  * too.
  */
-function undoIfFailed(
-  view: StoreView,
-  kind: SecretOrConfigKind,
-  object: Secret,
-  services: Service[],
-  now: Millis,
-): Action[] {
-  const rotation = object.rotation!;
+function undoIfFailed(open: OpenRotation, services: Service[]): Action[] {
+  const { view, kind, object, rotation, now } = open;
   for (const service of services) {
-    const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation, now);
+    const failure = failureOf(open, service);
     if (failure === undefined) continue;
     const message = `service ${service.spec.name}: ${failure}`;
     const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
@@ -127,30 +115,25 @@ function undoIfFailed(
   return [];
 }
 
-function verdictOn(view: StoreView, service: Service, { startedAt }: Rotation, now: Millis): Verdict {
+function verdictOn({ view, now, rotation: { startedAt } }: OpenRotation, service: Service): Verdict {
   return verdictOf(view, service, now, { since: startedAt, timeoutMs: -1, failsWithRollback: "begun" });
 }
 
 /** Why the service does not change to the new revision; undefined if it did, or may still do so. */
-function failureOf(
-  view: StoreView,
-  service: Service,
-  revisions: number[],
-  rotation: Rotation,
-  now: Millis,
-): string | undefined {
+function failureOf(open: OpenRotation, service: Service): string | undefined {
+  const { kind, object, rotation } = open;
   // a service that is stuck for an unrelated reason, such as a lack of capacity, does not fail the rotation
-  const { state, cause } = verdictOn(view, service, rotation, now);
+  const { state, cause } = verdictOn(open, service);
   if (state !== "paused" && state !== "rolled-back")
-    return revisions.some((revision) => revision !== rotation.to)
+    return pinnedRevisions(kind, service.spec, object.id).some((revision) => revision !== rotation.to)
       ? "it was rolled back to the previous revision"
       : undefined;
   return [service.updateStatus?.message, cause?.task?.err].filter(Boolean).join(": ");
 }
 
 /** Jobs are not run again for a rotation; their next tasks use the new value. */
-function isUpdated(view: StoreView, service: Service, rotation: Rotation, now: Millis): boolean {
-  return isJob(service) || verdictOn(view, service, rotation, now).isReplaced;
+function isUpdated(open: OpenRotation, service: Service): boolean {
+  return isJob(service) || verdictOn(open, service).isReplaced;
 }
 
 function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret): Action[] {

@@ -1,3 +1,4 @@
+import type { Millis } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   Cause,
@@ -49,6 +50,10 @@ export function putCluster(cluster: Cluster): Action {
 export function putService(service: Service, updateStatus?: UpdateStatus): Action {
   const ifVersion = service.meta?.version ?? 0;
   return { kind: { $case: "putService", value: { service, ifVersion, updateStatus } } };
+}
+
+export function startedUpdate(now: Millis): UpdateStatus {
+  return { state: "updating", startedAt: now, completedAt: 0, message: "update in progress" };
 }
 
 /** Restores the service's previous spec. */

@@ -1,4 +1,4 @@
-import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { replannedServices } from "../../state/feature-state/mod.ts";
 import {
   type Change,
@@ -11,6 +11,12 @@ import {
 /** Ids of the services that changed, or that have a changed task. */
 export function changedServices(view: StoreView, changed: ChangeSet): Set<string> {
   return serviceIds(view, changed, () => true);
+}
+
+/** The existing services among `changedServices`; all services if a node has changed, or with `concernsAll`. */
+export function affectedServices(view: StoreView, changed: ChangeSet, concernsAll = false): Service[] {
+  if (concernsAll || changed.nodes.size > 0) return view.services();
+  return [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
 }
 
 /** Like `changedServices`, but omits services whose tasks only progressed towards running: their slots need no action. */

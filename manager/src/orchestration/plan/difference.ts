@@ -1,7 +1,7 @@
 import type { PlannedService, PlannedTask } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isLive, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
-import { byAge } from "../loops/slots.ts";
+import { byAge, type SlotKey } from "../loops/slots.ts";
 import { strandedSleepers } from "../scheduler/mod.ts";
 
 /** The services that differ between two states, with one entry per slot (or per node of a global service). */
@@ -18,7 +18,7 @@ export function differences(before: StoreView, after: StoreView): PlannedService
       tasks.push({ action: "wait", slot: 1, taskId: "", nodeId: "", fromNodeId: "", reason });
     }
     if (change === "none" && tasks.every(({ action }) => action === "keep")) continue;
-    found.push({ id, name: nameOf((next ?? previous)!), change, tasks });
+    found.push({ id, name: (next ?? previous)!.spec.name, change, tasks });
   }
   return found;
 }
@@ -30,10 +30,6 @@ export function unplaced(view: StoreView): TaskRecord[] {
     .filter((task) => isLive(task) && task.err !== "");
 }
 
-export function nameOf(service: Service): string {
-  return service.spec?.name ?? service.id;
-}
-
 function changeOf(previous: Service | undefined, next: Service | undefined): PlannedService["change"] {
   if (!previous) return "create";
   if (!next) return "remove";
@@ -41,39 +37,30 @@ function changeOf(previous: Service | undefined, next: Service | undefined): Pla
 }
 
 function taskDifferences(before: StoreView, after: StoreView, serviceId: string): PlannedTask[] {
-  const existingIds = new Set(before.recordsOfService(serviceId).map((task) => task.id));
   const tasksBefore = bySlot(before.recordsOfService(serviceId), isLive);
   const tasksAfter = bySlot(
     after.recordsOfService(serviceId),
-    (task) => isLive(task) || (isCompleted(task) && !existingIds.has(task.id)),
-  );
-  // A job's running tasks complete during the simulation; that is no change.
-  const completed = new Set(
-    after
-      .recordsOfService(serviceId)
-      .filter(isCompleted)
-      .map((task) => task.id),
+    (task) => isLive(task) || (isCompleted(task) && !before.record(task.id)),
   );
   const tasks: PlannedTask[] = [];
   for (const key of new Set([...tasksBefore.keys(), ...tasksAfter.keys()])) {
     const previous = tasksBefore.get(key);
-    const next = tasksAfter.get(key) ?? (previous && completed.has(previous.id) ? previous : undefined);
+    // A job's running tasks complete during the simulation; that is no change.
+    const hasCompleted = previous && isCompleted(after.record(previous.id));
+    const next = tasksAfter.get(key) ?? (hasCompleted ? previous : undefined);
     tasks.push(compare(previous, next));
   }
   return tasks.sort((a, b) => a.slot - b.slot);
 }
 
-function isCompleted(task: TaskRecord): boolean {
-  return task.state === TaskState.TASK_STATE_COMPLETE;
+function isCompleted(task: TaskRecord | undefined): boolean {
+  return task?.state === TaskState.TASK_STATE_COMPLETE;
 }
 
 /** The newest of these tasks in each slot, or on each node for a global service. */
-function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map<string, TaskRecord> {
-  const found = new Map<string, TaskRecord>();
-  for (const task of tasks.filter(counts).sort(byAge)) {
-    found.set(task.slot > 0 ? `${task.slot}` : task.nodeId, task);
-  }
-  return found;
+function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map<SlotKey, TaskRecord> {
+  const oldestFirst = tasks.filter(counts).sort(byAge);
+  return new Map(oldestFirst.map((task) => [task.slot || task.nodeId, task]));
 }
 
 function compare(previous: TaskRecord | undefined, next: TaskRecord | undefined): PlannedTask {

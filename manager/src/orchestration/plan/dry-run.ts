@@ -32,7 +32,7 @@ const MAX_SLICE_MS = 15;
  * the next event.
  */
 export class DryRun {
-  readonly store: Store;
+  readonly #store: Store;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #loops = allLoops({ planning: true });
@@ -41,7 +41,7 @@ export class DryRun {
   #pending: ChangeSet;
 
   constructor(store: Store, environment: { clock: Clock; random: Random }) {
-    this.store = store;
+    this.#store = store;
     this.#clock = environment.clock;
     this.#random = environment.random;
     const { index, time } = store.view();
@@ -51,11 +51,16 @@ export class DryRun {
   }
 
   get view(): StoreView {
-    return this.store.view();
+    return this.#store.view();
+  }
+
+  /** An independent simulation that starts from the current state. */
+  fork(): DryRun {
+    return new DryRun(this.#store.fork(), { clock: this.#clock, random: this.#random });
   }
 
   apply(actions: Action[]): readonly Refusal[] {
-    const changed = this.store.apply({ time: this.#now, actions }, ++this.#index);
+    const changed = this.#store.apply({ time: this.#now, actions }, ++this.#index);
     this.#pending = mergeChanges(this.#pending, changed);
     return changed.refusals;
   }

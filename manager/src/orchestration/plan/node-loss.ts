@@ -1,12 +1,12 @@
-import type { Clock, Plan, Random, Unplaced } from "@creel/shared";
+import type { Clock, Plan, Unplaced } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { hasSleepers } from "../../state/feature-state/mod.ts";
 import { Locations } from "../../state/locations/mod.ts";
-import { isDown, isLive, type Store, type StoreView } from "../../state/store/mod.ts";
+import { isDown, isLive, type StoreView } from "../../state/store/mod.ts";
 import { strandedSleepers } from "../scheduler/mod.ts";
 import { unplaced } from "./difference.ts";
-import { DryRun } from "./dry-run.ts";
+import type { DryRun } from "./dry-run.ts";
 
 /** Real time for all nodes together. */
 const MAX_WORK_MS = 5_000;
@@ -15,25 +15,21 @@ const MAX_WORK_MS = 5_000;
  * Simulates the loss of each node that runs tasks or may host a waking service, busiest first. Returns the tasks that no other
  * node could run.
  */
-export async function simulateNodeLosses(
-  store: Store,
-  environment: { clock: Clock; random: Random },
-  isEnabled: boolean,
-): Promise<Plan["withoutANode"]> {
-  const deadline = environment.clock.now() + MAX_WORK_MS;
-  const nodes = busyNodes(store.view());
+export async function simulateNodeLosses(settled: DryRun, clock: Clock): Promise<Plan["withoutANode"]> {
+  const deadline = clock.now() + MAX_WORK_MS;
+  const nodes = busyNodes(settled.view);
   const losses: Plan["withoutANode"]["losses"] = [];
   let checked = 0;
   for (const node of nodes) {
-    if (!isEnabled || (checked > 0 && environment.clock.now() >= deadline)) break;
-    const unplacedTasks = await unplacedWithout(store, node, environment);
+    if (checked > 0 && clock.now() >= deadline) break;
+    const unplacedTasks = await unplacedWithout(settled, node);
     if (unplacedTasks.length > 0) losses.push({ nodeId: node.id, unplaced: unplacedTasks });
     checked++;
   }
   return { fits: losses.length === 0, checked, nodes: nodes.length, losses };
 }
 
-function busyNodes(view: StoreView): Node[] {
+export function busyNodes(view: StoreView): Node[] {
   return view
     .nodes()
     .filter((node) => !isDown(node))
@@ -43,33 +39,20 @@ function busyNodes(view: StoreView): Node[] {
     .map(({ node }) => node);
 }
 
-async function unplacedWithout(
-  store: Store,
-  node: Node,
-  environment: { clock: Clock; random: Random },
-): Promise<Unplaced[]> {
-  const before = new Set(unplaced(store.view()).map((task) => task.id));
-  const dryRun = new DryRun(store.fork(), environment);
+async function unplacedWithout(settled: DryRun, node: Node): Promise<Unplaced[]> {
+  const before = new Set(unplaced(settled.view).map((task) => task.id));
+  const dryRun = settled.fork();
   await dryRun.loseNode(node);
   const found = new Map<string, Unplaced>();
-  for (const task of unplaced(dryRun.view)) {
-    if (before.has(task.id)) continue;
-    const { serviceId } = task;
-    const existing = found.get(serviceId);
-    if (existing) existing.tasks++;
-    else
-      found.set(serviceId, {
-        serviceId,
-        serviceName: task.group.serviceName,
-        tasks: 1,
-        reason: dataReason(store.view(), node, serviceId) ?? task.err,
-      });
-  }
-  for (const [serviceId, { service, reason }] of strandedSleepers(dryRun.view)) {
-    if (strandedSleepers(store.view()).has(serviceId)) continue;
-    const text = dataReason(store.view(), node, serviceId) ?? reason;
-    found.set(serviceId, { serviceId, serviceName: service.spec.name, tasks: 1, reason: text });
-  }
+  const add = (serviceId: string, serviceName: string, tasks: number, schedulerReason: string): void => {
+    const reason = dataReason(settled.view, node, serviceId) ?? schedulerReason;
+    found.set(serviceId, { serviceId, serviceName, tasks, reason });
+  };
+  const displaced = unplaced(dryRun.view).filter(({ id }) => !before.has(id));
+  for (const [id, tasks] of Map.groupBy(displaced, ({ serviceId }) => serviceId))
+    add(id, tasks[0].group.serviceName, tasks.length, tasks[0].err);
+  for (const [id, { service, reason }] of strandedSleepers(dryRun.view))
+    if (!strandedSleepers(settled.view).has(id)) add(id, service.spec.name, 1, reason);
   return [...found.values()];
 }
 

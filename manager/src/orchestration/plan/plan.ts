@@ -9,7 +9,7 @@ import { maxWaitingTasks } from "../loops/fill-slots.ts";
 import { strandedSleepers } from "../scheduler/mod.ts";
 import { differences, unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
-import { simulateNodeLosses } from "./node-loss.ts";
+import { busyNodes, simulateNodeLosses } from "./node-loss.ts";
 
 /** A plan: `control` applies requests to a fork of the store, `finish` returns what they would change. */
 export class ChangePlan {
@@ -75,7 +75,9 @@ export class ChangePlan {
       truncationWarnings.length === 0 &&
       !services.some(({ id }) => strandedSleepers(after).has(id)) &&
       unplaced(after).every((task) => waiting.has(task.id) && !changed.has(task.serviceId));
-    const nodeLosses = await simulateNodeLosses(this.#dryRun.store, this.#environment, checksNodeLoss);
+    const nodeLosses = checksNodeLoss
+      ? await simulateNodeLosses(this.#dryRun, this.#environment.clock)
+      : { fits: true, checked: 0, nodes: busyNodes(after).length, losses: [] };
     return {
       index: this.#before.index,
       at: this.#environment.clock.now(),

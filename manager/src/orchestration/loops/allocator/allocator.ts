@@ -155,7 +155,7 @@ class AllocationRound {
   private service(service: Service): Action | string | undefined {
     const virtualIps: VirtualIp[] = [];
     const withVip = service.spec?.endpoint?.mode === "dnsrr" ? [] : this.networksOf(service);
-    for (const networkId of withVip) {
+    for (const networkId of new Set(withVip.map((each) => each.networkId))) {
       const previous = service.virtualIps.find((v) => v.networkId === networkId)?.address;
       const address = previous ?? this.requested(service, networkId) ?? this.take(networkId);
       if (address === undefined) return this.noAddress(networkId);
@@ -200,10 +200,7 @@ class AllocationRound {
 
   private attach(service: Service, task: TaskRecord): TaskAttachment[] | string {
     const attachments: TaskAttachment[] = [];
-    const requested = task.spec.networks.map((n) => ({ networkId: n.target, aliases: n.aliases }));
-    if (this.ingress !== undefined && usesIngress(service))
-      requested.push({ networkId: this.ingress, aliases: [] });
-    for (const { networkId, aliases } of requested) {
+    for (const { networkId, aliases } of this.networksOf(service, task.spec)) {
       const address = this.take(networkId);
       if (address === undefined) return this.noAddress(networkId);
       attachments.push({ networkId, address, aliases });
@@ -211,10 +208,12 @@ class AllocationRound {
     return attachments;
   }
 
-  private networksOf(service: Service): string[] {
-    const ids = new Set(service.spec?.task?.networks.map((n) => n.target));
-    if (this.ingress !== undefined && usesIngress(service)) ids.add(this.ingress);
-    return [...ids];
+  /** The networks of a task spec, and the ingress network if the service publishes a port there. */
+  private networksOf(service: Service, { networks } = service.spec.task): Omit<TaskAttachment, "address">[] {
+    const all = networks.map(({ target, aliases }) => ({ networkId: target, aliases }));
+    if (this.ingress !== undefined && service.spec.endpoint?.ports.some(isIngress))
+      all.push({ networkId: this.ingress, aliases: [] });
+    return all;
   }
 
   private take(networkId: string): string | undefined {
@@ -246,8 +245,4 @@ class AllocationRound {
       ? `no address is left on network ${name} (${subnetsOf(allocated).join(", ")})`
       : `no subnet is left for network ${name}`;
   }
-}
-
-function usesIngress(service: Service): boolean {
-  return service.spec?.endpoint?.ports.some(isIngress) ?? false;
 }

@@ -10,17 +10,14 @@ import {
 } from "../../../state/store/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import { createTasks, newCause, stopTasks } from "../actions.ts";
-import { changedServices } from "../changed-services.ts";
+import { affectedServices } from "../changed-services.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { hasExitedForGood } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
 /** Keeps one task of each global service on every node that accepts tasks and meets its constraints. */
 export const global: Loop = (view, changed, context) => {
-  const nodesChanged = changed.full || changed.nodes.size > 0;
-  const services = nodesChanged
-    ? view.services()
-    : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
+  const services = affectedServices(view, changed);
   return { actions: services.filter(isGlobal).flatMap((service) => reconcile(view, service, context)) };
 };
 

@@ -9,7 +9,7 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { HOST_NAMES, keptHostname } from "@creel/shared/kinds/host-names";
 import { hostnameSource } from "@creel/shared/policy";
 import { hasChangesOf, isLive, occupiesNode, type StoreView } from "../../../state/store/mod.ts";
-import { changedServices } from "../changed-services.ts";
+import { affectedServices } from "../changed-services.ts";
 import type { Loop } from "../loop.ts";
 import { slotsOf } from "../slots.ts";
 import { lastRuns } from "./containers.ts";
@@ -36,11 +36,7 @@ export function specWithHostname(
  */
 export const hostNames: Loop = (view, changed) => {
   const records = view.of(HOST_NAMES);
-  const services =
-    changed.nodes.size > 0 || hasChangesOf(changed, DEPLOYMENTS)
-      ? view.services()
-      : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
-  const added = services
+  const added = affectedServices(view, changed, hasChangesOf(changed, DEPLOYMENTS))
     .filter((service) => !records.get(service.spec.name) && identityOf(view, service).hostname.isKept)
     .flatMap((service) => firstRecord(view, service) ?? []);
   const removed = (changed.full || changed.services.size > 0 ? records.list() : [])

@@ -13,7 +13,7 @@ import {
   type StoreView,
 } from "../../../state/store/mod.ts";
 import { createTasks, newCause, stopTasks } from "../actions.ts";
-import { changedServices } from "../changed-services.ts";
+import { affectedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { currentSlots, emptySlots, isActive, lacksFirstTask, mayStillBeRunning } from "./run.ts";
@@ -24,13 +24,8 @@ import { currentSlots, emptySlots, isActive, lacksFirstTask, mayStillBeRunning }
  */
 export const jobs: Loop = (view, changed, context) => {
   const concernsAll =
-    changed.full ||
-    changed.nodes.size > 0 ||
-    sleepChanges(changed).length > 0 ||
-    (hasSleepers(view) && hasChangesOf(changed, DEPLOYMENTS));
-  const services = concernsAll
-    ? view.services()
-    : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
+    sleepChanges(changed).length > 0 || (hasSleepers(view) && hasChangesOf(changed, DEPLOYMENTS));
+  const services = affectedServices(view, changed, concernsAll);
   return { actions: services.filter(isJob).flatMap((service) => reconcile(view, service, context)) };
 };
 

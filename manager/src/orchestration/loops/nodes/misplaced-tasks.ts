@@ -1,46 +1,22 @@
-import {
-  type ChangeSet,
-  isDown,
-  isDrained,
-  isLive,
-  isReplicated,
-  type StoreView,
-  type TaskRecord,
-} from "../../../state/store/mod.ts";
+import { type ChangeSet, isDown, isDrained, isLive, isReplicated, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 
 /**
  * The replicas whose nodes no longer meet the constraints or platforms of their service, because a label, the role or the
- * platform of the node has changed. Only changed nodes and newly assigned tasks are examined.
+ * platform of the node has changed. Only the `previous` result, changed nodes and newly assigned tasks are examined.
  */
-export class MisplacedTasks {
-  readonly #ids = new Set<string>();
-
-  /** Examines what has changed and returns the tasks that are still misplaced. */
-  update(view: StoreView, changed: ChangeSet): TaskRecord[] {
-    if (changed.full) {
-      this.#ids.clear();
-      for (const task of view.records()) this.#examine(view, task);
-    } else {
-      for (const [id, { before, after }] of changed.nodes) {
-        if (!after || (before?.spec === after.spec && before?.description === after.description)) continue;
-        for (const task of view.recordsOnNode(id)) this.#examine(view, task);
-      }
-      for (const { before, after } of changed.tasks.values())
-        if (after && (before?.nodeId !== after.nodeId || before?.group !== after.group))
-          this.#examine(view, after);
-    }
-    return [...this.#ids].flatMap((id) => {
-      const task = view.record(id);
-      if (task && isMisplaced(view, task)) return task;
-      this.#ids.delete(id);
-      return [];
-    });
+export function misplacedTasks(view: StoreView, changed: ChangeSet, previous: TaskRecord[]): TaskRecord[] {
+  if (changed.full) return [...view.records()].filter((task) => isMisplaced(view, task));
+  const ids = new Set(previous.map(({ id }) => id));
+  for (const [id, { before, after }] of changed.nodes) {
+    if (!after || (before?.spec === after.spec && before?.description === after.description)) continue;
+    for (const task of view.recordsOnNode(id)) ids.add(task.id);
   }
-
-  #examine(view: StoreView, task: TaskRecord): void {
-    if (isMisplaced(view, task)) this.#ids.add(task.id);
-  }
+  for (const [id, { before, after }] of changed.tasks) {
+const isNewlyPlaced = before?.nodeId !== after?.nodeId || before?.group !== after?.group;
+if (isNewlyPlaced && after?.spec.placement) ids.add(id);
+}
+  return [...ids].flatMap((id) => view.record(id) ?? []).filter((task) => isMisplaced(view, task));
 }
 
 function isMisplaced(view: StoreView, task: TaskRecord): boolean {

@@ -18,7 +18,7 @@ import { handoverOf, startHandover } from "../handover.ts";
 import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
 import { memberWait } from "../member-stops.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
-import { MisplacedTasks } from "./misplaced-tasks.ts";
+import { misplacedTasks } from "./misplaced-tasks.ts";
 import { tasksToHandOver } from "./shutdown.ts";
 
 /** After this time the tasks of a node that is down are orphaned. */
@@ -29,10 +29,11 @@ const ORPHAN_AFTER = 24 * 3_600_000;
  * platforms of their service. On a node that is up, a running task stops once its replacement runs.
  */
 export function nodes(): Loop {
-  const misplaced = new MisplacedTasks();
+  let misplaced: TaskRecord[] = [];
   return (view, changed, context) => {
     const results = view.nodes().map((node) => reconcileNode(view, node, context));
-    for (const task of misplaced.update(view, changed)) {
+    misplaced = misplacedTasks(view, changed, misplaced);
+    for (const task of misplaced) {
       const cause = newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: task.nodeId });
       results.push(moveTasks(view, [task], cause, context));
     }

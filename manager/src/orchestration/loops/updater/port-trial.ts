@@ -6,7 +6,7 @@ import {
   PortTrial,
   type Service,
   type ServiceSpec,
-  UpdateStatus,
+  type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
@@ -18,6 +18,7 @@ import {
   type StoreView,
   targetChanges,
 } from "../../../state/store/mod.ts";
+import { startedUpdate } from "../actions.ts";
 import { portFailure, type UpdateTaskFailure } from "./failures.ts";
 
 /** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
@@ -42,8 +43,7 @@ export function withPortTrial(
   }
   if (ports.length === 0 || tasks.length === 0) return status;
   return {
-    ...(status ??
-      UpdateStatus.fromPartial({ state: "updating", message: "update in progress", startedAt: now })),
+    ...(status ?? startedUpdate(now)),
     portTrial: PortTrial.fromPartial({ ports: [...new Set(ports)] }),
   };
 }

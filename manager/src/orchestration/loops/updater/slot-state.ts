@@ -1,14 +1,7 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  isDown,
-  isFinished,
-  isLive,
-  isWanted,
-  occupiesNode,
-  type StoreView,
-  type TaskRecord,
-} from "../../../state/store/mod.ts";
+import { isFinished, isLive, isWanted, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import { mayStillBeRunning } from "../jobs/run.ts";
 import { endedWithin, exitedOnItsOwn, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
 import type { AwaitedPort } from "./port-guard.ts";
@@ -80,8 +73,7 @@ function unplacedUntil(
   if (!replacement || replacement.state > TaskState.TASK_STATE_PENDING || replacement.err === "")
     return Number.POSITIVE_INFINITY;
   // The resources of a task that still has to stop may be what the new one needs.
-  const mustStop = (t: TaskRecord) =>
-    occupiesNode(t) && !isDown(view.node(t.nodeId)) && !(startFirst && isWanted(t));
+  const mustStop = (t: TaskRecord) => mayStillBeRunning(view, t) && !(startFirst && isWanted(t));
   if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
   const changeTimes = tasks.map((t) => t.updatedAt);
   return maxOf(changeTimes, replacement.statusAt) + UNPLACED_TIMEOUT;

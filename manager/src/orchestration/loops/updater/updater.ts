@@ -19,7 +19,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { adoptTasks, createTasks, newCause, rollBack, stopTasks } from "../actions.ts";
+import { adoptTasks, createTasks, newCause, rollBack, startedUpdate, stopTasks } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-stops.ts";
@@ -74,7 +74,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const unaffected = findUnaffectedTasks(view, service);
   if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
   const updating = isUpdating(service);
-  if (!updating && hasUntriedVersion(view, service)) return { actions: [start(service, context.now)] };
+  const start = setStatus(service, startedUpdate(context.now));
+  if (!updating && hasUntriedVersion(view, service)) return { actions: [start] };
   const since = updating ? status!.startedAt : context.now;
   const plan = updatePlanOf(view, service);
   const settings = updateSettings(service, plan);
@@ -91,7 +92,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   });
   if (!updating) {
     // The status is set first: tasks created later are recognized as part of the update by their time.
-    return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
+    return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start] };
   }
   if (plan.abort) {
     const { taskId: id, text } = plan.abort;
@@ -136,15 +137,6 @@ function failureOfSlots(
   });
   const [first] = exceedsFailureRatio(service, failures.length, slots.length) ? failures : [];
   return first && { ...first, mustRestore: first.portError !== undefined && mustRestore(view, service) };
-}
-
-function start(service: Service, now: Millis): Action {
-  return setStatus(service, {
-    state: "updating",
-    startedAt: now,
-    completedAt: 0,
-    message: "update in progress",
-  });
 }
 
 /** Creates new tasks for as many slots as the parallelism allows, and stops old tasks whose replacements are ready. */
