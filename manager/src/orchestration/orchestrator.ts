@@ -20,7 +20,8 @@ import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 /** Delay after a round whose proposals failed. */
 const RETRY_MS = 200;
 
-export interface OrchestratorOptions extends Pick<CoreContext, "replica" | "clock" | "random" | "logger"> {
+export interface OrchestratorOptions
+  extends Pick<CoreContext, "replica" | "peers" | "clock" | "random" | "logger"> {
   createControllers(): NamedController[];
   /** While this is true, the loops do not run. */
   hasClockJumped(): boolean;
@@ -84,7 +85,7 @@ export class Orchestrator {
   }
 
   #controllerContext(signal: AbortSignal): Omit<ControllerContext, "wake"> {
-    const { replica, clock, random } = this.#options;
+    const { replica, peers, clock, random } = this.#options;
     return {
       view: () => replica.view(),
       async propose(actions) {
@@ -92,6 +93,7 @@ export class Orchestrator {
         if (actions.length > 0) await replica.commit(actions);
       },
       signal,
+      peers,
       clock,
       random,
       logger: this.#log,

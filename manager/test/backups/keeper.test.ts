@@ -44,6 +44,7 @@ function newStream(
     view: () => sim.view,
     propose: async (actions) => void sim.apply(...actions),
     wake: () => {},
+    peers: { open: () => assert.fail("unexpected connection") },
     signal: new AbortController().signal,
     clock,
     random: sim.random,

@@ -62,6 +62,7 @@ export class DnsCluster extends Cluster {
         assert.deepEqual(this.apply(...actions).refusals, []);
       },
       wake: () => {},
+      peers: { open: () => assert.fail("unexpected connection") },
       signal: new AbortController().signal,
       clock: { now: () => this.now, after: () => assert.fail() },
       random: this.random,

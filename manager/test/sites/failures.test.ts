@@ -28,7 +28,7 @@ class Site extends Cluster {
   abandoned = 0;
   counters = { Latencies: [0], Assets: 0, Waiting: 0 };
   unreachable: string[] = [];
-  watch = this.newWatch();
+  watch = new FailureWatch();
 
   constructor() {
     super();
@@ -82,7 +82,7 @@ class Site extends Cluster {
     this.setProxies(true);
   }
 
-  newWatch(): FailureWatch {
+  get #peers(): NodeConnector {
     const report = async (nodeId: string) => ({
       metrics: JSON.stringify(
         nodeId === "w"
@@ -96,7 +96,7 @@ class Site extends Cluster {
       close: () => {},
       [Symbol.dispose]() {},
     });
-    return new FailureWatch({ open } as unknown as NodeConnector);
+    return { open } as unknown as NodeConnector;
   }
 
   /** Simulates the given numbers of successful and failed responses every ten seconds. */
@@ -105,6 +105,7 @@ class Site extends Cluster {
       view: () => this.view,
       propose: async (actions) => void this.apply(...actions),
       signal: new AbortController().signal,
+      peers: this.#peers,
       clock: { now: () => this.now },
     } as ControllerContext;
     for (let passed = 0; passed < seconds; passed += 10) {
@@ -188,7 +189,7 @@ describe("a site that fails", () => {
       site.why().some((text) => WAY_BACK.test(text)),
       site.why().join("\n"),
     );
-    site.watch = site.newWatch();
+    site.watch = new FailureWatch();
     await site.visit(30, 2, 8);
     await site.visit(120, 0, 0);
     assert.deepEqual(site.problems(), [ERRORS], "silence is no recovery");

@@ -86,12 +86,13 @@ export class SleepingCluster extends Cluster {
         if (refusal) throw new CreelError(refusal.code, refusal.params);
       },
       signal: this.#term.signal,
+      peers,
       clock: this.#clock,
       random: this.random,
       logger,
     };
     const failures = new FailureTracker(logger, () => assert.fail("a controller has failed"));
-    this.#runners = [new IdleWatch(new ProxyActivity(peers)), new DemandWatch(peers)].map(
+    this.#runners = [new IdleWatch(new ProxyActivity()), new DemandWatch()].map(
       (controller) => new ControllerRunner({ name: "sleep", controller }, context, failures),
     );
   }

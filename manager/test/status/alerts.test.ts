@@ -48,6 +48,7 @@ describe("alerts", () => {
     const context = {
       view: () => cluster.view,
       propose: async (actions: Parameters<Cluster["apply"]>) => void cluster.apply(...actions),
+      peers: { open: () => assert.fail("unexpected connection") },
       signal: term.signal,
       clock,
       random: cluster.random,

@@ -29,8 +29,9 @@ async function reportsOf(nodeId: string, size: number, down = "") {
     },
     [Symbol.dispose]() {},
   });
-  const surveyor = new ConnectivityProber({ open } as unknown as NodeConnector);
-  const context = { clock: new HandClock(), logger: { debug: assert.fail } as unknown as Logger };
+  const surveyor = new ConnectivityProber();
+  const peers = { open } as unknown as NodeConnector;
+  const context = { peers, clock: new HandClock(), logger: { debug: assert.fail } as unknown as Logger };
   const rounds = [];
   while (rounds.length < 8)
     rounds.push(await surveyor.survey(view as unknown as StoreView, context, () => {}));

@@ -1,20 +1,19 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { restartConditionOf } from "@creel/shared/stack";
+import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { byAge, type SlotKey } from "../../orchestration/loops/slots.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { expectedReplicas, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTasks,
   isAwaited,
-  isDown,
   isJob,
   isLive,
   isOfCurrentRun,
   isPaused,
   isPerNode,
   isWanted,
-  occupiesNode,
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
@@ -59,9 +58,7 @@ export class Progress {
     this.outdated = isJob(service)
       ? []
       : all.filter((task) => isLive(task) && task.specVersion !== service.specVersion && !isKept(task));
-    this.stopping = all.filter(
-      (task) => !isWanted(task) && occupiesNode(task) && !isDown(view.node(task.nodeId)),
-    );
+    this.stopping = all.filter((task) => !isWanted(task) && mayStillBeRunning(view, task));
     this.unconfirmedTask = this.tasks.find((task) => {
       const node = view.node(task.nodeId);
       return node !== undefined && isAwaited(node) && isTaskReady(task);

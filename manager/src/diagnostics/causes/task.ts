@@ -28,7 +28,7 @@ const MAX_PREDECESSORS = 20;
 /** Explains a task: its state, why it was created, and how the earlier tasks of its slot ended. */
 export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   const service = view.service(task.serviceId);
-  const causes = [...presentCauses(view, task, now)];
+  const causes = presentCauses(view, task, now, new Map());
   const portFailure = service && currentPortFailures(view, service).find((each) => each.task.id === task.id);
   if (portFailure) causes.unshift(newCause("not-listening", task.statusAt, conditionText(portFailure)));
   append(causes, pastCauses(view, task));
@@ -40,19 +40,11 @@ export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   return { kind: "task", id: task.id, name: taskName(view, task), now, summary, stuck: "", causes };
 }
 
-/** Results shared between the explanations of one service's tasks. */
-export class WhyCache {
-  /** Explanations of unschedulable tasks, keyed by spec version, node and scheduler error. */
-  readonly unplaced = new Map<string, string>();
-}
+/** Explanations of one service's unschedulable tasks, keyed by spec version, node and scheduler error. */
+export type WhyCache = Map<string, string>;
 
 /** Why a task does not run, or on which node it runs. */
-export function presentCauses(
-  view: StoreView,
-  task: TaskRecord,
-  now: Millis,
-  cache = new WhyCache(),
-): WhyCause[] {
+export function presentCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCache): WhyCause[] {
   if (isFinished(task)) return terminationCauses(view, task);
   const on = nodeName(view, task.nodeId);
   const at = task.statusAt;
@@ -61,7 +53,7 @@ export function presentCauses(
     if (task.err === "") return [];
     if (task.state < TaskState.TASK_STATE_PENDING) return [newCause("no-address", at, task.err)];
     const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
-    const text = cache.unplaced.getOrInsertComputed(key, () => unplacedText(view, task, now));
+    const text = cache.getOrInsertComputed(key, () => unplacedText(view, task, now));
     return [newCause("no-place", at, text)];
   }
   if (unavailableText(view.node(task.nodeId)) === "is down")

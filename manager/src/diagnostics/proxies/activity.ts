@@ -3,7 +3,6 @@
 import type { Millis } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ActivityReport, ServiceActivity } from "@creel/shared/gen/cluster/v1/sleep.ts";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { isDown } from "../../state/store/mod.ts";
 import { activityCounter } from "./counters.ts";
@@ -34,24 +33,16 @@ export interface ActivityReading {
   services: Map<string, Activity>;
 }
 
-type Context = Pick<ControllerContext, "view" | "signal" | "clock" | "logger">;
-
 /** Polls the proxies during one leadership term. Each consumer needs its own instance, since means span consecutive reads. */
 export class ProxyActivity {
-  readonly #peers: NodeConnector;
   #last: Sample<ActivityReport>[] = [];
 
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
-  }
-
-  async read(context: Context, serviceIds: string[]): Promise<ActivityReading> {
+  async read(context: ControllerContext, serviceIds: string[]): Promise<ActivityReading> {
     const nodes = context
       .view()
       .nodes()
       .filter((node) => !isDown(node));
-    const io = { ...context, peers: this.#peers };
-    const samples = await sampleProxies(io, activityCounter(serviceIds), nodes, this.#last);
+    const samples = await sampleProxies(context, activityCounter(serviceIds), nodes, this.#last);
     this.#last = samples;
     const services = new Map<string, Activity>();
     for (const id of serviceIds) {

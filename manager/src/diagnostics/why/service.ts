@@ -1,4 +1,4 @@
-import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
+import { type Millis, maxOf, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/network-encryption";
@@ -21,7 +21,7 @@ import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { currentPortFailures, portCauses } from "../causes/ports.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
-import { crashLogOf, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { crashLogOf, pastCauses, presentCauses, type WhyCache } from "../causes/task.ts";
 import { findUnavailableImage } from "../causes/unavailable-image.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 
@@ -35,7 +35,7 @@ export function whyService({ view, now, sources }: DiagnosticContext, service: S
   const tasks = view.recordsOfService(service.id);
   // a task that is rejected while it waits for its start stays until the restart delay has passed
   const current = tasks.filter((task) => isLive(task) || (isWanted(task) && hasFailed(task)));
-  const cache = new WhyCache();
+  const cache: WhyCache = new Map();
   const verdict = verdictOf(view, service, now);
   const causes = mergeCauses(
     current.flatMap((task) =>
@@ -75,34 +75,25 @@ function taskCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCa
 
 /** Merges causes with the same text into one, with the newest time. */
 function mergeCauses(causes: WhyCause[]): WhyCause[] {
-  const found = new Map<string, WhyCause>();
-  for (const cause of causes) {
-    const key = `${cause.code} ${cause.text}`;
-    const existing = found.get(key);
-    if (!existing) {
-      found.set(key, { ...cause, count: 1 });
-      continue;
-    }
-    existing.count++;
-    if (existing.tasks.length < TASKS_NAMED) append(existing.tasks, cause.tasks);
-    existing.at = Math.max(existing.at, cause.at);
-    existing.until = Math.max(existing.until, cause.until);
-  }
-  return [...found.values()];
+  const groups = Map.groupBy(causes, ({ code, text }) => `${code} ${text}`);
+  return [...groups.values()].map((same) => ({
+    ...same[0],
+    count: same.length,
+    tasks: same.flatMap(({ tasks }) => tasks).slice(0, TASKS_NAMED),
+    at: maxOf(same.map(({ at }) => at)),
+    until: maxOf(same.map(({ until }) => until)),
+  }));
 }
 
 /** Slots that stay empty because the restart policy does not restart the failed task. */
 function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): WhyCause[] {
+  const slotKey = (task: TaskRecord): number | string => task.slot || task.nodeId;
   const filled = new Set(tasks.filter(isWanted).map(slotKey));
-  const last = new Map<string, TaskRecord>();
-  for (const task of tasks) {
-    if (!hasFailed(task) || filled.has(slotKey(task))) continue;
-    const previous = last.get(slotKey(task));
-    if (!previous || previous.createdAt < task.createdAt) last.set(slotKey(task), task);
-  }
+  const failed = tasks.filter((task) => hasFailed(task) && !filled.has(slotKey(task)));
   const condition = restartConditionOf(service.spec);
   return mergeCauses(
-    [...last.values()].map((task) => {
+    [...Map.groupBy(failed, slotKey).values()].map((slot) => {
+      const task = slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a));
       const text = `failed on ${nodeName(view, task.nodeId)}: ${failureText(task.err)}; its restart policy (${condition}) prevents a restart`;
       return newCause("failed", task.statusAt, text, { ...crashLogOf(task), tasks: [taskName(view, task)] });
     }),
@@ -153,10 +144,5 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
   if (isStablyAsleep(view, service)) return `${name}: asleep`;
   const notServing = currentPortFailures(view, service).length;
-  const text = `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;
-  return view.service(service.id) ? text : `${text}; it was removed`;
-}
-
-function slotKey(task: TaskRecord): string {
-  return task.slot > 0 ? `${task.slot}` : task.nodeId;
+  return `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;
 }

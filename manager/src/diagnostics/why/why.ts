@@ -26,7 +26,5 @@ function explain(context: DiagnosticContext, kind: Why["kind"], id: string): Why
     if (!task) throw new CreelError("no_such_task", { id });
     return whyTask(view, task, now);
   }
-  const node = view.node(id);
-  if (!node) throw new CreelError("no_such_node", { id });
-  return whyNode(context, node);
+  return whyNode(context, view.requireNode(id));
 }

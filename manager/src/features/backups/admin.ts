@@ -227,14 +227,8 @@ export class VolumeAdmin {
       // If the repository is unreadable, the plan reports a shortfall.
       return standby.contested.length > 0 ? await this.#snapshots().catch(() => nothing) : nothing;
     };
-    const sources = {
-      view: () => this.#manager.replica.view(),
-      clock,
-      nodes: new WalStreamClient(peers),
-      list,
-    };
     const catalog = await readCatalog(
-      sources,
+      { view: () => this.#manager.replica.view(), clock, peers, list },
       standby?.contested ?? replayedBy(before, request),
       time || clock.now(),
     );

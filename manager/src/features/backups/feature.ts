@@ -12,9 +12,9 @@ import { BACKUP_WRITES } from "./writes.ts";
 export const backups = {
   writes: BACKUP_WRITES,
   loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
-  controllers: ({ peers }) => ({
-    "volume operations": new VolumeController(peers),
-    "log streams": new StreamController(peers),
+  controllers: () => ({
+    "volume operations": new VolumeController(),
+    "log streams": new StreamController(),
   }),
   serviceCauses: (view, service) =>
     volumeCauses(view, (instance) => instance?.services.includes(service) ?? false),

@@ -55,7 +55,7 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
     group.filter(({ series }) => hasBackup(series)),
   );
   return [
-    ...groups.filter(isNonEmpty).map((group) => operationOn("verify", group)),
+    ...groups.filter(isNonEmpty).map((group) => draft("verify", group)),
     ...(names.length === 0 && hasBackup(STATE_SERIES) ? [draft("verify")] : []),
   ];
 }
@@ -66,12 +66,13 @@ export function operationsOn(
   kind: Operation["kind"],
   instances: VolumeInstance[],
 ): Operation[] {
-  return consistencyGroupsOf(view, instances).map((group) => operationOn(kind, group));
+  return consistencyGroupsOf(view, instances).map((group) => draft(kind, group));
 }
 
-/** An operation without volumes. */
-export function draft(kind: Operation["kind"]): Operation {
-  return Operation.fromPartial({ kind });
+/** An operation on a consistency group, by default on no volume. */
+export function draft(kind: Operation["kind"], group: VolumeInstance[] = []): Operation {
+  const volumes = group.map(({ name }) => ({ name }));
+  return Operation.fromPartial({ kind, volumes, fromNodeId: group[0]?.nodeId });
 }
 
 /** The move of a volume, and of those that the same tasks mount. Without `toNodeId`, a node is chosen. */
@@ -111,14 +112,6 @@ function selected(view: StoreView, names: string[]): VolumeInstance[] {
     const instances = instancesNamed(view, name);
     if (instances.length === 0) throw new CreelError("no_such_volume", { name });
     return instances;
-  });
-}
-
-function operationOn(kind: Operation["kind"], group: VolumeInstance[]): Operation {
-  return Operation.fromPartial({
-    kind,
-    volumes: group.map(({ name }) => ({ name })),
-    fromNodeId: group[0]?.nodeId,
   });
 }
 

@@ -5,7 +5,6 @@ import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
-import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
@@ -17,13 +16,11 @@ import type { VolumeInstance } from "./volume-instance.ts";
 const WATCH_MS = 1_000;
 const PREFETCH_MS = 10 * 60_000;
 
-export type StandbyContext = ControllerContext & { peers: NodeConnector };
-
-const randomId = ({ random }: StandbyContext): string => Buffer.from(random.bytes(6)).toString("hex");
+const randomId = ({ random }: ControllerContext): string => Buffer.from(random.bytes(6)).toString("hex");
 
 /** Runs a step on a node. The node cancels any earlier step for this copy, and rejects steps with a stale record version. */
 export async function runStandbyStep(
-  { view, peers, signal, clock }: StandbyContext,
+  { view, peers, signal, clock }: ControllerContext,
   nodeId: string,
   step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
 ): Promise<StepResult> {
@@ -48,7 +45,7 @@ export async function runStandbyStep(
 
 /** Fails if the record has changed meanwhile. */
 export async function updateStandbyCopy(
-  { view, propose }: StandbyContext,
+  { view, propose }: ControllerContext,
   copy: StandbyCopy,
   change: Partial<StandbyCopy>,
 ): Promise<StandbyCopy> {
@@ -59,14 +56,14 @@ export async function updateStandbyCopy(
 }
 
 /** The record of a copy that has no node yet. */
-export function blankCopy(context: StandbyContext, instances: NonEmpty<VolumeInstance>): StandbyCopy {
+export function blankCopy(context: ControllerContext, instances: NonEmpty<VolumeInstance>): StandbyCopy {
   const sources = instances.map(({ name, createdAt }) => ({ name, createdAt }));
   return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: instances[0].nodeId, sources });
 }
 
 /** Removes unfinished generations, and forgets one that the node has lost. `capacity` is the node's free space. */
 export async function prepareStandby(
-  context: StandbyContext,
+  context: ControllerContext,
   copy: StandbyCopy,
 ): Promise<{ copy: StandbyCopy; capacity: number | undefined }> {
   const { ready, numbers } = await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
@@ -79,7 +76,7 @@ export async function prepareStandby(
 
 /** Transfers the next generation to the standby node, and returns the changes to the record. */
 export async function transferGeneration(
-  context: StandbyContext,
+  context: ControllerContext,
   copy: StandbyCopy,
   { capacity, last }: Pick<StandbyStep, "capacity" | "last">,
 ): Promise<Partial<StandbyCopy>> {

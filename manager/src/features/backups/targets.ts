@@ -1,6 +1,6 @@
 // Chooses and validates the target node of a volume move or restore.
 
-import { CreelError, conflict, type Millis, type NonEmpty } from "@creel/shared";
+import { conflict, type Millis, type NonEmpty } from "@creel/shared";
 import { isTooOld } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -22,9 +22,7 @@ export function requireTarget(
   volumes: NonEmpty<VolumeRequirements>,
   now: Millis,
 ): void {
-  const node = view.node(nodeId);
-  if (!node) throw new CreelError("no_such_node", { id: nodeId });
-  const message = rejectionReason(view, node, volumes, now);
+  const message = rejectionReason(view, view.requireNode(nodeId), volumes, now);
   if (message) throw conflict(message);
 }
 

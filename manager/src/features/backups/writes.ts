@@ -41,7 +41,7 @@ export const BACKUP_WRITES: WriteCheck[] = [
 /** Throws unless a move or a restore fits the cluster's state. */
 function checkReplacement(view: StoreView, operation: Operation, now: Millis): void {
   const { kind, volumes, fromNodeId, toNodeId, snapshot } = operation;
-  if (!view.node(toNodeId)) throw new CreelError("no_such_node", { id: toNodeId });
+  view.requireNode(toNodeId);
   if (!volumes[0]) throw invalid(`a ${kind} needs a volume`);
   for (const { name } of volumes) requireIdle(view, name);
   if (kind === "move") {

@@ -4,7 +4,6 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isDown, isDrained, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
@@ -34,14 +33,13 @@ export type Leadership = Pick<RaftServer, "status" | "stalls" | "transferLeader"
  */
 export class ConnectivityController implements Controller {
   readonly #raft: Leadership;
-  readonly #prober: ConnectivityProber;
+  readonly #prober = new ConnectivityProber();
   readonly #history = new FailureHistory();
   #leadingSince: Millis | undefined;
   #earlierCommit = 0;
   #isTransferring = false;
 
-  constructor(peers: NodeConnector, raft: Leadership) {
-    this.#prober = new ConnectivityProber(peers);
+  constructor(raft: Leadership) {
     this.#raft = raft;
   }
 

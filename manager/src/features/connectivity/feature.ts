@@ -12,7 +12,7 @@ import { tryPaths } from "./doctor.ts";
 
 /** Monitors network connectivity between the nodes. */
 export const paths = {
-  controllers: ({ peers, raft }) => ({ paths: new ConnectivityController(peers, raft) }),
+  controllers: ({ raft }) => ({ paths: new ConnectivityController(raft) }),
   nodeCauses: connectivityCauses,
   firstProblems: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),

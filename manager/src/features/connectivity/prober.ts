@@ -1,4 +1,4 @@
-import { type Clock, type Logger, messageOf } from "@creel/shared";
+import { messageOf } from "@creel/shared";
 import {
   type NodePathsServer,
   NodePathsService,
@@ -6,10 +6,10 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
-import type { NodeConnector } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
 import { grpcCodeOf } from "../../diagnostics/usage/node-calls.ts";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import { ProbeTargets } from "./targets.ts";
 
@@ -50,19 +50,14 @@ export interface ProbeRound {
 
 /** Runs the probe rounds on the nodes. */
 export class ConnectivityProber {
-  readonly #peers: NodeConnector;
   readonly #probeTargets = new ProbeTargets();
   /** These nodes are queried even when marked down, since their response explains why. */
   #lackingEngine = new Set<string>();
 
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
-  }
-
   /** Queries all ready nodes. `onReport` receives the reports so far after each response, without waiting for slow nodes. */
   async survey(
     view: StoreView,
-    { clock, logger }: { clock: Clock; logger: Logger },
+    { peers, clock, logger }: Pick<ControllerContext, "peers" | "clock" | "logger">,
     onReport: (reports: ConnectivityReport[]) => void,
   ): Promise<ProbeRound> {
     const nodes = view.nodes().filter((node) => !hasLeft(node) && nodeAddress(node) !== "");
@@ -76,7 +71,7 @@ export class ConnectivityProber {
       const probed = this.#probeTargets.of(node, targets);
       let reply: TryPathsReply;
       try {
-        using peer = openNode<NodePathsServer>(this.#peers, NodePathsService, node, TIMEOUT_MS);
+        using peer = openNode<NodePathsServer>(peers, NodePathsService, node, TIMEOUT_MS);
         reply = await peer.calls.try({ addrs: probed.map(nodeAddress) });
       } catch (error) {
         // Older releases do not implement the probes.

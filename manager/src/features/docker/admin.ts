@@ -1,16 +1,11 @@
 // Serves the REST API's Docker requests: conflict checks, project inspection and migration plans.
 
-import { CreelError, invalid } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { DockerProject } from "@creel/shared/api/docker";
 import { nodesWithout } from "@creel/shared/features";
 import type { ConnectedProject, DockerQuery, MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { FromDocker, SiteSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
-import {
-  NetworkSpec,
-  type Node,
-  SecretSpec,
-  type ServiceSpec,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NetworkSpec, SecretSpec, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
@@ -138,7 +133,8 @@ export class DockerAdmin {
   async #planSites(drafts: MigrationDraft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
     if (!drafts[0]?.surveys.byNode.has(nodeId)) return;
     const value = SiteSearch.fromPartial(search);
-    const { sites } = await callDocker(this.#manager.peers, this.#node(nodeId), {
+    const node = this.#view.requireNode(nodeId);
+    const { sites } = await callDocker(this.#manager.peers, node, {
       $case: "probeSites",
       value,
     });
@@ -186,7 +182,7 @@ export class DockerAdmin {
   async #importFromSwarm(plan: MigrationPlan): Promise<void> {
     const { peers, control } = this.#manager;
     for (const value of plan.files) {
-      const { data, templating } = await callDocker(peers, this.#node(value.nodeId), {
+      const { data, templating } = await callDocker(peers, this.#view.requireNode(value.nodeId), {
         $case: "readFile",
         value,
       });
@@ -199,18 +195,12 @@ export class DockerAdmin {
       });
     }
     for (const id of new Set(plan.labels.map(({ nodeId }) => nodeId))) {
-      const { spec, meta } = this.#node(id);
+      const { spec, meta } = this.#view.requireNode(id);
       const labels = { ...labelsFor(plan, id), ...spec.labels };
       await control({
         kind: { $case: "updateNode", value: { id, version: meta?.version ?? 0, spec: { ...spec, labels } } },
       });
     }
-  }
-
-  #node(id: string): Node {
-    const node = this.#view.node(id);
-    if (!node) throw new CreelError("no_such_node", { id });
-    return node;
   }
 
   async #drafts(all: StackMigrationRequest[]): Promise<MigrationDraft[]> {
@@ -243,7 +233,7 @@ export class DockerAdmin {
   }
 
   survey(nodeId: string, query: Partial<DockerQuery>): Promise<DockerSurveys> {
-    const nodes = nodeId ? [this.#node(nodeId)] : this.#view.nodes();
+    const nodes = nodeId ? [this.#view.requireNode(nodeId)] : this.#view.nodes();
     return surveyNodes(this.#manager.peers, nodes, query, this.#manager.stopped);
   }
 }

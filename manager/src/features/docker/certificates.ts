@@ -50,7 +50,7 @@ export async function servedCertificates(
  * While a service has port 443, Creel cannot order certificates. So it keeps copies of those that the service has for routed and
  * migrated hosts, and serves them once it gets the port.
  */
-export function adoptCertificates(peers: NodeConnector): Controller {
+export function adoptCertificates(): Controller {
   let polls = 0;
   return {
     concerns(changes) {
@@ -60,7 +60,7 @@ export function adoptCertificates(peers: NodeConnector): Controller {
       if (isDue) polls = 0;
       return isDue;
     },
-    async run({ view, propose, clock }) {
+    async run({ view, peers, propose, clock }) {
       const proxy = publisherOf(view(), HTTPS_PORT);
       if (!proxy) return undefined;
       const migrated = view()

@@ -106,8 +106,8 @@ export const docker = {
         ],
   controllers: (manager) => ({
     "migration steps": procedureController(MIGRATION, manager),
-    "certificates of own proxies": adoptCertificates(manager.peers),
-    "second writers": watchSecondWriters(manager.peers),
+    "certificates of own proxies": adoptCertificates(),
+    "second writers": watchSecondWriters(),
   }),
   problems: ({ view }) => secondWriterProblems(view),
   serve: (manager) => new DockerAdmin(manager),

@@ -5,7 +5,6 @@ import type { SecondWriter } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { SECOND_WRITERS } from "@creel/shared/kinds/docker";
-import type { NodeConnector } from "@creel/shared/tls";
 import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
@@ -19,11 +18,11 @@ const watched = (view: StoreView): Service[] =>
   view.services().filter(({ spec }) => writtenPaths(spec).length > 0);
 
 /** Polls only the nodes whose tasks write to a bind mount. */
-export function watchSecondWriters(peers: NodeConnector): Controller {
+export function watchSecondWriters(): Controller {
   let isWatching = false;
   return {
     concerns: ({ services }) => !isWatching && services.size > 0,
-    async run({ view, propose, clock, signal }) {
+    async run({ view, peers, propose, clock, signal }) {
       const services = watched(view());
       isWatching = services.length > 0;
       const stored = view().of(SECOND_WRITERS);

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, conflict, invalid } from "@creel/shared";
+import { conflict, invalid } from "@creel/shared";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type DrainNode, NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -13,8 +13,7 @@ import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
 
 /** Starts a drain or retirement. If an equivalent one is already running, returns its id instead. */
 export function drainNode(request: DrainNode, { view }: RequestContext): Proposal {
-  const node = view.node(request.nodeId);
-  if (!node) throw new CreelError("no_such_node", { id: request.nodeId });
+  const node = view.requireNode(request.nodeId);
   if (request.balancerWait > MAX_BALANCER_WAIT_MS)
     throw invalid("the wait for a load balancer can be at most 24h");
   if ((request.dnsWait ?? 0) > MAX_BALANCER_WAIT_MS) throw invalid("the wait for DNS can be at most 24h");

@@ -20,7 +20,7 @@ export const failover = {
   ],
   controllers: (manager) => ({
     failover: new FailoverController(manager),
-    "spare images": spareImages(manager.peers),
+    "spare images": spareImages(),
   }),
   problems: ({ view, now }) => failoverProblems(view, now),
   serviceCauses: failoverCauses,

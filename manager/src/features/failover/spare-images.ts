@@ -6,7 +6,6 @@ import type { ContainerSpec, Node, Service } from "@creel/shared/gen/cluster/v1/
 import { StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { policyOf } from "@creel/shared/policy";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
@@ -20,14 +19,14 @@ const REFETCH_MS = { fetched: 600_000, failed: 60_000 };
 const TIMEOUT_MS = 1_800_000;
 
 /** Keeps all images of a stack with failover on two nodes. */
-export function spareImages(peers: NodeConnector): Controller {
+export function spareImages(): Controller {
   const dueAt = new Map<string, number>();
   return {
     concerns: ({ services }) =>
       dueAt.size > 0
         ? services.size > 0
         : services.values().some(({ after }) => after && policyOf(after.spec).failover),
-    async run({ view, clock, signal, logger }) {
+    async run({ view, peers, clock, signal, logger }) {
       const wanted = wantedCopies(view());
       for (const key of dueAt.keys()) if (!wanted.has(key)) dueAt.delete(key);
       for (const [key, { node, container }] of wanted) {

@@ -5,18 +5,12 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
-import { removableVolumes } from "@creel/shared/owners";
 import type { RequestChecks } from "../../control/proposal.ts";
+import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { CONFIGS, SECRETS, servicesUsing } from "../../state/secrets-and-configs.ts";
-import {
-  errorCodeOf,
-  findAttachment,
-  isDown,
-  occupiesNode,
-  type StoreView,
-  stackOf,
-} from "../../state/store/mod.ts";
+import { errorCodeOf, findAttachment, type StoreView, stackOf } from "../../state/store/mod.ts";
 import type { Progress, Turn } from "../procedures/procedure.ts";
+import { selectedVolumes } from "./volumes.ts";
 
 /** How long tasks may take to stop, beyond their grace period. */
 const STOPPING_MS = 10 * 60_000;
@@ -125,7 +119,7 @@ export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
   const hooks = failedHooks(turn);
   const left = data.serviceIds
     .flatMap((id) => view.recordsOfService(id))
-    .filter((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
+    .filter((task) => mayStillBeRunning(view, task));
   if (left.length === 0) return hooks;
   const isLate = now > procedure.stepSince + data.gracePeriod + STOPPING_MS;
   return isLate && !isUnattended(data)
@@ -137,15 +131,10 @@ export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
 }
 
 /** A failed `pre_stop` hook may have been meant to save the data, so the volumes stay. */
-export function checkHooks({
-  view,
-  procedure,
-  data: { selection },
-}: Turn<StackRemoval>): Progress<StackRemoval> {
-  const volumes = selection ? removableVolumes(view, procedure.subject, selection).volumes : [];
+export function checkHooks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
   return {
     failure: "a pre_stop hook has failed",
-    warnings: volumes.map(
+    warnings: selectedVolumes(turn).map(
       ({ name, node }) =>
         `volume ${name} stays: remove it with creel volume rm --node ${hostnameOf(node)} ${name}`,
     ),

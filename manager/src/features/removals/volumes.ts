@@ -1,6 +1,7 @@
 // The steps that remove a stack's volumes.
 import { messageOf } from "@creel/shared";
-import type { DoomedVolume, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DoomedVolume, type StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { createdOn, isActive, operationsIn, replacesData } from "../../state/locations/mod.ts";
@@ -39,21 +40,19 @@ export function endOperations(
   };
 }
 
-/** Freezes the list of volumes to delete, so that volumes created later are safe. */
-export function listVolumes({
+/** The volumes that the removal would delete now. */
+export function selectedVolumes({
   view,
   procedure,
-  data: { selection },
-}: Turn<StackRemoval>): Progress<StackRemoval> {
-  const found = selection ? removableVolumes(view, procedure.subject, selection).volumes : [];
-  const volumes = found.map(
-    ({ name, node }): DoomedVolume => ({
-      name,
-      nodeId: node.id,
-      createdAt: createdOn(node, name) ?? 0,
-      removed: false,
-      failingSince: 0,
-    }),
+  data,
+}: Turn<StackRemoval>): { name: string; node: Node }[] {
+  return data.selection ? removableVolumes(view, procedure.subject, data.selection).volumes : [];
+}
+
+/** Freezes the list of volumes to delete, so that volumes created later are safe. */
+export function listVolumes(turn: Turn<StackRemoval>): Progress<StackRemoval> {
+  const volumes = selectedVolumes(turn).map(({ name, node }) =>
+    DoomedVolume.fromPartial({ name, nodeId: node.id, createdAt: createdOn(node, name) }),
   );
   return { data: { volumes } };
 }

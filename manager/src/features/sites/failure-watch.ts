@@ -4,7 +4,6 @@ import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_f
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
-import type { NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../../diagnostics/causes/format.ts";
 import { type RouteReport, routeCounter } from "../../diagnostics/proxies/counters.ts";
 import { type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
@@ -38,13 +37,8 @@ type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
 
 /** Polls the proxies' route metrics and stores which routes are failing. Idle while there are no routes. */
 export class FailureWatch implements Controller {
-  readonly #peers: NodeConnector;
   #samples: Sample<RouteReport>[] = [];
   #watched = new Map<string, RouteState>();
-
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
-  }
 
   concerns(changes: ChangeSet): boolean {
     if (this.#watched.size > 0) return false;
@@ -56,8 +50,7 @@ export class FailureWatch implements Controller {
     const { clock } = context;
     const hasRoutes = watchedClaims(context.view()).length > 0;
     const nodes = hasRoutes ? context.view().nodes() : [];
-    const io = { ...context, peers: this.#peers };
-    this.#samples = await sampleProxies(io, routeCounter(TIMEOUT_MS), nodes, this.#samples);
+    this.#samples = await sampleProxies(context, routeCounter(TIMEOUT_MS), nodes, this.#samples);
     const writes = this.#evaluate(context.view(), clock.now());
     if (writes.length > 0) await context.propose([write(writes)]);
     return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;

@@ -30,7 +30,7 @@ export const sites = {
   checkSecretRemoval,
   controllers: ({ peers, web, orderByDns }) => ({
     "cluster certificates": clusterCertificates(),
-    "site failures": new FailureWatch(peers),
+    "site failures": new FailureWatch(),
     "closed ports": closedPortsWatch(peers),
     acme: new AcmeController(web, orderByDns),
   }),

@@ -8,7 +8,6 @@ import {
 } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
-import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
 import { countsRequests } from "../../diagnostics/proxies/counters.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
@@ -29,13 +28,8 @@ interface Listener {
 
 /** Wakes sleeping services on demand. While any service sleeps, it long-polls every node for incoming requests. */
 export class DemandWatch implements Controller {
-  readonly #peers: NodeConnector;
   /** By a node's id and address. */
   readonly #listeners = new Map<string, Listener>();
-
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
-  }
 
   concerns(changes: ChangeSet): boolean {
     return changes.nodes.size > 0 || hasChangesOf(changes, SLEEPS);
@@ -78,7 +72,7 @@ export class DemandWatch implements Controller {
     const pauses = new Backoff(RETRY_MS.first, RETRY_MS.longest);
     while (!signal.aborted) {
       try {
-        using peer = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
+        using peer = openNode<NodeActivityServer>(context.peers, NodeActivityService, node, TIMEOUT_MS);
         while (!signal.aborted) {
           listener.demand = await peer.calls.awaitDemand(
             { known: listener.demand, wait: WAIT_MS },

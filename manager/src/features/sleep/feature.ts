@@ -18,9 +18,9 @@ export const sleep = {
     { name: "sleeps", run: sleeps(options) },
     ...(options.planning ? [] : [{ name: "wake leases", run: expireLeases() }]),
   ],
-  controllers: ({ peers }) => ({
-    "idle services": new IdleWatch(new ProxyActivity(peers)),
-    wakes: new DemandWatch(peers),
+  controllers: () => ({
+    "idle services": new IdleWatch(new ProxyActivity()),
+    wakes: new DemandWatch(),
   }),
   serviceCauses: sleepCauses,
   assess: assessSleeper,

@@ -6,7 +6,7 @@ import { policyOf } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isReady } from "../../state/store/mod.ts";
-import { runStandbyStep, type StandbyContext } from "../backups/standby-steps.ts";
+import { runStandbyStep } from "../backups/standby-steps.ts";
 import { type Disposal, disposalOf } from "./disposal.ts";
 import { currentCopy, isCopyable, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
@@ -32,8 +32,7 @@ export class StandbyController implements Controller {
     return [...services.values()].some(({ after }) => after && policyOf(after.spec).standby);
   }
 
-  async run(given: ControllerContext): Promise<Millis | undefined> {
-    const context = { ...given, peers: this.#manager.peers };
+  async run(context: ControllerContext): Promise<Millis | undefined> {
     this.#leavingNodes ??= serveLastCopies(this.#manager, context);
     const view = context.view();
     const [groups, copies] = [standbyGroups(view), view.list(STANDBY_COPIES)];
@@ -61,7 +60,7 @@ export class StandbyController implements Controller {
       : undefined;
   }
 
-  #startIfDue({ clock, logger, signal }: StandbyContext, job: Job): void {
+  #startIfDue({ clock, logger, signal }: ControllerContext, job: Job): void {
     const { key, volumes, everyMs, run } = job;
     const isDue = elapsed(clock) >= (this.#startedAt.get(key) ?? -Infinity) + everyMs;
     const isBusy = this.#running.values().some((other) => other.volumes.some((id) => volumes.includes(id)));
@@ -87,7 +86,7 @@ interface Job {
 }
 
 /** Empties the record before the node deletes the data, so that no restore reads a partly deleted copy. */
-async function dispose(context: StandbyContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
+async function dispose(context: ControllerContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
   const emptied = { ...copy, sources: [], generation: "" };
   if (disposal === "set-aside") await runStandbyStep(context, copy.nodeId, { action: "set-aside", copy });
   await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);

@@ -4,6 +4,7 @@ import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { replacementOf } from "../../state/locations/mod.ts";
 import { hasFailedDisk, isDown, isDrained, type StoreView } from "../../state/store/mod.ts";
@@ -11,7 +12,6 @@ import {
   blankCopy,
   prepareStandby,
   runStandbyStep,
-  type StandbyContext,
   transferGeneration,
   updateStandbyCopy,
 } from "../backups/standby-steps.ts";
@@ -26,7 +26,11 @@ const REPLACE_AFTER_MS = 5 * 60_000;
  * Updates the group's copy, or records the error. `isLast` marks the final copy before a shutdown, which cancels a running
  * refresh.
  */
-export async function refresh(context: StandbyContext, group: StandbyGroup, isLast = false): Promise<void> {
+export async function refresh(
+  context: ControllerContext,
+  group: StandbyGroup,
+  isLast = false,
+): Promise<void> {
   const blank = blankCopy(context, group.instances);
   let copy = currentCopy(context.view(), group) ?? blank;
   try {
@@ -52,7 +56,11 @@ export async function refresh(context: StandbyContext, group: StandbyGroup, isLa
   }
 }
 
-function needsNode({ view, clock }: StandbyContext, { nodeId }: StandbyCopy, group: StandbyGroup): boolean {
+function needsNode(
+  { view, clock }: ControllerContext,
+  { nodeId }: StandbyCopy,
+  group: StandbyGroup,
+): boolean {
   const node = view().node(nodeId);
   if (!node || isDrained(node) || hasFailedDisk(node)) return true;
   if (isDown(node)) return clock.now() > (node.status?.since ?? 0) + REPLACE_AFTER_MS;
@@ -60,7 +68,7 @@ function needsNode({ view, clock }: StandbyContext, { nodeId }: StandbyCopy, gro
 }
 
 /** A service that is pinned to its node gets a copy too, which can be restored once its constraints are changed. */
-function chooseNode({ view, clock }: StandbyContext, group: StandbyGroup): string {
+function chooseNode({ view, clock }: ControllerContext, group: StandbyGroup): string {
   const [first, ...rest] = group.instances;
   const needs = (each: VolumeInstance): VolumeInstance =>
     isPinned(view(), group) ? { ...each, services: [] } : each;

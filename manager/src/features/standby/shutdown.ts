@@ -1,14 +1,14 @@
 // A node that shuts down may never return, so its writers are stopped and its standby copies get a final refresh.
 
 import { sleep } from "@creel/shared";
-import { CauseKind, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type StandbysServer, StandbysService } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { isUnderLease } from "@creel/shared/leases";
 import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
 import type { ManagerContext } from "../../feature.ts";
-import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { newCause, stopTasks } from "../../orchestration/loops/actions.ts";
 import { isReady, isShuttingDown, isWanted, occupiesNode } from "../../state/store/mod.ts";
-import type { StandbyContext } from "../backups/standby-steps.ts";
 import { currentCopy, isCopyable, type StandbyGroup, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 
@@ -17,7 +17,7 @@ const POLL_MS = 250;
 /** Serves requests for final copies during this leadership term. Returns the live set of node ids with a pending request. */
 export function serveLastCopies(
   { server, replica }: ManagerContext,
-  context: StandbyContext,
+  context: ControllerContext,
 ): ReadonlySet<string> {
   const waiting = new Set<string>();
   const service: StandbysServer = {
@@ -40,7 +40,7 @@ export function serveLastCopies(
 }
 
 /** Has no timeout: the node enforces its own, and then shuts down without the copy. */
-async function stopAndCopy(context: StandbyContext, group: StandbyGroup): Promise<void> {
+async function stopAndCopy(context: ControllerContext, group: StandbyGroup): Promise<void> {
   const { view, clock, signal, propose } = context;
   const { nodeId, volumes } = group;
   if (!isCopyable(view(), group) || !isReady(view().node(currentCopy(view(), group)?.nodeId ?? ""))) return;
@@ -49,11 +49,10 @@ async function stopAndCopy(context: StandbyContext, group: StandbyGroup): Promis
       .recordsOnNode(nodeId)
       .filter((task) => occupiesNode(task) && isUnderLease({ volumes }, task.spec.container.mounts));
     if (writers.length === 0) return await refresh(context, group, true);
-    const ids = writers.filter(isWanted).map(({ id }) => id);
     const cause = newCause(CauseKind.CAUSE_VOLUME, {
       detail: "its node makes a last standby copy and shuts down",
     });
-    if (ids.length > 0) await propose(setDesiredState(ids, TaskState.TASK_STATE_SHUTDOWN, cause));
+    await propose(stopTasks(writers.filter(isWanted), cause));
     await sleep(clock, POLL_MS, signal);
   }
 }

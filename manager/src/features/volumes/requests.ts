@@ -7,6 +7,7 @@ import { placeOn } from "@creel/shared/places";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
   hasUnreportedVolumes,
@@ -25,8 +26,7 @@ import { requireIdle } from "../backups/requests.ts";
  * down nodes or, if there are none, all other copies.
  */
 export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
-  const node = view.node(nodeId);
-  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const node = view.requireNode(nodeId);
   requireIdle(view, name);
   const isRecordedByNode = isFolder(name) || placeOn(node, name) !== undefined;
   if (isRecordedByNode && !isReady(node)) throw invalid(`${hostnameOf(node)} is not connected`);
@@ -87,7 +87,7 @@ export function volumeWarnings(
   );
   return [
     ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
-    ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguityWarning(source, view) ?? []) : []),
+    ...(replicasIn(spec) === 1 ? added.flatMap(({ source }) => ambiguityWarning(source, view) ?? []) : []),
   ];
 }
 
@@ -103,7 +103,7 @@ function sharingWarnings(spec: ServiceSpec): string[] {
       warnings.push(
         `service ${spec.name}: with the order start-first, the old and the new task write to volume ${source} at the same time, which corrupts a database: use stop-first for databases`,
       );
-    if (replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode)
+    if (replicasIn(spec) > 1 && !isTemplate(source) && !isOnePerNode)
       warnings.push(
         `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and replicas on other nodes see different data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
       );
@@ -122,10 +122,6 @@ function ambiguityWarning(name: string, view: StoreView): string | undefined {
   return crowded.length === 0
     ? undefined
     : `volume ${name} starts empty, but nodes with too many volumes to report all (${hostnames(crowded)}) may have it: ${choose}`;
-}
-
-function replicasOf({ mode }: ServiceSpec): number {
-  return mode?.$case === "replicated" ? mode.value.replicas : 0;
 }
 
 function hostnames(nodes: Node[]): string {

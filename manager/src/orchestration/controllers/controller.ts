@@ -1,5 +1,6 @@
 import type { Clock, Logger, Millis, Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { NodeConnector } from "@creel/shared/tls";
 import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
 
 /** A controller's context for one leadership term. */
@@ -12,6 +13,7 @@ export interface ControllerContext {
   wake(): void;
   /** Aborts when this manager no longer leads; `propose` throws from then on. */
   signal: AbortSignal;
+  peers: NodeConnector;
   clock: Clock;
   random: Random;
   logger: Logger;

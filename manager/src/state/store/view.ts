@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { CreelError, type Millis } from "@creel/shared";
 import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   Cluster,
@@ -46,6 +46,11 @@ export class StoreView {
   }
   node(id: string): Node | undefined {
     return this.tables.nodes.get(id);
+  }
+  requireNode(id: string): Node {
+    const node = this.node(id);
+    if (!node) throw new CreelError("no_such_node", { id });
+    return node;
   }
   nodeOfMember(raftId: number): Node | undefined {
     return this.nodes().find(({ manager }) => manager?.raftId === raftId);

@@ -1,6 +1,5 @@
 import { BACKUP_CONFIGS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { policyOf } from "@creel/shared/policy";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { type ChangeSet, changesOf } from "../../../state/store/mod.ts";
 import { backedUpInstances } from "../inventory.ts";
@@ -10,14 +9,9 @@ import { desiredStreamFor } from "./streams.ts";
 
 /** Runs a {@link StreamKeeper} for each WAL stream that is configured or still has a record. */
 export class StreamController implements Controller {
-  readonly #peers: NodeConnector;
   readonly #keepers = new Map<string, StreamKeeper>();
   /** Ids of the services with continuous backup enabled. */
   #labelled = new Set<string>();
-
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
-  }
 
   concerns(changes: ChangeSet): boolean {
     for (const [id, { after }] of changes.services)
@@ -44,7 +38,7 @@ export class StreamController implements Controller {
     const recorded = view.list(LOG_STREAMS);
     for (const series of [...wanted.map((each) => each.series), ...recorded.map(({ id }) => id)]) {
       if (this.#keepers.has(series)) continue;
-      const keeper = new StreamKeeper(context, new WalStreamClient(this.#peers, context.signal), series);
+      const keeper = new StreamKeeper(context, new WalStreamClient(context.peers, context.signal), series);
       this.#keepers.set(series, keeper);
       void keeper.run().finally(() => {
         this.#keepers.delete(series);

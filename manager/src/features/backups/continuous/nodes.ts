@@ -1,4 +1,3 @@
-import { CreelError } from "@creel/shared";
 import {
   type DatabaseAccess,
   type LogOffered,
@@ -72,8 +71,6 @@ export class WalStreamClient {
   }
 
   async #runStep(view: StoreView, id: string, kind: Step["kind"], options: StepOptions): Promise<StepResult> {
-    const node = view.node(id);
-    if (!node) throw new CreelError("no_such_node", { id });
-    return await runVolumeStep(this.#peers, node, kind, { ...options, signal: this.#signal });
+    return await runVolumeStep(this.#peers, view.requireNode(id), kind, { ...options, signal: this.#signal });
   }
 }

@@ -17,10 +17,11 @@ const DAY_MS = 24 * 3_600_000;
 const LISTED_WINDOWS = 2;
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
 
-/** A base backup, and how far to replay WAL on top of it. */
+/** A snapshot, how far to replay WAL on top of it, and the time of the resulting data. */
 export interface RecoveryPoint {
   snapshot: RepositorySnapshot;
-  replay: Replay;
+  replay: Replay | undefined;
+  at: Millis;
 }
 
 /** The available WAL segments and the time to recover to. */
@@ -120,7 +121,7 @@ export function findRecoveryPoint(
   const snapshot = window && baseFor(window, time || Number.POSITIVE_INFINITY);
   if (window && snapshot) {
     const until = time || Math.max(window.until, snapshot.time);
-    return { snapshot, replay: { time, until, to: window.log.to, note: "", tails: [] } };
+    return { snapshot, replay: { time, until, to: window.log.to, note: "", tails: [] }, at: until };
   }
   if (!time) return undefined;
   const message =

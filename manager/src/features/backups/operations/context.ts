@@ -1,4 +1,4 @@
-import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
+import { CreelError, isCreelError, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
@@ -13,7 +13,6 @@ import type {
 import { write } from "@creel/shared/kind";
 import { LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { withoutValues } from "@creel/shared/kinds/stack-env";
-import type { NodeConnector } from "@creel/shared/tls";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { asFinishedOperation, isActive } from "../../../state/locations/mod.ts";
@@ -66,21 +65,14 @@ export class OperationContext {
   readonly context: ControllerContext;
   readonly phase: Phase;
   readonly signal: AbortSignal;
-  readonly peers: NodeConnector;
   readonly #id: string;
   readonly #abort = new AbortController();
   #reportedAt = 0;
 
-  constructor(
-    context: ControllerContext,
-    peers: NodeConnector,
-    { id, phase }: Operation,
-    signal: AbortSignal,
-  ) {
+  constructor(context: ControllerContext, { id, phase }: Operation, signal: AbortSignal) {
     this.context = context;
     this.phase = phase;
     this.signal = AbortSignal.any([signal, this.#abort.signal]);
-    this.peers = peers;
     this.#id = id;
   }
 
@@ -102,16 +94,11 @@ export class OperationContext {
     change: (operation: Operation) => Operation,
     more: () => ObjectWrite[] = () => [],
   ): Promise<void> {
-    for (;;) {
+    await retryOutOfSequence(() => {
       const { operation } = this;
-      try {
-        return await this.context.propose([
-          write([OPERATIONS.put(change(operation), operation.meta?.version), ...more()]),
-        ]);
-      } catch (error) {
-        if (!isCreelError(error, "out_of_sequence")) throw error;
-      }
-    }
+      const put = OPERATIONS.put(change(operation), operation.meta?.version);
+      return this.context.propose([write([put, ...more()])]);
+    }, Number.POSITIVE_INFINITY);
   }
 
   /** Ends the operation, and stores other writes with it. */
@@ -123,7 +110,7 @@ export class OperationContext {
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
     const node = await this.#awaitNode(nodeId);
     const { id, meta, volumes } = this.operation;
-    return await runVolumeStep(this.peers, node, kind, {
+    return await runVolumeStep(this.context.peers, node, kind, {
       // Operation ids can repeat after a cluster restore, so add the creation time.
       operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
       version: meta?.version ?? 0,

@@ -3,7 +3,6 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { type DueStep, StepExecutor } from "../../../orchestration/runner/step-executor.ts";
@@ -36,13 +35,9 @@ const POLL_INTERVAL_MS = 5 * 60_000;
 
 /** Queues scheduled backups, and admits and executes volume operations. */
 export class VolumeController implements Controller {
-  readonly #executor: StepExecutor;
+  readonly #executor = new StepExecutor(dueSteps);
   #awaitsNodes = false;
   #isSetUp = false;
-
-  constructor(peers: NodeConnector) {
-    this.#executor = new StepExecutor((context) => dueSteps(context, peers));
-  }
 
   concerns(changes: ChangeSet): boolean {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
@@ -62,12 +57,12 @@ export class VolumeController implements Controller {
   }
 }
 
-function dueSteps(context: ControllerContext, peers: NodeConnector): DueStep[] {
+function dueSteps(context: ControllerContext): DueStep[] {
   return operationsIn(context.view()).flatMap((operation) => {
     const job = jobFor(context, operation);
     if (!job) return [];
     const attempt = async (signal: AbortSignal): Promise<void> => {
-      const work = new OperationContext(context, peers, operation, signal);
+      const work = new OperationContext(context, operation, signal);
       await job(work).catch((error: unknown) => {
         if (!work.signal.aborted) throw error;
       });

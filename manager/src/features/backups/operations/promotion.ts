@@ -45,7 +45,7 @@ async function makeLastCopy(work: OperationContext, instances: VolumeInstance[])
   if (isDown(work.view.node(fromNodeId))) throw permanentError(`${from} is down`);
   if (!isNonEmpty(instances) || instances.length < volumes.length)
     throw permanentError(`${from} lacks a volume`);
-  const context = { ...work.context, peers: work.peers, signal: work.signal };
+  const context = { ...work.context, signal: work.signal };
   const existing = work.view
     .list(STANDBY_COPIES)
     .find((copy) => copy.nodeId === toNodeId && instances.every((each) => isCopyOf(copy, each)));

@@ -35,7 +35,7 @@ export async function backUpState(work: OperationContext): Promise<OperationOutc
   const before = view.of(BACKUP_RECORDS).get(STATE_SERIES);
   const had = new Set([...(before?.images ?? []), ...(before?.lostImages ?? [])]);
   const lostImages = wanted.filter((image) => had.has(image) && !images.includes(image));
-  const { anonymous } = await surveyNodes(work.peers, view);
+  const { anonymous } = await surveyNodes(work.context.peers, view);
   const records = new Map([
     [STATE_SERIES, { last, images, lostImages, anonymous, covers: stateDigest(view) }],
   ]);

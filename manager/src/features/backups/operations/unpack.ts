@@ -20,18 +20,10 @@ export async function planNewest(
   nodeId: string,
   snapshots: RepositorySnapshot[],
 ): Promise<VolumePlan[]> {
-  const { clock } = work.context;
-  const sources = {
-    view: () => work.view,
-    clock,
-    nodes: new WalStreamClient(work.peers, work.signal),
-    list: () => work.step(nodeId, { $case: "listSnapshots", value: {} }),
-  };
-  const catalog = await readCatalog(
-    sources,
-    snapshots.map(({ volume }) => volume),
-    clock.now(),
-  );
+  const { context, signal } = work;
+  const list = () => work.step(nodeId, { $case: "listSnapshots", value: {} });
+  const volumes = snapshots.map(({ volume }) => volume);
+  const catalog = await readCatalog({ ...context, signal, list }, volumes, context.clock.now());
   return snapshots.map((snapshot) => planVolume(catalog, sourceOf(snapshot)));
 }
 
@@ -41,7 +33,7 @@ export async function unpack(
   nodeId: string,
   request: Omit<Unpack, "tails">,
 ): Promise<void> {
-  const nodes = new WalStreamClient(work.peers, work.signal);
+  const nodes = new WalStreamClient(work.context.peers, work.signal);
   const tails: LogTail[] = [];
   for (const receiver of request.replay?.tails ?? []) {
     const { offered, logReceived } = await nodes.offerTail(work.view, receiver, nodeId);

@@ -1,11 +1,12 @@
 // Collects the snapshots and WAL available to a restore, and evidence of how recent the data was.
-import { type Clock, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import { type Feature, nodesWithout } from "@creel/shared/features";
 import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
-import type { WalStreamClient } from "../continuous/nodes.ts";
+import { WalStreamClient } from "../continuous/nodes.ts";
 import { receiversOf, streamsIn } from "../continuous/points.ts";
 import { writerOf } from "../recovery.ts";
 
@@ -34,10 +35,8 @@ export interface Catalog extends Listing {
 }
 
 /** Where a catalog is read from. */
-export interface CatalogSources {
-  view(): StoreView;
-  clock: Clock;
-  nodes: WalStreamClient;
+export interface CatalogSources extends Pick<ControllerContext, "view" | "clock" | "peers"> {
+  signal?: AbortSignal;
   list(): Promise<Listing>;
 }
 
@@ -62,11 +61,12 @@ export async function readCatalog(
 }
 
 async function flush(
-  { view, clock, nodes }: CatalogSources,
+  { view, clock, peers, signal }: CatalogSources,
   stream: LogStream,
   receiver: Receiver,
   until: Millis,
 ): Promise<ReceiverReport> {
+  const nodes = new WalStreamClient(peers, signal);
   const about = { volume: stream.volume, receiver };
   const isInherited = (view().of(BACKUP_RECORDS).get(stream.id)?.last?.writer ?? "") !== writerOf(view());
   // Retry an unreachable node until it responds or is marked down.

@@ -1,23 +1,17 @@
 // Finds the evidence that a volume had newer data than a restore can reach.
 
 import { type Millis, maxOf } from "@creel/shared";
-import type { LogPiece, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { standbyOf } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
+import type { RecoveryPoint } from "../continuous/points.ts";
 import { instancesNamed } from "../inventory.ts";
 import { isOwnSnapshot, recoveredAt, recoveryIn, writerOf } from "../recovery.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
-
-/** The newest point that can be restored. */
-interface RestorablePoint {
-  snapshot: RepositorySnapshot;
-  replay: Replay | undefined;
-  at: Millis;
-}
 
 /** Evidence of data that cannot be restored. */
 interface UnreachableData {
@@ -29,7 +23,7 @@ interface UnreachableData {
 const MISSING_WAL = "the repository lacks a part of its WAL";
 
 /** Empty if nothing newer is known. */
-export function newerData(catalog: Catalog, reach: RestorablePoint): UnreachableData[] {
+export function newerData(catalog: Catalog, reach: RecoveryPoint): UnreachableData[] {
   return [missingBackup, missingWal, unavailableReceivers, laterVolumes, laterStandby].flatMap((find) =>
     find(catalog, reach),
   );
@@ -49,7 +43,7 @@ export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, unti
   );
 }
 
-function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
+function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: RecoveryPoint): UnreachableData[] {
   const last = view.of(BACKUP_RECORDS).get(snapshot.series)?.last;
   if (!last || last.time <= at || snapshots.some(({ id }) => id.startsWith(last.id))) return [];
   return [{ at: last.time, cause: `its backup ${last.id.slice(0, 8)} is missing in the repository` }];
@@ -57,7 +51,7 @@ function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: Restorabl
 
 function missingWal(
   { view, pieces, receivers }: Catalog,
-  { snapshot, replay, at }: RestorablePoint,
+  { snapshot, replay, at }: RecoveryPoint,
 ): UnreachableData[] {
   const { base, volume, series } = snapshot;
   const stream = view.of(LOG_STREAMS).get(series);
@@ -86,7 +80,7 @@ function missingWal(
 
 function unavailableReceivers(
   { view, receivers }: Catalog,
-  { snapshot, at }: RestorablePoint,
+  { snapshot, at }: RecoveryPoint,
 ): UnreachableData[] {
   return receivers.flatMap((report) => {
     if (report.receiver.chainId !== snapshot.base?.chainId) return [];
@@ -103,7 +97,7 @@ function unavailableReceivers(
 /** A stream that ends before that of an unused volume suggests that the service had switched to that volume. */
 function laterVolumes(
   { view, snapshots, pieces }: Catalog,
-  { snapshot, at }: RestorablePoint,
+  { snapshot, at }: RecoveryPoint,
 ): UnreachableData[] {
   if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
   const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
@@ -119,7 +113,7 @@ function laterVolumes(
 }
 
 /** Ignores standby copies from before a cluster recovery, since their nodes are lost too. */
-function laterStandby({ view }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
+function laterStandby({ view }: Catalog, { snapshot, at }: RecoveryPoint): UnreachableData[] {
   const lost = instancesNamed(view, snapshot.volume).find(
     ({ series, state }) => series === snapshot.series && state !== "present",
   );

@@ -5,7 +5,12 @@ import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot, RestorePoints } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { findRecoveryPoint, formatToSecond, recordedWalSegments } from "../continuous/points.ts";
+import {
+  findRecoveryPoint,
+  formatToSecond,
+  type RecoveryPoint,
+  recordedWalSegments,
+} from "../continuous/points.ts";
 import { instancesNamed } from "../inventory.ts";
 import { isOwnSnapshot } from "../recovery.ts";
 import { formatVolumeName } from "../volume-instance.ts";
@@ -54,7 +59,7 @@ function chooseSource(
   { view, snapshots, pieces, receivers }: Catalog,
   request: RestoreVolumeRequest,
   time: Millis,
-): Omit<VolumePlan, "points"> & { at: Millis } {
+): RecoveryPoint {
   // For uploaded WAL, the receiver only contributes how long the database was idle afterwards.
   const received = receivers.flatMap((each) => {
     if (each.state === "stored") return { ...each.piece, from: each.piece.to };
@@ -66,12 +71,12 @@ function chooseSource(
   });
   // Called even with a recovery point, because it rejects a name that is ambiguous between nodes.
   const last = snapshotFor(view, request, snapshots);
-  if (!point) return { snapshot: last, replay: undefined, at: last.time };
+  if (!point?.replay) return { snapshot: last, replay: undefined, at: last.time };
   const ofChain = receivers.filter(({ receiver }) => receiver.chainId === point.snapshot.base?.chainId);
   const tails = ofChain.filter(({ state }) => state === "readable").map(({ receiver }) => receiver);
   const isTailLost = !time && ofChain.length > 0 && ofChain.every(({ state }) => state === "gone");
   const note = isTailLost ? "what its lost receiver had not yet uploaded is missing" : "";
-  return { snapshot: point.snapshot, replay: { ...point.replay, tails, note }, at: point.replay.until };
+  return { ...point, replay: { ...point.replay, tails, note } };
 }
 
 /** The requested snapshot, or else the volume's latest, preferring this cluster's own backups. */

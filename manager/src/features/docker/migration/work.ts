@@ -1,5 +1,5 @@
 // Helpers that run a migration's steps on nodes.
-import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
+import { elapsed, isCreelError, sleep } from "@creel/shared";
 import {
   DockerResult,
   type DockerStep,
@@ -39,8 +39,7 @@ export async function runOnNode(
   kind: Step["kind"],
   lane?: string,
 ): Promise<StepResult> {
-  const node = view.node(nodeId);
-  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const node = view.requireNode(nodeId);
   const { createdAt = 0, version = 0 } = procedure.meta ?? {};
   const operationId = lane ? `${procedure.id}-${createdAt.toString(36)}-${lane}` : "";
   for (let failingSince: number | undefined; ; await sleep(clock, RETRIES.pauseMs, signal)) {

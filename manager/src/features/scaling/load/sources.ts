@@ -18,7 +18,7 @@ export interface LoadSources {
 
 /** Samples the nodes over gRPC. Valid for one leadership term. */
 export function nodeSources({ peers, clock, identity, stopped }: ManagerContext): LoadSources {
-  const proxies = new ProxyActivity(peers);
+  const proxies = new ProxyActivity();
   const nodes = new NodeCalls((addr, nodeId) =>
     peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
   );

@@ -1,4 +1,12 @@
-import { type ChangeSet, isDown, isDrained, isLive, isReplicated, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import {
+  type ChangeSet,
+  isDown,
+  isDrained,
+  isLive,
+  isReplicated,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 
 /**
@@ -13,9 +21,9 @@ export function misplacedTasks(view: StoreView, changed: ChangeSet, previous: Ta
     for (const task of view.recordsOnNode(id)) ids.add(task.id);
   }
   for (const [id, { before, after }] of changed.tasks) {
-const isNewlyPlaced = before?.nodeId !== after?.nodeId || before?.group !== after?.group;
-if (isNewlyPlaced && after?.spec.placement) ids.add(id);
-}
+    const isNewlyPlaced = before?.nodeId !== after?.nodeId || before?.group !== after?.group;
+    if (isNewlyPlaced && after?.spec.placement) ids.add(id);
+  }
   return [...ids].flatMap((id) => view.record(id) ?? []).filter((task) => isMisplaced(view, task));
 }
 
