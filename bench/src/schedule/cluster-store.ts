@@ -1,4 +1,5 @@
 import { type ChangeSet, Store } from "@creel/manager/store";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type Action, PutService } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   Availability,
@@ -97,6 +98,7 @@ function makeNode(i: number): Node {
     },
     description: {
       hostname: `host${i}`,
+      featureLevel: FEATURE_LEVEL,
       platform: { os: "linux", architecture: "x86_64" },
       resources: { nanoCpus: 2_000e9, memoryBytes: 2_000 * GIB },
       plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
