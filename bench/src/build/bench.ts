@@ -27,6 +27,11 @@ export async function baseImage(): Promise<Buffer> {
   return buildImage({ tag: BASE, files, cmd: ["/bin/sh"] });
 }
 
+function row(name: string, samples: { creel: number[]; dockerd: number[] }, atMost: number): Measure {
+  const peer = { name: "BuildKit of dockerd 26.1", samples: samples.dockerd };
+  return measure({ name, unit: "s", better: "less" }, samples.creel, peer, { of: "ratio", atMost });
+}
+
 /** The time of `docker build`, with the same client and the buildx plugin on both sides. */
 export const build: Bench = {
   peers: ["docker", "runc"],
@@ -72,6 +77,11 @@ export const build: Bench = {
     });
     for (const socket of Object.values(sockets)) from(steps)(socket);
     const cached = await compare(from(steps));
+    const stepMeasures = [
+      row("20 RUN steps, nothing cached", uncached, 1 / 6),
+      row("the same, all cached", cached, 1.2),
+    ];
+    if (process.env.CREEL_BENCH_PART === "steps") return stepMeasures;
 
     log("a context of 1 GB");
     const large = join(dir, "large");
@@ -90,21 +100,8 @@ export const build: Bench = {
       return from(many)(socket);
     });
 
-    const time = (name: string) => ({ name, unit: "s", better: "less" }) as const;
-    const row = (
-      name: string,
-      { creel, dockerd }: { creel: number[]; dockerd: number[] },
-      atMost: number,
-    ): Measure =>
-      measure(
-        time(name),
-        creel,
-        { name: "BuildKit of dockerd 26.1", samples: dockerd },
-        { of: "ratio", atMost },
-      );
     return [
-      row("20 RUN steps, nothing cached", uncached, 1 / 6),
-      row("the same, all cached", cached, 1.2),
+      ...stepMeasures,
       row("a context of 1 GB in 8 COPY steps", copied, 0.5),
       row("a context of 50,000 files, one changed", oneChanged, 0.5),
     ];
