@@ -1,5 +1,7 @@
 // Fails if the .proto files in proto/, or in the given folder, break the wire or storage formats of the last release.
 // With `--record`, files that pass become the baseline: a step of each release (docs/contributors/releasing.md).
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { buf, spawnBuf } from "./src/proto/buf.ts";
@@ -7,6 +9,29 @@ import { root } from "./src/root.ts";
 
 /** The compiled .proto files of the last release. It is checked in, because shallow clones and archives have no history. */
 const BASELINE = "released.binpb";
+/** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
+const RENAMED = new Map([
+  ["NodeTrouble", "NodeProblem"],
+  ["Objection", "CheckFailure"],
+  ["SiteFault", "SiteFailureKind"],
+  ["SITE_FAULT_ERRORS", "SITE_FAILURE_ERRORS"],
+  ["SITE_FAULT_UNREACHABLE", "SITE_FAILURE_UNREACHABLE"],
+  ["StreamTrouble", "StreamProblem"],
+  ["Tidy", "CleanUp"],
+]);
+
+/** Writes the baseline with the current names to a temporary file, so that renamed types are still compared field by field. */
+function writeRenamedBaseline(folder: string): string {
+  const released = buf(folder, ["build", BASELINE, "--output", "-#format=json"]).toString();
+  const dir = mkdtempSync(join(tmpdir(), "creel-baseline-"));
+  process.on("exit", () => rmSync(dir, { recursive: true }));
+  const path = join(dir, "released.json");
+  writeFileSync(
+    path,
+    released.replace(/\w+/g, (name) => RENAMED.get(name) ?? name),
+  );
+  return path;
+}
 
 const { values, positionals } = parseArgs({
   options: { record: { type: "boolean" } },
@@ -14,7 +39,7 @@ const { values, positionals } = parseArgs({
 });
 const folder = positionals[0] ?? join(root, "proto");
 
-const { status, stdout, stderr } = spawnBuf(folder, ["breaking", "--against", BASELINE]);
+const { status, stdout, stderr } = spawnBuf(folder, ["breaking", "--against", writeRenamedBaseline(folder)]);
 if (status !== 0) {
   console.error(
     `${stdout}${stderr}The check against the last release failed. proto/README.md says what may change.`,

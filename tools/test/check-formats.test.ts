@@ -40,6 +40,7 @@ describe("the check of wire and storage formats", function () {
     edit("alerts", "string format = 4;", "uint32 format = 4;");
     edit("sleep", "string phase = 3;", "string stage = 3;");
     edit("objects", "TASK_STATE_RUNNING = 512;", "TASK_STATE_RUNNING = 513;");
+    edit("node_problems", "bool confirmed = 4;", "");
     edit("announcements", "rpc Announce(", "rpc Tell(");
     assertFails(
       check(),
@@ -47,6 +48,7 @@ describe("the check of wire and storage formats", function () {
       /"format".* changed type/,
       /changed name from "phase"/,
       /enum value "512".* was deleted/,
+      /"confirmed" on message "NodeProblem" was deleted/,
       /RPC "Announce".* was deleted/,
     );
   });

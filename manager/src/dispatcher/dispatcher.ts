@@ -10,7 +10,7 @@ import {
 import type { DispatcherServer } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { NodeServer } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
@@ -172,7 +172,7 @@ export class Dispatcher {
       }
     }
     // draining tasks may have waited for a node that is now down or unreachable
-    if (this.#pending.size + changes.nodes.size + changesOf(NODE_TROUBLES, changes).length > 0)
+    if (this.#pending.size + changes.nodes.size + changesOf(NODE_PROBLEMS, changes).length > 0)
       this.#schedule();
   }
 

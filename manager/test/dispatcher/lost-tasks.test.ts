@@ -11,7 +11,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { reportOf } from "../../src/features/connectivity/prober.ts";
 import { withReachability } from "../../src/features/connectivity/reachability.ts";
@@ -92,7 +92,7 @@ class Cluster extends Sim {
       reportOf(this.view.node("n2")!, this.view.nodes(), TryPathsReply.fromPartial({ overlay })),
     ];
     const troubles = withReachability([], this.view, { reports, silent: [] }, this.now);
-    this.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));
+    this.apply(write(troubles.map((trouble) => NODE_PROBLEMS.put(trouble))));
   }
 
   reconnect(): void {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { Availability, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ClosedPorts } from "@creel/shared/gen/cluster/v1/site_ports.ts";
@@ -7,7 +7,7 @@ import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { followedHost } from "../../src/features/dns/hosts.ts";
 import { RateLimited } from "../../src/features/dns/providers/provider.ts";
@@ -100,7 +100,7 @@ describe("published DNS records", () => {
     );
     const symptoms = [{ kind: SymptomKind.SYMPTOM_PROXY_PORT_IN, peerIds: ["b", "c"] }];
     cluster.apply(
-      write([NODE_TROUBLES.put({ id: "a", meta: undefined, since: 0, confirmed: true, symptoms })]),
+      write([NODE_PROBLEMS.put({ id: "a", meta: undefined, since: 0, confirmed: true, symptoms })]),
     );
     assert.deepEqual(await cluster.after(2), [B, C]);
   });

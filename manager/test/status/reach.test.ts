@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
-import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { FailureHistory } from "../../src/features/connectivity/failure-history.ts";
 import {
   type ConnectivityFailure,
@@ -35,9 +35,9 @@ describe("partially reachable nodes", () => {
   ): void {
     for (let round = 0; round < count; round++) {
       const troubles = history.addRound(cluster.view, faults, cutOff, cluster.now, "m1");
-      const before = cluster.view.of(NODE_TROUBLES).list();
-      cluster.apply(write(before.map(({ id }) => NODE_TROUBLES.remove(id))));
-      cluster.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));
+      const before = cluster.view.of(NODE_PROBLEMS).list();
+      cluster.apply(write(before.map(({ id }) => NODE_PROBLEMS.remove(id))));
+      cluster.apply(write(troubles.map((trouble) => NODE_PROBLEMS.put(trouble))));
       cluster.run(5_000);
     }
   }

@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { hostname } from "node:os";
-import type { Install, Release, StepResult, Tidy } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { CleanUp, Install, Release, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
@@ -146,7 +146,7 @@ export async function completeInstalls(environment: Pick<VolumeEnvironment, "eng
 }
 
 /** Deletes the operation's temporary data on this node, and the unused volumes that it installed and `uninstall` lists. */
-export async function cleanUpOperation(context: StepContext, { uninstall }: Tidy): Promise<void> {
+export async function cleanUpOperation(context: StepContext, { uninstall }: CleanUp): Promise<void> {
   await removeRestoreContainer(context);
   await completeInstalls(context);
   for (const scratch of await scratchVolumes(context, `${SCRATCH_PREFIX}${context.operationId}-`)) {

@@ -1,5 +1,5 @@
 import { maxOf } from "@creel/shared";
-import { tunnelPort } from "@creel/shared/kinds/node-troubles";
+import { tunnelPort } from "@creel/shared/kinds/node-problems";
 import { encryptionSupportProblem } from "@creel/shared/network-encryption";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPublic } from "@creel/shared/public-address";

@@ -2,7 +2,7 @@
 import { type Millis, minOf } from "@creel/shared";
 import type { ProblemKind } from "@creel/shared/api/status";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isOverlaySymptom, NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isDown, isLive, isReady, type StoreView } from "../../state/store/mod.ts";
 import { shortList } from "../causes/placement.ts";
@@ -75,7 +75,7 @@ function leaderIsolatedProblem(leader: Node, lost: Node[]): DetectedProblem {
 /** Problems that began around the time of the node's, in services that it made unreachable or that share a network with one. */
 function dependents(view: StoreView, cause: DetectedProblem, problems: DetectedProblem[]): DetectedProblem[] {
   const nodeId = cause.Subject.ID;
-  const connectivity = view.of(NODE_TROUBLES).get(nodeId);
+  const connectivity = view.of(NODE_PROBLEMS).get(nodeId);
   const serviceIds = connectivity?.symptoms.some(isOverlaySymptom)
     ? view.recordsOnNode(nodeId).flatMap((task) => (isLive(task) ? task.serviceId : []))
     : problems.filter(({ CausedBy }) => CausedBy === cause.ID).map(({ Subject }) => Subject.ID);

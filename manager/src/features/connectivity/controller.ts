@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Millis, messageOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import type { NodeProblem } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { write } from "@creel/shared/kind";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import type { RaftServer } from "node-raft-server";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isDown, isDrained, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
@@ -116,19 +116,19 @@ export class ConnectivityController implements Controller {
   }
 }
 
-function changesTo(view: StoreView, wanted: NodeTrouble[]): ObjectWrite[] {
-  const stored = view.of(NODE_TROUBLES);
-  const comparedFields = (problem: NodeTrouble | undefined): unknown => [
+function changesTo(view: StoreView, wanted: NodeProblem[]): ObjectWrite[] {
+  const stored = view.of(NODE_PROBLEMS);
+  const comparedFields = (problem: NodeProblem | undefined): unknown => [
     problem?.confirmed,
     problem?.answersPings,
     problem?.answersPings && problem.testedStatus,
     problem?.symptoms.map(({ kind, peerIds, seconds }) => [kind, peerIds, seconds]),
   ];
-  const isStored = (problem: NodeTrouble): boolean =>
+  const isStored = (problem: NodeProblem): boolean =>
     isDeepStrictEqual(comparedFields(stored.get(problem.id)), comparedFields(problem));
   const resolved = stored.list().filter(({ id }) => !wanted.some((problem) => problem.id === id));
   return [
-    ...wanted.filter((problem) => !isStored(problem)).map((problem) => NODE_TROUBLES.put(problem)),
-    ...resolved.map(({ id }) => NODE_TROUBLES.remove(id)),
+    ...wanted.filter((problem) => !isStored(problem)).map((problem) => NODE_PROBLEMS.put(problem)),
+    ...resolved.map(({ id }) => NODE_PROBLEMS.remove(id)),
   ];
 }

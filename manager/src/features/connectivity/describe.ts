@@ -3,9 +3,9 @@
 import { isIPv4 } from "node:net";
 import type { WhyCause } from "@creel/shared";
 import { PING_ADVICE, ufwNodeRules } from "@creel/shared/firewall";
-import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { NODE_TROUBLES, tunnelPort } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS, tunnelPort } from "@creel/shared/kinds/node-problems";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { nodeAddress, peerHost } from "../../cluster/grpc/addresses.ts";
@@ -29,7 +29,7 @@ const portOf = (address: string): number => Number(address.split(":").at(-1));
 
 /** Explains why a node is only partly reachable, or how its peers see a node that the leader marked down. */
 export function connectivityCauses(view: StoreView, node: Node): WhyCause[] {
-  const problem = view.of(NODE_TROUBLES).get(node.id);
+  const problem = view.of(NODE_PROBLEMS).get(node.id);
   if (!problem) return [];
   const isShown = ({ kind }: Symptom): boolean => {
     if (kind === SymptomKind.SYMPTOM_CUT_OFF) return !isReady(node);
@@ -108,7 +108,7 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }
 
 /** How to open a node's ports. It names all of them, because a closed port is only detected once it is in use. */
 export function openPortsAdvice(view: StoreView, node: Node): string[] {
-  const problem = view.of(NODE_TROUBLES).get(node.id);
+  const problem = view.of(NODE_PROBLEMS).get(node.id);
   if (!problem?.confirmed || !problem.symptoms.some(({ kind }) => INBOUND_SYMPTOMS.includes(kind))) return [];
   const name = hostnameOf(node);
   const overlayPort = view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT;
@@ -139,7 +139,7 @@ export function quorumWarning(view: StoreView, node: Node): string[] {
   const kinds: SymptomKind[] = [SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT, SYMPTOM_RAFT];
   const isCutOff = ({ id }: Node): boolean =>
     view
-      .of(NODE_TROUBLES)
+      .of(NODE_PROBLEMS)
       .get(id)
       ?.symptoms.some(({ kind }) => kinds.includes(kind)) ?? false;
   const managers = view.nodes().filter(({ manager }) => manager);

@@ -16,7 +16,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
-import { tunnelPort } from "@creel/shared/kinds/node-troubles";
+import { tunnelPort } from "@creel/shared/kinds/node-problems";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";

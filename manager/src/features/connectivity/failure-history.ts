@@ -1,6 +1,6 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
-import { type NodeTrouble, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { type NodeProblem, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
+import { isOverlaySymptom, NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { isReady, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
 import { attributeFailures, type ConnectivityFailure } from "./failures.ts";
 
@@ -37,8 +37,8 @@ export class FailureHistory {
     cutOff: ConnectivityFailure[],
     at: Millis,
     leaderId: string,
-  ): NodeTrouble[] {
-    const stored = view.of(NODE_TROUBLES);
+  ): NodeProblem[] {
+    const stored = view.of(NODE_PROBLEMS);
     this.#firstRoundAt ??= at;
     // A node that is down or has lost its address is reported separately, and recovers with an empty history.
     const hasLostAddress = (id: string) => view.node(id)?.description?.lostAddress !== undefined;
@@ -54,7 +54,7 @@ export class FailureHistory {
     for (const id of this.#downs.keys()) if (!view.node(id) || hasLostAddress(id)) this.#downs.delete(id);
     this.#noteUnconnected(blamed, at);
     const isNewLeader = at - this.#firstRoundAt < RECOVERY_MS;
-    return view.nodes().flatMap((node): NodeTrouble[] => {
+    return view.nodes().flatMap((node): NodeProblem[] => {
       const known = stored.get(node.id);
       const failures = blamed.get(node.id) ?? [];
       const recent = failures.filter((failure) => at - failure.at < RECOVERY_MS);

@@ -1,8 +1,8 @@
 // Derives failures from the nodes' probe reports, attributes them to nodes, and finds a better-connected leader.
 
-import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isMachineSymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isMachineSymptom, NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import type { RaftServer, RaftStatus } from "node-raft-server";
 import { successors } from "../../cluster/membership/leave.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
@@ -106,7 +106,7 @@ export function stallFailures(
 
 /** The Raft id of a manager without problems, if the leader is slow or has a wrong clock. */
 export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
-  const problems = view.of(NODE_TROUBLES);
+  const problems = view.of(NODE_PROBLEMS);
   const own = problems.get(leaderId);
   if (!own?.confirmed || !own.symptoms.some(isMachineSymptom)) return undefined;
   return successors(raft).find((id) => {

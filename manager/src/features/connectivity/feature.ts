@@ -1,5 +1,5 @@
-import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { isMachineSymptom, isOverlaySymptom, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
+import { isMachineSymptom, isOverlaySymptom, NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/causes/problem.ts";
 import { lostAddressId } from "../../diagnostics/status/addresses.ts";
@@ -23,7 +23,7 @@ export const paths = {
  * alert.
  */
 function partialReachabilityProblems({ view }: DiagnosticContext): DetectedProblem[] {
-  return view.list(NODE_TROUBLES).flatMap(({ id, since, confirmed, symptoms }): DetectedProblem[] => {
+  return view.list(NODE_PROBLEMS).flatMap(({ id, since, confirmed, symptoms }): DetectedProblem[] => {
     const node = view.node(id);
     if (!node || !isReady(node) || symptoms.length === 0) return [];
     const severity = symptoms.some(isOverlaySymptom) ? "critical" : "warning";

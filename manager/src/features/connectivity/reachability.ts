@@ -1,6 +1,6 @@
 // Distinguishes a failed machine from one that has only lost its creeld or its connection to the leader.
 import type { Millis } from "@creel/shared";
-import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { NodeProblem } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
@@ -8,16 +8,16 @@ import type { ProbeRound } from "./prober.ts";
 
 /** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
 export function withReachability(
-  problems: NodeTrouble[],
+  problems: NodeProblem[],
   view: StoreView,
   survey: ProbeRound,
   at: Millis,
-): NodeTrouble[] {
+): NodeProblem[] {
   const byId = new Map(problems.map((problem) => [problem.id, problem]));
   for (const node of view.nodes()) {
     const result = pingResult(view, node, survey);
     if (result === undefined) continue;
-    const problem = byId.get(node.id) ?? NodeTrouble.fromPartial({ id: node.id, since: at });
+    const problem = byId.get(node.id) ?? NodeProblem.fromPartial({ id: node.id, since: at });
     byId.set(node.id, { ...problem, answersPings: result, testedStatus: node.status?.since });
   }
   return [...byId.values()];

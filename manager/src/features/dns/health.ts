@@ -1,12 +1,12 @@
 // Whether DNS should send visitors to a node.
 import { backoff, type Millis, minOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { writeIfAny } from "@creel/shared/kind";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import {
@@ -72,7 +72,7 @@ function impairments(view: StoreView): Map<string, string> {
   const found = new Map<string, string>();
   const port = routePorts(view).at(-1);
   if (port === undefined) return found;
-  for (const { id, confirmed, symptoms } of view.list(NODE_TROUBLES))
+  for (const { id, confirmed, symptoms } of view.list(NODE_PROBLEMS))
     if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_OUT))
       found.set(id, "its proxy cannot reach other nodes");
     else if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_IN))

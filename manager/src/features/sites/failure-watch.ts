@@ -1,6 +1,6 @@
 import type { Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { type SiteFailure, SiteFailureKind } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
@@ -109,12 +109,12 @@ const watchedClaims = (view: StoreView): Claim[] =>
 
 /** Creates the monitoring state, resuming any failure that a previous leader recorded. */
 function initialState(version: string, record: SiteFailure | undefined, now: Millis): RouteState {
-  const since = (fault: SiteFault) => (record?.fault === fault ? record.since : undefined);
+  const since = (fault: SiteFailureKind) => (record?.fault === fault ? record.since : undefined);
   return {
     version,
     traffic: new Traffic(),
-    errors: new ErrorStreak(now, since(SiteFault.SITE_FAULT_ERRORS)),
-    unreachableSince: since(SiteFault.SITE_FAULT_UNREACHABLE),
+    errors: new ErrorStreak(now, since(SiteFailureKind.SITE_FAILURE_ERRORS)),
+    unreachableSince: since(SiteFailureKind.SITE_FAILURE_UNREACHABLE),
   };
 }
 
@@ -138,11 +138,11 @@ function failureOf(
   // require two consecutive polls: an exiting task is unreachable shortly before the managers learn of its exit
   if (task && since !== undefined && since < now) {
     const detail = `${taskName(view, task)}: ${unreachableReason(task)}`;
-    return { since, fault: SiteFault.SITE_FAULT_UNREACHABLE, detail };
+    return { since, fault: SiteFailureKind.SITE_FAILURE_UNREACHABLE, detail };
   }
   const { errors } = watched;
   if (!errors.isFailing) return undefined;
   const total = errors.total();
   const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more or no response`;
-  return { since: errors.since ?? now, fault: SiteFault.SITE_FAULT_ERRORS, detail };
+  return { since: errors.since ?? now, fault: SiteFailureKind.SITE_FAILURE_ERRORS, detail };
 }

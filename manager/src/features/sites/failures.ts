@@ -1,5 +1,5 @@
 import { type Millis, maxOf } from "@creel/shared";
-import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { SiteFailureKind } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { nodeName } from "../../diagnostics/causes/format.ts";
 import { verdictOf } from "../../diagnostics/causes/verdict.ts";
 import { heldUntil } from "../../orchestration/loops/connection-holds.ts";
@@ -54,7 +54,7 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
   const recorded = currentFailure(view, claim);
   if (!recorded) return undefined;
   const { since, fault, detail } = recorded;
-  return fault === SiteFault.SITE_FAULT_UNREACHABLE
+  return fault === SiteFailureKind.SITE_FAILURE_UNREACHABLE
     ? { code: "unreachable", since, summary: `is down: no task of ${name} can be reached`, detail }
     : { code: "errors", since, summary: "returns errors for most requests", detail };
 }

@@ -1,7 +1,7 @@
 import { compareIds } from "@creel/shared";
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { timeText } from "@creel/shared/cron";
-import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { SiteFailureKind } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { lacksAddress } from "../../diagnostics/causes/members.ts";
 import { expectedReplicas, isStablyAsleep } from "../../state/feature-state/mod.ts";
@@ -21,9 +21,9 @@ import { hostMaintenancesOf } from "./maintenance.ts";
 import { describePortConflict } from "./port-holders.ts";
 import { secretsOf } from "./secrets.ts";
 
-const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
-  [SiteFault.SITE_FAULT_ERRORS]: "errors",
-  [SiteFault.SITE_FAULT_UNREACHABLE]: "unreachable",
+const FAILURES: Partial<Record<SiteFailureKind, HttpRoute["Failure"]>> = {
+  [SiteFailureKind.SITE_FAILURE_ERRORS]: "errors",
+  [SiteFailureKind.SITE_FAILURE_UNREACHABLE]: "unreachable",
 };
 
 /** All routes as the REST API lists them, by host and path. */
@@ -72,7 +72,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     Tasks: {
       // during an update, two tasks of a replica may serve
       Serving:
-        fault === SiteFault.SITE_FAULT_UNREACHABLE || lacksAddress(view, service)
+        fault === SiteFailureKind.SITE_FAILURE_UNREACHABLE || lacksAddress(view, service)
           ? 0
           : new Set(tasks.filter(isServing).map(slotOf)).size,
       Desired:

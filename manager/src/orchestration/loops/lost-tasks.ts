@@ -4,7 +4,7 @@
 import { append } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { areRelated } from "@creel/shared/policy";
 import { addressedTasks, servingTasks } from "../../state/feature-state/mod.ts";
 import { isFenced } from "../../state/locations/mod.ts";
@@ -46,7 +46,7 @@ export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
   const node = view.node(nodeId);
   if (node?.status?.survivors) return "returning";
   if (isReady(node)) return "ready";
-  const { answersPings, testedStatus } = view.of(NODE_TROUBLES).get(nodeId) ?? {};
+  const { answersPings, testedStatus } = view.of(NODE_PROBLEMS).get(nodeId) ?? {};
   if (!node || answersPings === false) return "unreachable";
   if (!isDown(node)) return "awaited";
   if (hasLeft(node) || isShuttingDown(node)) return "leaving";

@@ -10,7 +10,7 @@ import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
@@ -33,7 +33,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [CLOSED_PORTS, ["since"], []],
   [SITE_FAILURES, ["since"], []],
   [SLEEPS, ["since"], ["retryAt"]],
-  [NODE_TROUBLES, ["since"], []],
+  [NODE_PROBLEMS, ["since"], []],
   [NODE_PAUSES, [], ["until"]],
   [PUBLISHED_HOSTS, ["since"], ["until"]],
   [DNS_HOLD_DOWNS, ["healthySince"], []],

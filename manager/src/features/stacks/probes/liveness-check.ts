@@ -1,5 +1,5 @@
 import type { Millis } from "@creel/shared";
-import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { CheckFailure } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { nodeName } from "../../../diagnostics/causes/format.ts";
 import { GRACE_PERIODS, heartbeatPeriodOf } from "../../../dispatcher/liveness.ts";
 import { canProbeTasks, isReady, type TaskRecord } from "../../../state/store/mod.ts";
@@ -23,7 +23,7 @@ export class LivenessCheck {
   }
 
   /** Queries the unconfirmed tasks. "open" means that the caller should retry. */
-  async poll(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
+  async poll(tasks: TaskRecord[]): Promise<"complete" | "open" | CheckFailure> {
     const isMissing = ({ id }: TaskRecord) => !this.#confirmed.has(id);
     const byNode = Map.groupBy(tasks.filter(isMissing), ({ nodeId }) => nodeId);
     const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#nodeDownAfter));

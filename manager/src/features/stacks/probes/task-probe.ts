@@ -1,5 +1,5 @@
 import { append, type Millis } from "@creel/shared";
-import { type Objection, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type CheckFailure, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
@@ -70,7 +70,7 @@ export class TaskProbe {
     // Skip tasks that have stopped meanwhile: their exit is the failure to report.
     const running = tasks.flatMap(({ id }) => context.view().record(id) ?? []).filter(acceptsTraffic);
     const checks = running.flatMap(checksOf);
-    const first = (kind: TaskCheckResult["kind"]): Objection | undefined => {
+    const first = (kind: TaskCheckResult["kind"]): CheckFailure | undefined => {
       const check = checks.find(({ result }) => result.kind === kind);
       return check && { taskId: check.task.id, text: check.result.text ?? "" };
     };

@@ -1,7 +1,7 @@
 // Detects the failures of a service that is being deployed. The state machine decides which of them count.
 
 import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { CheckFailure } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -59,7 +59,7 @@ export function detectFailures(observed: Observation): RolloutFailures {
 }
 
 /** Evidence that the release is bad: a failed probe, a crashed task or a broken site. */
-export function regressionOf(observed: Observation): Objection | undefined {
+export function regressionOf(observed: Observation): CheckFailure | undefined {
   const { round, rollout, ready, step, phase } = observed;
   if (!rollout) return undefined;
   if (rollout.fault) return rollout.fault;
@@ -70,7 +70,7 @@ export function regressionOf(observed: Observation): Objection | undefined {
 }
 
 /** A probe failure with an empty text stands for the task's exit. */
-export function probeFailureCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
+export function probeFailureCause(view: StoreView, { taskId, text }: CheckFailure): VerdictCause {
   const task = view.record(taskId);
   if (task && text === "") return terminationCause(view, task);
   return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };

@@ -1,7 +1,7 @@
 import { backoff, type Millis } from "@creel/shared";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { joinedServices } from "@creel/shared/stack";
 import {
   type Change,
@@ -56,12 +56,12 @@ function hasNodeChurn(changed: ChangeSet): boolean {
   return (
     changed.full ||
     [...changed.nodes.values()].some(differs) ||
-    changesOf(NODE_TROUBLES, changed).some(({ before }) => before?.confirmed)
+    changesOf(NODE_PROBLEMS, changed).some(({ before }) => before?.confirmed)
   );
 }
 
 function hasPartiallyReachableNode(view: StoreView): boolean {
-  return view.list(NODE_TROUBLES).some(({ id, confirmed }) => confirmed && isReady(view.node(id)));
+  return view.list(NODE_PROBLEMS).some(({ id, confirmed }) => confirmed && isReady(view.node(id)));
 }
 
 /** Whether all replicas run, some were displaced since the last update, and each can move without downtime. */

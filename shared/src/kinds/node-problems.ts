@@ -1,7 +1,7 @@
-import { NodeTrouble, type Symptom, SymptomKind } from "../gen/creel/cluster/v1/node_troubles.ts";
+import { NodeProblem, type Symptom, SymptomKind } from "../gen/creel/cluster/v1/node_problems.ts";
 import { defineKind } from "./kind.ts";
 
-export const NODE_TROUBLES = defineKind("node-trouble", NodeTrouble);
+export const NODE_PROBLEMS = defineKind("node-trouble", NodeProblem);
 
 /** Whether the symptom affects overlay traffic between containers. */
 export function isOverlaySymptom({ kind }: Pick<Symptom, "kind">): boolean {
