@@ -61,8 +61,10 @@ function text(goal: Goal): string {
   return goal.atMost !== undefined ? `${what}≤ ${goal.atMost}` : `${what}≥ ${goal.atLeast}`;
 }
 
-const holds = ({ atMost = Number.POSITIVE_INFINITY, atLeast = 0 }: Goal, value: number) =>
-  value <= atMost && value >= atLeast;
+const holds = (
+  { atMost = Number.POSITIVE_INFINITY, atLeast = Number.NEGATIVE_INFINITY }: Goal,
+  value: number,
+) => value <= atMost && value >= atLeast;
 
 function atPace(own: number, goal: Goal): Measure["paced"] {
   if (goal.pace === undefined) return undefined;

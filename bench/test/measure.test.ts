@@ -28,6 +28,7 @@ describe("a measure", () => {
     assert.equal(measure(time, [3], peer, { of: "ratio", atMost: 0.25 }).met, false);
     assert.equal(measure(time, [3], peer, { of: "ratio", atLeast: 0.25 }).met, true);
     assert.equal(measure(time, [3], undefined, { of: "value", atMost: 2 }).met, false);
+    assert.equal(measure(time, [-3], undefined, { of: "value", atMost: 2 }).met, true);
     const alone = measure(time, [3], undefined, { of: "ratio", atMost: 0.25 });
     assert.equal(alone.met, undefined);
     assert.match(table([alone]), /ratio ≤ 0\.25 +not compared/);
