@@ -24,7 +24,7 @@ const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
 /** By the path of each file: writes it to `path`, which is below `fresh`. */
 const GENERATORS: Record<string, (path: string) => Promise<void> | void> = {
   "docs/benchmarks.svg": (path) =>
-    writeFileSync(path, benchmarkChart(readFileSync(join(root, "docs/PROMISES.md"), "utf8"))),
+    writeFileSync(path, benchmarkChart(readFileSync(join(root, "docs/benchmarks.md"), "utf8"))),
   "docs/reference/errors.md": (path) => writeFileSync(path, errorsPage()),
   "docs/reference/limits.md": (path) => writeFileSync(path, limitsPage()),
   "docs/reference/commands.md": async (path) => writeFileSync(path, await commandsPage()),

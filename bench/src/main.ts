@@ -99,7 +99,7 @@ async function runOne(name: string, options: Options): Promise<void> {
 }
 
 const program = new Command("npm run bench --")
-  .description("the promised numbers, each beside a peer in one run")
+  .description("benchmarks, each beside a peer in one run")
   .addArgument(new Argument("<name...>", "which benches, one after another").choices(Object.keys(BENCHES)))
   .option("--check", "exit with code 1 if a goal is not met")
   .option("--install-peers", "install the programs that are compared with")

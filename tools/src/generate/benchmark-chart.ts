@@ -1,23 +1,26 @@
-// Draws the ratios in docs/PROMISES.md, so that the chart and the table cannot disagree.
+// Draws the ratios in docs/benchmarks.md, so that the chart and the table cannot disagree.
 
 const WIDTH = 800;
 const BARS = { left: 290, width: 320, height: 13 };
 const ROW_HEIGHT = 42;
 const COLOURS = { creel: "#1f6feb", peer: "#c4cad1", text: "#1f2328", faint: "#59636e" };
-/** By the words with which a goal begins. */
-const PANELS = { "at most": "Time or memory: shorter is better", "at least": "Throughput: longer is better" };
+/** The title of each panel, by the heading of its section in the page. */
+const PANELS = {
+  "Time and memory": "Time or memory: shorter is better",
+  Throughput: "Throughput: longer is better",
+};
 
 interface Row {
   work: string;
   peer: string;
   ratio: number;
-  goal: string;
 }
 
-function rowsOf(page: string): Row[] {
-  const plain = page.replace(/\[([^\]]*)\]\([^)]*\)/g, "$1").replace(/[`*]/g, "");
-  return [...plain.matchAll(/^\| ([^|]+) \| ([^|]+) \| ([\d.]+) \| ([^|]+) \|/gm)].map(
-    ([, work = "", peer = "", ratio, goal = ""]) => ({ work, peer, ratio: Number(ratio), goal }),
+function rowsOf(page: string, heading: string): Row[] {
+  const section = page.split(/^## /m).find((text) => text.startsWith(heading)) ?? "";
+  const plain = section.replace(/\[([^\]]*)\]\([^)]*\)/g, "$1").replace(/[`*]/g, "");
+  return [...plain.matchAll(/^\| ([^|]+) \| ([^|]+) \| ([\d.]+) \|/gm)].map(
+    ([, work = "", peer = "", ratio]) => ({ work, peer, ratio: Number(ratio) }),
   );
 }
 
@@ -35,21 +38,16 @@ function bar(y: number, share: number, colour: string, label: string): string {
 export function benchmarkChart(page: string): string {
   const parts: string[] = [];
   let y = 0;
-  for (const [bound, title] of Object.entries(PANELS)) {
-    const rows = rowsOf(page).filter(({ goal }) => goal.startsWith(bound));
-    if (rows.length === 0) throw new Error(`docs/PROMISES.md has no ratio with a goal of "${bound}"`);
+  for (const [heading, title] of Object.entries(PANELS)) {
+    const rows = rowsOf(page, heading);
+    if (rows.length === 0) throw new Error(`docs/benchmarks.md has no ratio under "${heading}"`);
     const longest = rows.reduce((most, { ratio }) => Math.max(most, ratio), 1);
     parts.push(text(16, y + 26, title, 'font-size="15" font-weight="bold"'));
     y += ROW_HEIGHT;
-    for (const { work, peer, ratio, goal } of rows) {
+    for (const { work, peer, ratio } of rows) {
       parts.push(
         text(BARS.left - 10, y + 18, work, 'font-size="13" text-anchor="end"'),
-        bar(
-          y,
-          ratio / longest,
-          COLOURS.creel,
-          `Creel ${ratio}×${goal.endsWith("missed") ? " (goal missed)" : ""}`,
-        ),
+        bar(y, ratio / longest, COLOURS.creel, `Creel ${ratio}×`),
         bar(y + BARS.height + 2, 1 / longest, COLOURS.peer, peer),
       );
       y += ROW_HEIGHT;
