@@ -18,6 +18,7 @@ import { createService, removeService, updateService } from "./services.ts";
 type Proposers = { [K in keyof Handlers]?: NonNullable<Handlers[K]>["propose"] };
 
 const REQUESTS: Proposers = {
+  // Only plans get here: ../requests.ts handles real cluster updates itself, as they are asynchronous.
   updateCluster() {
     throw new CreelError("unsupported", {
       message: "a plan cannot show changes of the swarm's own settings",

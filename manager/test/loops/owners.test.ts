@@ -7,7 +7,7 @@ import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/features/users/checks.ts";
-import { checkNewStacks, withoutImages } from "../../src/features/users/names.ts";
+import { checkNewStacks, revokeImageClaims } from "../../src/features/users/names.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aSecret, aServiceSpec, aTaskSpec, putNetwork, putSecret } from "../support/specs.ts";
 
@@ -176,7 +176,7 @@ describe("ownership records", () => {
       [...warnings("redis", "redis:7"), ...warnings("blog", "redis_db"), ...warnings("blog", "nginx")],
       [],
     );
-    const { grants, writes } = withoutImages(
+    const { grants, writes } = revokeImageClaims(
       sim.view,
       "redis",
       Grants.fromPartial({ images: ["redis", "other"] }),

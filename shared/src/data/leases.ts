@@ -5,7 +5,10 @@ import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { isWithin } from "./data-files.ts";
 import { hostPathOf, isFolder, isNamedVolume } from "./volume-mounts.ts";
 
-/** The lease term, measured from the node's request. Containers are killed when it expires. */
+/**
+ * The lease term, measured from the node's request. Containers are killed when it expires. A lease is extended for a planned
+ * absence of creeld, such as a reboot or an upgrade.
+ */
 export function leaseTermMs(isExtended: boolean): number {
   return isExtended ? 600_000 : 40_000;
 }

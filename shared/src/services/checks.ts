@@ -1,6 +1,6 @@
 import { type Answer, type Check, Outcome } from "../gen/creel/cluster/v1/probation.ts";
 
-/** Describes a probe result as a phrase that follows the task's name: "responds to GET / with 500". */
+/** Describes a failed readiness check as a phrase that follows the task's name: "responds to GET / with 500". */
 export function describeCheckResponse({ port, path }: Check, { outcome, status }: Answer): string {
   const on = port === 0 ? "" : ` on port ${port}`;
   if (outcome === Outcome.OUTCOME_ANSWERED) return `responds to GET ${path} with ${status}`;

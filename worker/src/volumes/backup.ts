@@ -145,7 +145,7 @@ async function tryDumpBackup(
   // not through a pipe: restic would mistake truncated input for a complete dump
   await withDiskReserve(context, (inner) => writeDump(inner, container.id, dump, join(path, DUMP_FILE)));
   writeFileSync(join(path, DUMP_METADATA_FILE), dumpMetadata(dump));
-  await group.store(context, { as: labelled(source, "dump"), path, content: true });
+  await group.store(context, { as: labelled(source, "dump"), path, isSnapshotRoot: true });
   await removeTree(path);
   return true;
 }

@@ -46,7 +46,7 @@ export class ConsistencyGroupWriter {
     writeFileSync(join(path, "snapshots"), this.#stored.map(({ id }) => `${id}\n`).join(""));
     const as = { ...this.#stored[0]!, series: "@confirmations" };
     await store(this.#context, this.#repository, {
-      ...{ as, path, content: true },
+      ...{ as, path, isSnapshotRoot: true },
       tags: confirmationTags(this.#stored),
     });
     return this.#stored;

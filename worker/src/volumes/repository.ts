@@ -32,9 +32,9 @@ export interface ResticSnapshot {
 export interface StoreOptions {
   /** The snapshot's metadata, without `id`, `time` and `bytes`. */
   as: RepositorySnapshot;
-  /** The directory to store under its own name or, with `content`, as the snapshot's root. */
+  /** The directory to store under its own name or, with `isSnapshotRoot`, as the snapshot's root. */
   path: string;
-  content?: boolean;
+  isSnapshotRoot?: boolean;
   /** Excludes the directories that restores create inside a mount point. */
   isMountPoint?: boolean;
   /** The time at which the files were captured; default: now. */
@@ -156,7 +156,7 @@ export async function store(
   repository: Repository,
   options: StoreOptions,
 ): Promise<RepositorySnapshot> {
-  const { as, path, content, draft, urgent, time = context.clock.now() } = options;
+  const { as, path, isSnapshotRoot, draft, urgent, time = context.clock.now() } = options;
   const what = [
     as.volume ? `volume=${escaped(as.volume)}` : "state",
     `node=${as.hostname}`,
@@ -183,9 +183,9 @@ export async function store(
   if (options.time) args.push("--time", new Date(time).toISOString().slice(0, 19).replace("T", " "));
   const literal = path.replace(/[\\*?[]/g, "\\$&");
   if (options.isMountPoint) for (const name of OWN_ENTRIES) args.push("--exclude", `${literal}/${name}`);
-  args.push(content ? "." : `./${basename(path)}`);
+  args.push(isSnapshotRoot ? "." : `./${basename(path)}`);
   const env: Record<string, string> = options.time ? { TZ: "UTC" } : {};
-  const run = { cwd: content ? path : dirname(path), lowPriority: !urgent, env, onOutput };
+  const run = { cwd: isSnapshotRoot ? path : dirname(path), lowPriority: !urgent, env, onOutput };
   const summary = (key: string) => new RegExp(`"${key}":"?(\\w+)`).exec(lines)?.[1] ?? "";
   const backUp = async () => {
     let hasLostParts = false;

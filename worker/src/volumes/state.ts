@@ -29,7 +29,7 @@ export async function backUpState(
   const snapshot = await store(context, repository, {
     as: { ...as, method: "state", bytes },
     path,
-    content: true,
+    isSnapshotRoot: true,
   });
   return { snapshots: [snapshot], images: clusterOnlyImages };
 }

@@ -27,7 +27,7 @@ export interface StagedWal extends Pick<RepositorySnapshot, "series" | "clusterI
   lockMarker: string;
 }
 
-/** Uploads a receiver's staged segments as a snapshot. */
+/** Uploads a receiver's staged segments as a snapshot. The tag `sure` is the position that a replay must reach. */
 export async function uploadWalRange(
   context: StepContext,
   repository: Repository,
@@ -43,7 +43,7 @@ export async function uploadWalRange(
     as: RepositorySnapshot.fromPartial({ series: host, clusterId, writer }),
     tags: [WAL_TAG, ownerTag(clusterId, writer), ...tags],
     path,
-    content: true,
+    isSnapshotRoot: true,
     urgent: true,
     lockMarker,
   });
@@ -85,6 +85,7 @@ function walRangeOf(listed: ResticSnapshot): StoredWalRange {
 /**
  * Keeps each recovery window intact for `keep.daily` days, and back to the oldest of the last `keep.last` backups. Returns the
  * base backups that must be retained regardless of the retention policy, and the WAL ranges that are no longer needed.
+ * Nothing expires by age in the series that `spared` lists.
  */
 export function retainRecoveryWindows<Range extends LogPiece>(
   snapshots: RepositorySnapshot[],

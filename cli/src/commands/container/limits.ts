@@ -15,6 +15,7 @@ export interface LimitOptions {
   cpuRtPeriod?: number;
   cpuRtRuntime?: number;
   cpuShares?: number;
+  /** In nano-CPUs: `--cpus 1.5` gives 1.5e9. */
   cpus?: number;
   cpusetCpus?: string;
   cpusetMems?: string;

@@ -45,7 +45,7 @@ export class Scope {
     return new Scope(this.problems, this.#base, this.positions, path);
   }
 
-  entersMapping(keys: Keys, options: ObjectOptions): void {
+  reportMapping(keys: Keys, options: ObjectOptions): void {
     this.#base.onMapping?.(this.path, keys, options);
   }
 
@@ -94,7 +94,7 @@ export class Scope {
   }
 }
 
-/** Converts a node to a value. Undefined if that fails; the scope's problems then have the error. */
+/** Converts a node to a value. Undefined if the value counts as absent, or after an error, which is added to the scope's problems. */
 export type Reader<T> = (node: Node, scope: Scope) => T | undefined;
 
 const isNull = (node: Node): boolean => node.kind === "scalar" && node.value === null;
@@ -235,7 +235,7 @@ export interface ObjectOptions {
 export function object<T extends object>(keys: Keys, o: ObjectOptions = {}): Reader<T> {
   return (node, scope) => {
     if (node.kind !== "dict") return scope.fail(node, `must be a mapping, not ${describeNode(node)}`);
-    scope.entersMapping(keys, o);
+    scope.reportMapping(keys, o);
     const found: [string, unknown][] = [];
     for (const [key, entry] of node.entries) {
       const inner = scope.child(key, entry.position);

@@ -62,6 +62,7 @@ export class CertificateAuthority {
     return await issueIdentity(replica.view().cluster(), current, this.#context);
   }
 
+  /** Replaces a node's expired certificate. Needs a join token, unless it is the latest and expired within a year. */
   async #recertify(request: RecertifyRequest): Promise<IssueReply> {
     const { replica, clock, logger } = this.#context;
     const { nodeId, clusterId, certificate } = authenticateRecertify(

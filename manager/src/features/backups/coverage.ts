@@ -22,8 +22,8 @@ import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
 import { isLost, type VolumeInstance } from "./volume-instance.ts";
 
-const intentional = (text: string): BackupExclusionReason => ({ text, isChosen: true });
-const gap = (text: string): BackupExclusionReason => ({ text, isChosen: false });
+const intentional = (text: string): BackupExclusionReason => ({ text, isAcceptable: true });
+const gap = (text: string): BackupExclusionReason => ({ text, isAcceptable: false });
 
 /** `anonymous` defaults to the anonymous volumes that the nodes reported at the last backup. */
 export function placesOf(
@@ -75,7 +75,7 @@ function otherPlaces(
     mount: Pick<Mount, "target">,
     reason: BackupExclusionReason,
   ) => {
-    const label = reason.isChosen ? "" : exclusionOf(service, mount);
+    const label = reason.isAcceptable ? "" : exclusionOf(service, mount);
     return {
       ...place(name, kind, [service], label ? intentional(`excluded by the label ${label}`) : reason),
       Target: mount.target,
@@ -154,6 +154,6 @@ function place(
     ...{ Name, Kind, Node: "", PerNode: false },
     Services: services.map(({ spec }) => spec.name).sort(),
     NotBackedUp: reason?.text ?? "",
-    Gap: reason?.isChosen === false,
+    Gap: reason?.isAcceptable === false,
   };
 }

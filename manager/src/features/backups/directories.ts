@@ -28,7 +28,7 @@ const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib
 export interface BackupExclusionReason {
   text: string;
   /** The exclusion is deliberate or harmless, so it is not reported as a gap. */
-  isChosen: boolean;
+  isAcceptable: boolean;
 }
 
 /** Whether a path gives access to the node, and has no data. */
@@ -49,15 +49,15 @@ export function bindMountExclusion(
   path: string,
 ): BackupExclusionReason | undefined {
   // A read-only mount is not a backup gap: its content comes from elsewhere.
-  const gap = (text: string): BackupExclusionReason => ({ text, isChosen: mount.readOnly });
-  if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
+  const gap = (text: string): BackupExclusionReason => ({ text, isAcceptable: mount.readOnly });
+  if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isAcceptable: true };
   if (SYSTEM.test(path)) return gap("it is a system directory of the node");
   if (isTemplate(path)) return gap("its path differs between tasks");
   if (isWithin(path, configIn(view)?.repository?.location.replace(/^local:/, "") ?? ""))
     return gap("the repository is in it");
   if (policyOf(service.spec).backup.isEnabled || volumeBackupOf(mount).isEnabled) return undefined;
   if (policyOf(service.spec).data.isCache)
-    return { text: "its service has creel.volumes=anywhere", isChosen: true };
+    return { text: "its service has creel.volumes=anywhere", isAcceptable: true };
   if (mount.readOnly && !isInProjectDirectory(view, service, path))
     return gap(
       "its tasks only read it, and need it on a new machine too; the label creel.backup=true backs it up",
@@ -85,11 +85,11 @@ export function directoryInstances(view: StoreView): VolumeInstance[] {
 function findInstances(view: StoreView): VolumeInstance[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
   const permanent = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
-  const written = permanent.flatMap((service) => ownPaths(view, service, true));
+  const written = permanent.flatMap((service) => dataPaths(view, service, true));
   // Skip read-only parents of written directories: restoring data must not revert the project around it.
   const paths = new Set(
     permanent
-      .flatMap((service) => ownPaths(view, service))
+      .flatMap((service) => dataPaths(view, service))
       .filter((path) => written.includes(path) || !written.some((each) => isWithin(path, each))),
   );
   const records = view.list(BACKUP_RECORDS);
@@ -99,7 +99,7 @@ function findInstances(view: StoreView): VolumeInstance[] {
       home && last?.volume === path ? instanceAt(view, path, services, home, id) : [],
     );
     const users = services.filter((service) =>
-      ownPaths(view, service, written.includes(path)).includes(path),
+      dataPaths(view, service, written.includes(path)).includes(path),
     );
     const nodes = new Set(users.flatMap((service) => nodesOf(view, service, path)));
     const instances = [...recorded];
@@ -148,9 +148,9 @@ export function homeOn(node: Node): FolderHome {
   return { nodeId: node.id, hostname: hostnameOf(node), engineId: node.description?.engineId ?? "" };
 }
 
-function ownPaths(view: StoreView, service: Service, writing = false): string[] {
+function dataPaths(view: StoreView, service: Service, onlyWritable = false): string[] {
   return (service.spec?.task?.container?.mounts ?? []).flatMap((mount) => {
-    const path = writing && mount.readOnly ? undefined : hostPathOf(mount);
+    const path = onlyWritable && mount.readOnly ? undefined : hostPathOf(mount);
     return path === undefined || bindMountExclusion(view, service, mount, path) ? [] : path;
   });
 }

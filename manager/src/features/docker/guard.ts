@@ -88,7 +88,7 @@ export function checkDockerConflicts(
         );
       if (!survey) continue;
       for (const mount of mounts) {
-        const text = missedData(view, survey, spec.name.slice(stack.length + 1), mount);
+        const text = dataLeftInDockerText(view, survey, spec.name.slice(stack.length + 1), mount);
         if (text)
           data.add(`WARNING: Docker on ${name} has ${text}. To take that data over: creel up --from-docker`);
       }
@@ -111,7 +111,7 @@ export function socketText(service: string, path: string, node: string): string 
   return `${service} mounts ${path}, which on ${node} is Docker's engine and shows none of Creel's containers. For Creel's API, replace the mount with use_api_socket: true`;
 }
 
-function missedData(
+function dataLeftInDockerText(
   view: StoreView,
   { containers, volumes }: DockerSurvey,
   key: string,

@@ -33,14 +33,14 @@ import { LeaseGranter } from "./grants.ts";
 import {
   type FailoverGroup,
   failoverGroups,
-  hasSourceFailed,
+  hasNodeOrDiskFailed,
   isFailoverOn,
   isLeaseOf,
   leaseOf,
   usesFailover,
 } from "./policy.ts";
 import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
-import { recordWrites, restoreUnder, updateLease } from "./records.ts";
+import { lastFailoverRestore, leaseWrites, updateLease } from "./records.ts";
 import { excessLoss, requestFor } from "./restore.ts";
 import { revocationOf, tasksUnder } from "./revocation.ts";
 
@@ -88,7 +88,7 @@ export class FailoverController implements Controller {
 
     const grants = this.#grants;
     const leased = activeGroups(view()).filter((group) => this.#needsLease(context, grants, group));
-    await commit(recordWrites(view(), leased, () => newId(random)));
+    await commit(leaseWrites(view(), leased, () => newId(random)));
     for (const byLease of [this.#attempts, this.#uselessSince])
       for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
     const leases = view().list(LEASES);
@@ -102,7 +102,7 @@ export class FailoverController implements Controller {
     const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
     const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
     if (!lease) return canFailOver;
-    if (canFailOver || hasSourceFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
+    if (canFailOver || hasNodeOrDiskFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
       this.#uselessSince.delete(lease.id);
       return true;
     }
@@ -113,14 +113,14 @@ export class FailoverController implements Controller {
 
   #reconcileLease(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite[] {
     const [view, now] = [context.view(), context.clock.now()];
-    const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
+    const [node, restore] = [view.node(lease.nodeId), lastFailoverRestore(view, lease)];
     if (!node || lease.recorded) return [];
     if (restore && isActive(restore)) {
-      if (!isReady(node) || hasSourceFailed(view, lease)) return [];
+      if (!isReady(node) || hasNodeOrDiskFailed(view, lease)) return [];
       const reason = `${hostnameOf(node)} is back with newer data; the data is unchanged`;
       return abortOperation(restore, reason, now);
     }
-    if (!hasSourceFailed(view, lease)) return [];
+    if (!hasNodeOrDiskFailed(view, lease)) return [];
     if (lease.state === "held") {
       const revocation = revocationOf(view, lease, hasExpired, now);
       return revocation ? [updateLease(lease, { ...revocation, problem: "" })] : [];
@@ -152,7 +152,7 @@ export class FailoverController implements Controller {
 
   async #restore({ view, clock, propose, logger }: ControllerContext, lease: Lease): Promise<void> {
     const lostGroup = (): FailoverGroup | undefined =>
-      activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
+      activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasNodeOrDiskFailed(view(), lease));
     const before = lostGroup();
     if (!before) return;
     const withoutCopy = before.instances.find((each) => !bestSource(view(), each, clock.now()));

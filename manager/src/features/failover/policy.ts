@@ -44,7 +44,7 @@ export function failoverGroups(view: StoreView): FailoverGroup[] {
 }
 
 /** Whether the node is down, or the disk of one of these volumes has failed. */
-export function hasSourceFailed(
+export function hasNodeOrDiskFailed(
   view: StoreView,
   { nodeId, volumes }: Pick<Lease, "nodeId" | "volumes">,
 ): boolean {

@@ -11,7 +11,7 @@ import { policyOf } from "@creel/shared/policy";
 import { isActive, isFenced, operationsIn } from "../../state/locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
 import { allInstances, recordedInstances } from "../backups/inventory.ts";
-import { type FailoverGroup, hasSourceFailed, isLeaseOf } from "./policy.ts";
+import { type FailoverGroup, hasNodeOrDiskFailed, isLeaseOf } from "./policy.ts";
 
 /** A write that fails if the lease has changed meanwhile. */
 export function updateLease(lease: Lease, change: Partial<Lease>): ObjectWrite {
@@ -19,22 +19,22 @@ export function updateLease(lease: Lease, change: Partial<Lease>): ObjectWrite {
 }
 
 /** The last restore that the lease's failover has begun. */
-export function restoreUnder(view: StoreView, { operationId }: Lease): Operation | undefined {
+export function lastFailoverRestore(view: StoreView, { operationId }: Lease): Operation | undefined {
   return view.of(OPERATIONS).get(operationId);
 }
 
-/** Commit these writes in one Raft entry, so that a node never sees a gap between a lease and its successor. */
-export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: () => string): ObjectWrite[] {
+/** Reconciles leases and their failover records. Commit in one Raft entry, so that no node sees a gap between a lease and its successor. */
+export function leaseWrites(view: StoreView, groups: FailoverGroup[], newId: () => string): ObjectWrite[] {
   const writes: ObjectWrite[] = [];
-  const kept: Lease[] = [];
+  const remainingLeases: Lease[] = [];
   for (const lease of view.list(LEASES)) {
     const failover = lease.recorded ? undefined : failoverOf(view, lease);
     if (failover) writes.push(FAILOVERS.put(failover), updateLease(lease, { recorded: true, problem: "" }));
-    if (failover || isStillNeeded(view, lease, groups)) kept.push(lease);
+    if (failover || isStillNeeded(view, lease, groups)) remainingLeases.push(lease);
     else writes.push(LEASES.remove(lease.id, lease.meta.version));
   }
   for (const { nodeId, volumes } of groups) {
-    const isTaken = kept.some(
+    const isTaken = remainingLeases.some(
       (lease) => lease.nodeId === nodeId && lease.volumes.some((name) => volumes.includes(name)),
     );
     if (!isTaken && isReady(view.node(nodeId)))
@@ -47,18 +47,21 @@ export function recordWrites(view: StoreView, groups: FailoverGroup[], newId: ()
 function isStillNeeded(view: StoreView, lease: Lease, groups: FailoverGroup[]): boolean {
   const node = view.node(lease.nodeId);
   if (lease.state !== "revoked") return node !== undefined && groups.some((group) => isLeaseOf(lease, group));
-  const restore = restoreUnder(view, lease);
+  const restore = lastFailoverRestore(view, lease);
   if (restore && isActive(restore)) return true;
-  const isOld = (task: TaskRecord): boolean =>
+  const mayStillUseOldData = (task: TaskRecord): boolean =>
     !isFinished(task) && task.state >= TaskState.TASK_STATE_STARTING && isFenced(view, task);
   if (!node) return false;
-  return !isReady(node) || hasSourceFailed(view, lease) || view.recordsOnNode(node.id).some(isOld);
+  return (
+    !isReady(node) || hasNodeOrDiskFailed(view, lease) || view.recordsOnNode(node.id).some(mayStillUseOldData)
+  );
 }
 
 /** The failover record, once the lease's restore has switched over, whether or not the tasks then start. */
 function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
-  const restore = restoreUnder(view, lease);
+  const restore = lastFailoverRestore(view, lease);
   if (!restore || restore.phase <= Phase.PHASE_SWITCHING) return undefined;
+  // `toCreatedAt` is 0 until the volume is installed on the new node
   if (restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)) return undefined;
   const instances = allInstances(view).filter(({ name }) => lease.volumes.includes(name));
   const services = instances
@@ -77,7 +80,7 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
       volumes: restore.volumes.map(({ name, points }) => ({
         name,
         reached: points?.reached ?? 0,
-        kept: name,
+        kept: name, // the name of the old data on the old node
       })),
     }
   );

@@ -21,9 +21,9 @@ import {
 } from "../../state/store/mod.ts";
 import { formatToSecond } from "../backups/continuous/points.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
-import { type FailoverGroup, failoverGroups, hasSourceFailed, isFailoverOn, leaseOf } from "./policy.ts";
+import { type FailoverGroup, failoverGroups, hasNodeOrDiskFailed, isFailoverOn, leaseOf } from "./policy.ts";
 import { blockerOf } from "./readiness.ts";
-import { restoreUnder } from "./records.ts";
+import { lastFailoverRestore } from "./records.ts";
 
 /** For `creel failover ls`. */
 export function statusOf(view: StoreView, group: FailoverGroup, now: Millis): FailoverStatus {
@@ -40,7 +40,7 @@ export function statusOf(view: StoreView, group: FailoverGroup, now: Millis): Fa
 
 function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverState, string] {
   const [node, lease] = [view.node(group.nodeId), leaseOf(view, group)];
-  if (!hasSourceFailed(view, group)) {
+  if (!hasNodeOrDiskFailed(view, group)) {
     const blocker = blockerOf(view, group, now);
     return blocker ? ["not ready", `${blocker.cause}: ${blocker.fix}`] : ["ready", ""];
   }
@@ -56,7 +56,7 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
   if (!lease || lease.state === "pending")
     return ["blocked", "it was not ready to fail over, so its tasks had no lease and may still be running"];
-  const restore = restoreUnder(view, lease);
+  const restore = lastFailoverRestore(view, lease);
   const problem = lease.problem || (restore && `its restore has failed: ${restore.message}`);
   return problem ? ["blocked", problem] : ["waiting", "its lease has to expire first"];
 }
@@ -69,7 +69,7 @@ function manualAdvice(view: StoreView, { nodeId }: FailoverGroup): string {
 
 /** Reports completed and blocked failovers. */
 export function failoverProblems(view: StoreView, now: Millis): DetectedProblem[] {
-  const lost = failoverGroups(view).filter((group) => hasSourceFailed(view, group));
+  const lost = failoverGroups(view).filter((group) => hasNodeOrDiskFailed(view, group));
   const blocked = lost.flatMap((group): DetectedProblem | [] => {
     const { State, Message, Service, Node } = statusOf(view, group, now);
     if (State !== "blocked") return [];
@@ -118,7 +118,9 @@ function completedFailoverProblem(
 export function failoverRisks(view: StoreView): Risk[] {
   return failoverGroups(view).flatMap((group): Risk | [] => {
     const blocker =
-      isReady(view.node(group.nodeId)) && !hasSourceFailed(view, group) && blockerOf(view, group, view.time);
+      isReady(view.node(group.nodeId)) &&
+      !hasNodeOrDiskFailed(view, group) &&
+      blockerOf(view, group, view.time);
     if (!blocker) return [];
     return {
       Kind: "no-failover",
@@ -134,7 +136,8 @@ export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
   return failoverGroups(view)
     .filter(
       (group) =>
-        hasSourceFailed(view, group) && group.instances.some(({ services }) => services.includes(service)),
+        hasNodeOrDiskFailed(view, group) &&
+        group.instances.some(({ services }) => services.includes(service)),
     )
     .flatMap((group) => {
       const { State, Message } = statusOf(view, group, view.time);

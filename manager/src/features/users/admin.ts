@@ -7,7 +7,7 @@ import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import type { ManagerContext } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { type NewUser, withGrants, withoutUser, withUser } from "./directory.ts";
-import { withoutImages } from "./names.ts";
+import { revokeImageClaims } from "./names.ts";
 
 type Access = Pick<User, "stacks" | "grants">;
 type Change = { directory: UserDirectory; writes?: ObjectWrite[] };
@@ -45,7 +45,7 @@ export function userAdmin(manager: ManagerContext) {
     },
     grant: (name: string, add: Access, remove: Access) =>
       change((view) => {
-        const { grants, writes } = withoutImages(view, name, remove.grants);
+        const { grants, writes } = revokeImageClaims(view, name, remove.grants);
         return { ...withGrants(directoryOf(view), name, add, { ...remove, grants }), writes };
       }),
     remove: (name: string) =>

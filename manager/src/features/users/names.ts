@@ -35,7 +35,7 @@ export function checkNewStacks(view: OwnersView, user: Pick<User, "name" | "stac
  * Revokes unprefixed image names that the user's stacks have claimed, by reassigning them to the admins. Returns the remaining
  * grants to revoke.
  */
-export function withoutImages(
+export function revokeImageClaims(
   view: OwnersView,
   name: string,
   remove: Grants | undefined,

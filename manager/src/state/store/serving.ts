@@ -21,7 +21,7 @@ export interface PortRegression extends PortFailure {
   oldPort: number;
 }
 
-/** How many seconds the task took to open the port, if its node observed that. */
+/** How many seconds the task took to open the port, if its node observed that. Port 0 means the image's only exposed port. */
 export function secondsToOpen(task: TaskRecord, port: number): number | undefined {
   return task.listeners?.openedAfter[port || defaultPort(task)];
 }
@@ -40,7 +40,7 @@ export function hasListened({ spec }: Service, task: TaskRecord): boolean {
   const targets = [...targetPorts(spec).values()].filter((port) => port !== 0);
   const named = targets.length > 0 ? targets : exposed;
   return [...open, ...stopped].some((port) =>
-    named.length > 0 ? named.includes(port) : isFixed(task, port),
+    named.length > 0 ? named.includes(port) : isFixedPort(task, port),
   );
 }
 
@@ -142,8 +142,8 @@ export function portRegressions(service: Service, old: TaskRecord[], task: TaskR
 }
 
 /**
- * The task's other ports, except target ports opened at the same time as `port` or later, which indicate that startup is
- * complete.
+ * The ports that may be open while the program is still starting and `port` is closed: the target ports that this task opened
+ * before `port`, and all its fixed ports that are not targets.
  */
 function portsBefore(task: TaskRecord, port: number, targets: number[]): number[] {
   const seconds = secondsToOpen(task, port) ?? Number.POSITIVE_INFINITY;
@@ -169,7 +169,7 @@ function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number
 function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | undefined {
   if (task.spec.networks.length === 0) return undefined;
   return task.listeners?.stopped.find(
-    (port) => isFixed(task, port) && (usual.has(port) || fixedPorts(task).length === 0),
+    (port) => isFixedPort(task, port) && (usual.has(port) || fixedPorts(task).length === 0),
   );
 }
 
@@ -183,8 +183,9 @@ const isTcp = (protocol: string | undefined): boolean => (protocol || "tcp") ===
 const serves = (task: TaskRecord, port: number): boolean => portCondition(task, port) === "serving";
 const hasServed = (task: TaskRecord, port: number): boolean =>
   serves(task, port) || portCondition(task, port) === "stopped";
-const isFixed = ({ listeners }: TaskRecord, port: number): boolean =>
+/** Whether the program chose the port number, as opposed to an ephemeral one from the kernel. */
+const isFixedPort = ({ listeners }: TaskRecord, port: number): boolean =>
   port < FIRST_EPHEMERAL_PORT || (listeners?.exposed.includes(port) ?? false);
 /** The task's open ports, excluding ephemeral ones. */
 export const fixedPorts = (task: TaskRecord): number[] =>
-  task.listeners?.open.filter((port) => isFixed(task, port)) ?? [];
+  task.listeners?.open.filter((port) => isFixedPort(task, port)) ?? [];

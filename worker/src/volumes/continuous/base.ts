@@ -96,7 +96,7 @@ export async function copyBase(
     );
     return {
       async storeIn(group, as) {
-        await group.store(outer, { as: { ...as, method: "base", base }, path, content: true, time });
+        await group.store(outer, { as: { ...as, method: "base", base }, path, isSnapshotRoot: true, time });
         await removeTree(path);
       },
     };

@@ -38,14 +38,14 @@ const STATE = `select json_build_object(
   'tablespaces', (select count(*) from pg_tablespace where pg_tablespace_location(oid) like '/%'),
   'limit', ${setting("max_slot_wal_keep_size")}, 'standbys', ${setting("synchronous_standby_names")},
   'slots', (select coalesce(json_object_agg(slot_name, restart_lsn), '{}') from pg_replication_slots where slot_name ~ '^${SLOT_PREFIX}[0-9a-f]+$'))`;
-const MARK =
+const WAL_PROGRESS_QUERY =
   `select extract(epoch from statement_timestamp()), pg_current_wal_flush_lsn(), pg_current_wal_insert_lsn(),
   (select max(flush_lsn) from pg_stat_replication where application_name = '${RECEIVER}')`.replace(
     /\s+/g,
     " ",
   );
 
-/** The result of the {@link STATE} query. */
+/** The result of the {@link STATE} query. `isFixed`: set on the command line, which overrides ALTER SYSTEM. */
 export interface State {
   version: number;
   level: string;
@@ -125,10 +125,11 @@ export function reconcileStatements(state: State, request: OfferLog, free: numbe
     ...Object.keys(state.slots).flatMap((name) => (request.end || name !== slot ? drop(name) : [])),
   ];
   const create = `select pg_create_physical_replication_slot('${slot}', true)`;
-  const kept = state.slots[slot];
-  if (request.end || (kept === undefined && layout)) return statements;
-  if (!kept) return [...statements, ...(kept === null ? [drop(slot)] : []), create];
-  const [from, position] = [positionOf(kept), positionOf(state.position)];
+  const restartLsn = state.slots[slot];
+  // a chain has a layout once it has had a slot; a new slot would hide the gap in its WAL
+  if (request.end || (restartLsn === undefined && layout)) return statements;
+  if (!restartLsn) return [...statements, ...(restartLsn === null ? [drop(slot)] : []), create];
+  const [from, position] = [positionOf(restartLsn), positionOf(state.position)];
   // other files may have used up the disk space since the limit was set
   const isLowOnSpace = position - from > Math.max(SLOT_RETENTION.min, free);
   const to = isLowOnSpace ? position : Math.min(request.stored, position);
@@ -167,11 +168,11 @@ export const postgres: Database = {
     if (changes.length > 0) state = await read(changes);
     const { system, segmentBytes, file, oldest, slots } = state;
     const layout = { system, segmentBytes, timeline: Number.parseInt(file.slice(0, 8), 16) };
-    const [kept, position] = [slots[SLOT_PREFIX + request.of.chain.id], positionOf(state.position)];
+    const [restartLsn, position] = [slots[SLOT_PREFIX + request.of.chain.id], positionOf(state.position)];
     return LogOffered.fromPartial({
       ...{ layout, position },
-      keepsChain: kept !== undefined,
-      start: kept ? positionOf(kept) : position,
+      keepsChain: restartLsn !== undefined,
+      start: restartLsn ? positionOf(restartLsn) : position,
       oldest: postgres.startOf(layout, oldest ?? file),
     });
   },
@@ -192,7 +193,7 @@ export const postgres: Database = {
   receive: ({ user, password }) => ({
     name: "pg_receivewal",
     script: RECEIVE,
-    args: [MARK],
+    args: [WAL_PROGRESS_QUERY],
     env: [`PGHOST=${PATHS.socket}`, "PGPORT=5432", `PGUSER=${user}`],
     password,
   }),

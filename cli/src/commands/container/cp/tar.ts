@@ -1,4 +1,4 @@
-// Writes and reads tar archives as streams.
+// Writes and reads tar archives as streams, for `creel cp`, build contexts and plugins.
 import { once } from "node:events";
 import { PassThrough, type Readable } from "node:stream";
 import { invalid } from "@creel/shared/errors";

@@ -48,7 +48,7 @@ export async function loadAsStarted(context: Context, o: Options): Promise<Loade
     machine: { read: files.read, ...(o.filesOnNode && { env: {} }) },
   };
   const folder = options.file && { folder: files.folder };
-  const stack = await files.complete(context, async (quiet) => {
+  const stack = await files.loadWithDownloads(context, async (quiet) => {
     const first = await loadWithEnv(quiet, options, { ...folder });
     const enabled = o.profile ? [] : first.inactive.filter((key) => started.Running.includes(key));
     if (enabled.length === 0) return first;
@@ -143,13 +143,13 @@ class ProjectFiles {
    * Runs `load`, downloads the files it could not find, and repeats until no new file arrives. Downloading on demand is not
    * possible, because the loader reads synchronously.
    */
-  async complete<T>(context: Context, load: (context: Context) => Promise<T>): Promise<T> {
+  async loadWithDownloads<T>(context: Context, load: (context: Context) => Promise<T>): Promise<T> {
     const warnings = new Set<string>();
     const result = load({ ...context, warn: (line) => void warnings.add(line) });
     await Promise.allSettled([result]);
     let hasMore = false;
     for (const path of this.#missing) if (await this.#download(path)) hasMore = true;
-    if (hasMore) return await this.complete(context, load);
+    if (hasMore) return await this.loadWithDownloads(context, load);
     for (const line of warnings) context.warn(line);
     const downloaded = [...this.#fetched].flatMap(([path, data]) => (data ? relative(".", path) : []));
     if (this.#usesLocal && downloaded.length > 0)

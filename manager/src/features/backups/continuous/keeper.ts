@@ -103,12 +103,12 @@ export class StreamKeeper {
     const { clock, signal, logger } = this.#context;
     for (let idle = 0; !signal.aborted && (this.#stream || desiredStreamFor(this.#view, this.#instance)); ) {
       this.#wake = new AbortController();
-      const hasWaited = await this.#reconcile().catch((error: unknown) => {
+      const mayRepeatAtOnce = await this.#reconcile().catch((error: unknown) => {
         if (!signal.aborted) logger.info({ volume: this.#series, error: messageOf(error) }, "a stream waits");
         return false;
       });
-      idle = hasWaited ? 0 : idle + 1;
-      if (hasWaited) continue;
+      idle = mayRepeatAtOnce ? 0 : idle + 1;
+      if (mayRepeatAtOnce) continue;
       await sleep(clock, WAIT_MS.first, signal);
       const longer = backoff(WAIT_MS.first, WAIT_MS.longest, idle, 1.3) - WAIT_MS.first;
       await sleep(clock, longer, AbortSignal.any([signal, this.#wake.signal]));
@@ -131,6 +131,7 @@ export class StreamKeeper {
       ...old,
       nodeId,
       createdAt,
+      // true until the chain's first base backup
       baseless: old.baseless && !hasBaseBackup(this.#view, old),
     }));
     try {
@@ -148,7 +149,7 @@ export class StreamKeeper {
     const stream = this.#stream;
     if (!stream?.synchronous || !isReady(this.#view.node(stream.receiverId))) return false;
     const receiver = { nodeId: stream.receiverId, chainId: stream.chain.id };
-    // the caller reports the first error
+    // "look" only queries the receiver; the caller reports the first error
     return await this.#nodes.request(this.#view, receiver, "look").then(
       ({ streaming }) => streaming,
       () => false,
@@ -159,7 +160,7 @@ export class StreamKeeper {
    * Configures the database for streaming. The record's `synchronous` changes only once the node confirms it. Returns undefined
    * if the database is not running.
    */
-  async #offer(
+  async #configureDatabase(
     stream: LogStream,
     options: { synchronous: boolean; end: boolean },
   ): Promise<LogOffered | undefined> {
@@ -190,21 +191,22 @@ export class StreamKeeper {
     let access: DatabaseAccess | undefined;
     const isOfferCurrent = this.#offered?.key === key && now - this.#offered.at <= REFRESH_MS;
     if (!report?.streaming || !isOfferCurrent) {
-      const offered = await this.#offer(stream, { synchronous, end: false });
+      const offered = await this.#configureDatabase(stream, { synchronous, end: false });
       if (!offered) return await this.#drainReceiver();
       const current = this.#instance;
       if (!current || !isChainCurrent(this.#view, stream, current)) return true;
       const broken = detectChainBreak(stream, offered, report);
       if (broken) return await this.#beginChain(instance, wanted, broken.gap);
       const { layout, start, position } = offered;
+      // the database's last known WAL position, stored while the stream is down or has a problem
       const seen = { chainId: stream.chain.id, from: position, to: position, sure: 0, until: now };
-      const isNoted =
+      const hasRecentPosition =
         stream.seen?.chainId === seen.chainId &&
         stream.seen.to > stream.stored &&
         now - stream.seen.until < REFRESH_MS;
       await this.#update((old) => ({
         ...old,
-        ...((!old.streaming || old.trouble) && !isNoted && position !== old.seen?.to && { seen }),
+        ...((!old.streaming || old.trouble) && !hasRecentPosition && position !== old.seen?.to && { seen }),
         ...(!old.chain.layout && { chain: { ...old.chain, layout }, stored: start }),
       }));
       stream = this.#stream ?? stream;
@@ -378,11 +380,12 @@ export class StreamKeeper {
       const hasEnded =
         instance.state === "present" &&
         instance.services.length > 0 &&
-        (await this.#offer({ ...stream, nodeId: instance.nodeId }, { synchronous: false, end: true }).catch(
-          (error: unknown) => {
-            problem = `it cannot be switched off: ${messageOf(error)}`;
-          },
-        ));
+        (await this.#configureDatabase(
+          { ...stream, nodeId: instance.nodeId },
+          { synchronous: false, end: true },
+        ).catch((error: unknown) => {
+          problem = `it cannot be switched off: ${messageOf(error)}`;
+        }));
       this.#context.signal.throwIfAborted();
       // Report only blocked commits: a leftover replication slot has a size limit.
       await this.#record({}, this.#stream?.synchronous ? problem : "");
@@ -396,6 +399,7 @@ export class StreamKeeper {
     return false;
   }
 
+  /** `formers` lists earlier receivers, which may still have WAL that the repository lacks. */
   async #closeFormerReceivers(): Promise<void> {
     for (const former of this.#stream?.formers ?? []) {
       const node = this.#view.node(former.nodeId);

@@ -52,7 +52,7 @@ export function systemDnsProviders(proxies: () => Proxies): OpenDnsProvider {
 export function failureText(error: unknown, { environment }: DnsDomain): string {
   // a failed connection to several addresses has only a code
   const text = messageOf(error) || String(Object(error).code ?? "unknown error");
-  // these values are not redacted: a key named "creel" would garble the commands in Creel's own advice
+  // a TSIG key's name and the program are no secrets; redacting a name such as "creel" would garble the message
   const secrets = Object.entries(environment).filter(([name]) => !/_TSIG_KEY$|^DNS_PROGRAM$/.test(name));
   return withoutCredentials(text, Object.fromEntries(secrets))
     .replace(/[\s\p{C}]+/gu, " ")

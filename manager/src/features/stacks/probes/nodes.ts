@@ -11,7 +11,7 @@ import { type SamplerDependencies, sampleProxies } from "../../../diagnostics/pr
 import { canProbeTasks } from "../../../state/store/mod.ts";
 import { nodeCaller } from "../node-resources.ts";
 
-/** A series takes a second, and its last request may time out by each of two protocols. */
+/** A probe's requests take a second in all, and the last may time out twice: once per protocol tried. */
 const PROBE_TIMEOUT_MS = 15_000;
 
 /** The node calls that probes use. An unresponsive node yields an empty or undefined result. */

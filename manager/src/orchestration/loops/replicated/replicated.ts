@@ -47,7 +47,7 @@ function reconcile(
   throttled: Set<string>,
 ): Action[] {
   if (isAsleep(view, service)) {
-    // also removes the tasks that have ended, which would count against the next wake
+    // remove ended tasks too: one that is not to be restarted would still fill its slot when the service wakes
     return markForRemoval(view.recordsOfService(service.id), "the service sleeps");
   }
   const replicas = wantedReplicas(view, service);
