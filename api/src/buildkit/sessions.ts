@@ -13,7 +13,8 @@ const PREFIX = "x-docker-expose-session-";
  * client; this process copies the bytes of those that the engine cannot read itself.
  */
 export class Sessions {
-  readonly #open: AwaitableMap<Socket>;
+  /** Includes sessions that are still opening, so that their builds get the cause if the engine does not respond. */
+  readonly #open: AwaitableMap<{ opened: Promise<unknown> }>;
   readonly #builds: PromiseClient<BuildsServer>;
 
   constructor(builds: PromiseClient<BuildsServer>, clock: Clock) {
@@ -23,16 +24,19 @@ export class Sessions {
 
   /** Announces a session to the engine. The caller joins the client's connection with the engine's, unless that is `taken`. */
   async open(request: OpenSessionRequest): Promise<{ engine: Socket; taken: boolean }> {
-    const { socket, taken } = await this.#builds.openSession(request);
-    const engine = await connectStreamSocket(socket);
-    const remove = this.#open.set(request.id, engine);
-    engine.once("close", remove);
-    return { engine, taken };
+    const opened = this.#builds
+      .openSession(request)
+      .then(async ({ socket, taken }) => ({ engine: await connectStreamSocket(socket), taken }));
+    const remove = this.#open.set(request.id, { opened });
+    opened.then(({ engine }) => engine.once("close", remove), remove);
+    return await opened;
   }
 
   /** Resolves once the session is open. */
   async wait(id: string, signal: AbortSignal): Promise<void> {
-    await this.#open.get(id, `no active session for ${id}: the client did not open it in time`, signal);
+    const missing = `no active session for ${id}: the client did not open it in time`;
+    const { opened } = await this.#open.get(id, missing, signal);
+    await opened;
   }
 
   /** The client's credentials for a registry; undefined without a session or credentials. */

@@ -6,6 +6,7 @@ import {
   type SecureContextOptions,
 } from "node:tls";
 import { ChannelCredentials, type VerifyOptions } from "@grpc/grpc-js";
+import { withTimeout } from "../async/with-timeout.ts";
 import { CreelError } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
 import { systemClock } from "../time/clock.ts";
@@ -61,11 +62,9 @@ class RenewableChannelCredentials extends ChannelCredentials {
     const first = createConnector();
     return {
       connect: async (socket) => {
-        // closing the channel would leak the socket of a hanging handshake
-        const timer = systemClock.after(CONNECT_TIMEOUT_MS, () => socket.destroy());
-        const connection = await createConnector()
-          .connect(socket)
-          .finally(() => timer.cancel());
+        // On a rejection, grpc-js destroys the socket. Destroying it here instead would leave the channel connecting forever.
+        const handshake = createConnector().connect(socket);
+        const connection = await withTimeout(systemClock, CONNECT_TIMEOUT_MS, "the TLS handshake", handshake);
         this.#onConnected?.(connection.socket);
         return connection;
       },
