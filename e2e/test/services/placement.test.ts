@@ -209,8 +209,11 @@ describe("placement, drain and rebalance", () => {
       const now = await tasks("web");
       return containers === 0 && now.length === 1 && names.get(now[0]!.NodeID) !== first;
     });
+    const duringDrain = traffic.total;
+    await until("the new task has had requests", async () => traffic.total > duringDrain + 50);
     await traffic.stop();
-    assert.deepEqual([traffic.total > 50, traffic.failures], [true, []]);
+    assert.ok(duringDrain > 0);
+    assert.deepEqual(traffic.failures, []);
   });
 
   it("drain stops the old task first if the service's label says so [long]", async () => {
