@@ -8,6 +8,7 @@ import { runAcceptance } from "../../acceptance/run.ts";
 
 /** Events that once showed a bug. The fix of a known failure moves its replay here. */
 const FIXED = {
+  "a built image and the latest uploads survive a power failure": [notes, "release,crash"],
   "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
   "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
   "tasks that do not listen get no connections": [
