@@ -1,4 +1,5 @@
-import { mkdirSync, rmSync, symlinkSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { mkdirSync, renameSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 
@@ -16,8 +17,9 @@ export function dockerPlugins(): string {
   unpackPackages(packages, RELEASE, PACKAGES);
   const config = join(CACHE, "docker-config");
   mkdirSync(config, { recursive: true });
-  const link = join(config, "cli-plugins");
-  rmSync(link, { force: true });
+  // Replaced atomically, because the tests of other stages use it meanwhile.
+  const link = join(config, `cli-plugins.${randomUUID()}`);
   symlinkSync(join(packages, "usr/libexec/docker/cli-plugins"), link);
+  renameSync(link, join(config, "cli-plugins"));
   return config;
 }
