@@ -17,6 +17,8 @@ const PRUNES = [
   "/build/prune?all=1",
   `/images/prune?${filters("dangling", "false")}`,
 ];
+/** Deleting the layers of many files can take minutes on a busy disk. */
+const PRUNE_TIMEOUT_MS = 500_000;
 
 /** The labs between two suites, by their number of nodes. */
 const idle = new Map<number, TemporaryLab>();
@@ -42,7 +44,7 @@ async function resetNode(lab: Lab, node: string): Promise<boolean> {
   // Servers that the suite has started on the host.
   for (const { inside, command } of hostProcesses(lab, node))
     if (!/creel(d|-engine|-shim|-proxy)/.test(command)) lab.exec(node, ["kill", "-9", String(inside)]);
-  for (const path of PRUNES) await rest.post(path);
+  for (const path of PRUNES) await rest.call("POST", path, undefined, PRUNE_TIMEOUT_MS);
   // Undoes setResolvConf().
   lab.exec(node, ["umount", "/etc/resolv.conf"]);
   // Undoes takeOffline().
