@@ -316,7 +316,7 @@ RUN --mount=type=ssh,required ssh-add -l >> /seen`,
     await site.sh("web", "echo upload > /www/upload");
     await site.run(["secret", "rotate", "site_key", "--from", "-"], "rotated");
     rmSync(join(site.dir, "www/old"));
-    assert.match(await site.ok("up", "-q"), /keeps old.* use --overwrite \.\/www/);
+    assert.match(await site.ok("up", "-q"), /keeping old.* use --overwrite \.\/www/);
     assert.match(
       await site.write({ "www/a": "a2 " }).ok("up", "-q", "--overwrite", "./www"),
       /secret site_key was rotated since its file was deployed, and keeps that value/,
