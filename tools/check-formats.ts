@@ -1,9 +1,10 @@
 // Fails if the .proto files in proto/, or in the given folder, break the wire or storage formats of the last release.
 // With `--record`, files that pass become the baseline: a step of each release (docs/contributors/releasing.md).
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { buf, spawnBuf } from "./src/proto/buf.ts";
 import { root } from "./src/root.ts";
 
@@ -24,7 +25,7 @@ const RENAMED = new Map([
 function writeRenamedBaseline(folder: string): string {
   const released = buf(folder, ["build", BASELINE, "--output", "-#format=json"]).toString();
   const dir = mkdtempSync(join(tmpdir(), "creel-baseline-"));
-  process.on("exit", () => rmSync(dir, { recursive: true }));
+  process.on("exit", () => removeTreeSync(dir));
   const path = join(dir, "released.json");
   writeFileSync(
     path,
