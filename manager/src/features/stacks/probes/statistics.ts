@@ -15,7 +15,7 @@ export const sum = (a: Visits, b: Visits): Visits => ({
 });
 export const errorRate = ({ requests, errors }: Visits): number => (requests === 0 ? 0 : errors / requests);
 
-/** Whether the new error rate is more than twice the old one, at the significance level `chance`. */
+/** Whether the new error rate exceeds twice the old one plus one percentage point, at the significance level `chance`. */
 export function isClearlyWorse(fresh: Visits, old: Visits, chance: number): boolean {
   return errorRate(fresh) > 2 * errorRate(old) + 0.01 && pValue(fresh, old) < chance;
 }
