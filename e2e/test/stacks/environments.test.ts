@@ -119,7 +119,10 @@ secrets: {key: {name: key, file: key}}`,
     assert.match(run, /staging would share resources with production: the volume pgdata/);
     await pair.ok("up", "-q", "-e", "production");
     await pair.ok("down", "-e", "production");
-    assert.match(await pair.fails("up", "-e", "staging"), /would share resources with production: the volume pgdata\n/);
+    assert.match(
+      await pair.fails("up", "-e", "staging"),
+      /would share resources with production: the volume pgdata\n/,
+    );
     pair.write(environments("shared: pgdata"));
     await pair.ok("up", "-q", "-e", "staging");
     await pair.ok("down", "-e", "staging", "-v", "--force");
