@@ -63,6 +63,15 @@ describe("credentials for registries", () => {
     assert.equal(new Credentials(dir).find("registry:5000")?.username, "me");
   });
 
+  it("are removed under the keys of old versions too", () => {
+    write({ auths: { "https://registry:5000/v1/": { auth: "bWU6cHc=" } } });
+    const store = new Credentials(dir);
+    store.save("registry:5000", { username: "new", password: "secret" });
+    assert.equal(store.find("registry:5000")?.username, "new");
+    assert.ok(store.remove("registry:5000"));
+    assert.equal(store.find("registry:5000"), undefined);
+  });
+
   it("are stored by a credential helper if one is configured", () => {
     writeFileSync(join(dir, "docker-credential-test"), HELPER, { mode: 0o755 });
     process.env.PATH = `${dir}:${PATH}`;

@@ -172,11 +172,12 @@ function authsOf(config: ConfigFile): Record<string, StoredAuth> {
 }
 
 /**
- * The keys under which credentials for `server` are stored: old versions of docker wrote them with a scheme and a path.
+ * The keys under which credentials for `server` are stored, the exact one first. Old versions of docker wrote them with a scheme
+ * and a path.
  */
 function storedNames(auths: Record<string, StoredAuth>, server: string): string[] {
-  if (Object.hasOwn(auths, server)) return [server];
-  return Object.keys(auths).filter((name) => serverName(name) === server);
+  const legacy = Object.keys(auths).filter((name) => name !== server && serverName(name) === server);
+  return Object.hasOwn(auths, server) ? [server, ...legacy] : legacy;
 }
 
 function hostOf(address: string): string {
