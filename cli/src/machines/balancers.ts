@@ -11,9 +11,9 @@ import { nodeReadinessProblem } from "./nodes.ts";
 /** Three health checks at the typical interval. */
 export const DEFAULT_WAIT_MS = 30_000;
 /** Pauses are short and renewed at this interval, so that they expire soon after an interrupted command. */
-export const RENEW_MS = 30_000;
+const RENEW_MS = 30_000;
 /** How long a pause lasts beyond its next renewal. */
-export const PAUSE_MARGIN_MS = 60_000;
+const PAUSE_MARGIN_MS = 60_000;
 
 export interface BalancerOptions {
   /** In nanoseconds. */
@@ -52,6 +52,16 @@ export async function canBePaused(client: Client, nodeId: string): Promise<boole
 export async function pauseTraffic(client: Client, nodeId: string, ms: number): Promise<void> {
   const Seconds = Math.min(Math.ceil(ms / 1000), 86_400);
   await client.call("POST /creel/routes/pause", { body: { NodeID: nodeId, Seconds } });
+}
+
+/** Returns a function that keeps the node paused for as long as a polling loop calls it. */
+export function pauseRenewer(client: Client, nodeId: string): () => Promise<void> {
+  let renewAt = 0;
+  return async () => {
+    if (client.clock.now() < renewAt) return;
+    await pauseTraffic(client, nodeId, RENEW_MS + PAUSE_MARGIN_MS);
+    renewAt = client.clock.now() + RENEW_MS;
+  };
 }
 
 /** Ends the pause that an interrupted command may have left. */

@@ -5,7 +5,7 @@ import { unlessOlderDaemon } from "../error.ts";
 import { OUTAGE_MS, polled, until } from "../live/follow.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
-import { PAUSE_MARGIN_MS, pauseTraffic, RENEW_MS } from "./balancers.ts";
+import { pauseRenewer } from "./balancers.ts";
 import type { Report } from "./progress.ts";
 
 /** The value of {@link dnsWaitOption}. */
@@ -39,12 +39,9 @@ export async function leaveDns(
   const first = await fetchState().catch(unlessOlderDaemon);
   if (!first?.LimitSeconds) return undefined;
   const deadline = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
-  let renewAt = 0;
+  const renewPause = pauseRenewer(client, id);
   async function renewPauseAndPoll(): Promise<DnsWithdrawal> {
-    if (clock.now() >= renewAt) {
-      await pauseTraffic(client, id, RENEW_MS + PAUSE_MARGIN_MS);
-      renewAt = clock.now() + RENEW_MS;
-    }
+    await renewPause();
     const state = await fetchState();
     if (state.Waiting) report(`waiting because ${state.Waiting}`);
     return state;

@@ -11,6 +11,7 @@ import {
   balancerOption,
   balancerWaitMs,
   canBePaused,
+  pauseRenewer,
   pauseTraffic,
 } from "./balancers.ts";
 import { type DnsWaitOptions, leaveDns } from "./dns.ts";
@@ -88,7 +89,7 @@ export async function restartNodeSafely(
   // the proxy keeps serving during an upgrade
   const dns = verb === "reboot" ? await leaveDns(cluster, nodeId, options, report) : undefined;
   // another node may have failed during that wait
-  if (dns) await waitUntilSafeToRestart(context, nodeId);
+  if (dns) await waitUntilSafeToRestart(context, nodeId, pauseRenewer(cluster, nodeId));
   const isBalanced = await canBePaused(cluster, nodeId);
   if (!dns && !isBalanced) return void (await restartNode(context, restart));
   const balancerMs = balancerWaitMs(options);
@@ -114,9 +115,11 @@ const firstNodeProblem = async (cluster: Client): Promise<string | undefined> =>
 async function waitUntilSafeToRestart(
   { verb, cluster, machine, options, report }: NodeRestartContext,
   nodeId: string,
+  renewPause?: () => Promise<void>,
 ): Promise<void> {
   let shown: string | undefined;
   const memberProblem = async (): Promise<string | undefined> => {
+    await renewPause?.();
     const text = neededMember(await servicesOf(cluster), nodeId);
     if (text && text !== shown) report(`waiting because ${text}`);
     shown = text;
