@@ -2,6 +2,7 @@ import { hostnameOf } from "../cluster/node-name.ts";
 import { Availability, type Node, NodeState } from "../gen/creel/cluster/v1/objects.ts";
 import { architectureOf } from "../host/architecture.ts";
 import { BUILD_NODES, levelOf } from "../release/features.ts";
+import { compareIds } from "../util/ids.ts";
 
 /** With the value `true`, the builds of `creel up` run on this node. */
 export const BUILD_NODE_LABEL = "creel.build";
@@ -17,7 +18,7 @@ export function buildCandidates(nodes: Node[], managerId: string): BuildCandidat
   const manager = nodes.find(({ id }) => id === managerId);
   return nodes
     .filter(({ spec }) => (spec.labels[BUILD_NODE_LABEL] ?? "false") !== "false")
-    .sort((a, b) => (hostnameOf(a) + a.id < hostnameOf(b) + b.id ? -1 : 1))
+    .sort((a, b) => compareIds(hostnameOf(a), hostnameOf(b)) || compareIds(a.id, b.id))
     .map((node) => ({ node, problem: problemOf(node, manager) }));
 }
 
