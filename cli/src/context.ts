@@ -15,7 +15,7 @@ export interface Context {
   /** The environment that `-e` names. */
   readonly environment?: StackEnvironment | undefined;
   /** Set by `creel plan`: changes are recorded, not made, so there is nothing to wait for. */
-  readonly planning?: boolean;
+  readonly isDryRun?: boolean;
   /** Prints a line on standard output, with terminal control sequences neutralized. */
   print(line: string): void;
   /** Prints a line on standard error. */

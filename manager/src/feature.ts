@@ -41,7 +41,7 @@ export interface HostExplainers {
 
 export interface LoopOptions {
   /** True in a dry run, which omits loops whose work does not result from the planned change. */
-  planning: boolean;
+  isDryRun: boolean;
   checks: readonly RequestChecks[];
 }
 

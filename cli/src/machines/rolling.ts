@@ -59,7 +59,7 @@ export const timeoutOf = ({ timeout }: RollingOptions): number =>
   timeout === undefined ? DEFAULT_TIMEOUT_MS : timeout / 1e6;
 
 /** Workers go first and the leader last, so that there is one election. */
-export const rankOf = ({ ManagerStatus }: Node): number =>
+export const restartOrder = ({ ManagerStatus }: Node): number =>
   ManagerStatus?.Leader ? 2 : Number(Boolean(ManagerStatus));
 
 /** The named machines, or else all nodes. */

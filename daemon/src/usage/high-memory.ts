@@ -4,7 +4,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ContainerCounters } from "./counters.ts";
 
 /** Fractions of the memory limit. The hysteresis keeps a task at the threshold from making the node's description flap. */
-const SHARE = { begins: 0.9, ends: 0.85 };
+const THRESHOLD = { enter: 0.9, exit: 0.85 };
 const SUSTAINED_MS = 2 * 60_000;
 const MAX_TASKS = 100;
 
@@ -21,8 +21,8 @@ export class HighMemory {
     for (const { labels, unreclaimable, memoryLimit } of containers) {
       const id = labels[TASK_LABEL];
       if (!id) continue;
-      const share = this.#taskIds.includes(id) ? SHARE.ends : SHARE.begins;
-      if (unreclaimable > share * memoryLimit) since.set(id, this.#since.get(id) ?? now);
+      const threshold = this.#taskIds.includes(id) ? THRESHOLD.exit : THRESHOLD.enter;
+      if (unreclaimable > threshold * memoryLimit) since.set(id, this.#since.get(id) ?? now);
     }
     this.#since = since;
     const sustained = [...since].flatMap(([id, time]) => (now - time >= SUSTAINED_MS ? id : []));

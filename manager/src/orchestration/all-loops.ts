@@ -20,8 +20,8 @@ import { scheduler } from "./scheduler/mod.ts";
 import { secretRotation } from "./secret-rotation.ts";
 
 /** All loops and the scheduler, with empty caches: each term of leadership starts with a new set. */
-export function allLoops({ planning = false } = {}): NamedLoop[] {
-  const options = { planning, checks: FEATURES };
+export function allLoops({ isDryRun = false } = {}): NamedLoop[] {
+  const options = { isDryRun, checks: FEATURES };
   return [
     ...FEATURES.flatMap((feature) => feature.firstLoops?.(options) ?? []),
     { name: "nodes", run: nodes() },
@@ -29,7 +29,7 @@ export function allLoops({ planning = false } = {}): NamedLoop[] {
     { name: "restart", run: restart },
     { name: "updater", run: updater },
     { name: "rebalance", run: rebalance },
-    ...(planning ? [] : [{ name: "spread", run: spread() }]),
+    ...(isDryRun ? [] : [{ name: "spread", run: spread() }]),
     { name: "replicated", run: replicated() },
     { name: "global", run: global },
     { name: "jobs", run: jobs },

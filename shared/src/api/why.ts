@@ -37,7 +37,7 @@ export interface Explanation {
   Summary: string;
   /** Why the service cannot converge without a change. */
   Stuck?: string;
-  /** The newest first. */
+  /** The newest first. For an endpoint, one for each task. */
   Causes: Cause[];
 }
 

@@ -22,7 +22,7 @@ export type ClientConstructor<C extends Client> = new (
 const PING_INTERVAL_MS = 2_000;
 const PING_TIMEOUT_MS = 3_000;
 /** grpc-js cannot send pings without a timeout. */
-const UNUSED_TIMEOUT_MS = 3_600_000;
+const DISABLED_PING_TIMEOUT_MS = 3_600_000;
 
 /** The keepalive pings detect a lost machine long before TCP times out. */
 const CLIENT_OPTIONS = {
@@ -81,7 +81,7 @@ export function connectForStream<C extends Client>(
   const credentials = mutualTlsCredentials(identity, expected, (socket) =>
     destroyWhenSilent(socket, PING_INTERVAL_MS + PING_TIMEOUT_MS),
   );
-  return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": UNUSED_TIMEOUT_MS });
+  return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": DISABLED_PING_TIMEOUT_MS });
 }
 
 /** Whether a long-lived client must be replaced. After a failure, it rejects calls for as long as its reconnect attempt hangs. */

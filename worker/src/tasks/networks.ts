@@ -44,9 +44,9 @@ export class Networks implements NetworkKinds {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #retry: Timer | undefined;
+  #removalTimer: Timer | undefined;
   readonly #resync: () => void;
-  #repair: Timer | undefined;
+  #repairTimer: Timer | undefined;
   #repairMs = RETRY_MS;
   #stopped = false;
   readonly #assigned = new Set<string>();
@@ -154,12 +154,12 @@ export class Networks implements NetworkKinds {
   }
 
   #scheduleRepair(resynced = false): void {
-    if (this.#stopped || this.#failures.size === 0 || this.#repair) return;
+    if (this.#stopped || this.#failures.size === 0 || this.#repairTimer) return;
     const isAwaited = [...this.#failures.values()].some(({ waitUntil }) => waitUntil > elapsed(this.#clock));
     this.#repairMs = isAwaited && !resynced ? RETRY_MS : Math.min(2 * this.#repairMs, MAX_RETRY_MS);
-    this.#repair = this.#clock.after(this.#repairMs, async () => {
+    this.#repairTimer = this.#clock.after(this.#repairMs, async () => {
       const resynced = await this.#repairAll();
-      this.#repair = undefined;
+      this.#repairTimer = undefined;
       this.#scheduleRepair(resynced);
     });
   }
@@ -184,8 +184,8 @@ export class Networks implements NetworkKinds {
       this.#wanted.delete(id);
       this.#failures.delete(id);
     }
-    this.#retry?.cancel();
-    this.#retry = undefined;
+    this.#removalTimer?.cancel();
+    this.#removalTimer = undefined;
     let remaining = 0;
     for (const network of await this.#engine.networks()) {
       if (network.driver !== "overlay" || this.#assigned.has(network.id)) continue;
@@ -203,14 +203,14 @@ export class Networks implements NetworkKinds {
     }
     // if the engine is unavailable, the next removal finds them again
     if (remaining > 0 && !this.#stopped)
-      this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
+      this.#removalTimer = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
   }
 
   /** Stops retrying. */
   stop(): void {
     this.#stopped = true;
-    this.#repair?.cancel();
-    this.#retry?.cancel();
+    this.#repairTimer?.cancel();
+    this.#removalTimer?.cancel();
   }
 
   /** Removes all overlay networks except those in `ids`. */

@@ -10,8 +10,8 @@ import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import { MachineLines, waitUntilNoProblem } from "../../machines/progress.ts";
 import {
   type RollingOptions,
-  rankOf,
   restartNodeSafely,
+  restartOrder,
   rollingOptions,
   rollingTargets,
   timeoutOf,
@@ -75,7 +75,7 @@ async function rebootAll(context: Context, machines: Machine[], options: RebootO
     lines.of(machine.name)(needsReboot ? "waiting" : "no reboot required");
     return needsReboot ? [{ machine, node }] : [];
   });
-  const pending = targets.flat().sort((a, b) => rankOf(a.node) - rankOf(b.node));
+  const pending = targets.flat().sort((a, b) => restartOrder(a.node) - restartOrder(b.node));
   const warnings: string[] = [];
   for (const { machine, node } of pending)
     await lines.on(machine.name, async (report) => {

@@ -13,8 +13,8 @@ import { packageOption, packageSource } from "../../machines/package-sources.ts"
 import { MachineLines, type Report } from "../../machines/progress.ts";
 import {
   type RollingOptions,
-  rankOf,
   restartNodeSafely,
+  restartOrder,
   rollingOptions,
   rollingTargets,
 } from "../../machines/rolling.ts";
@@ -78,7 +78,7 @@ async function upgradeAll(
     steps.flatMap((step) => nodeOf(step) ?? []),
   );
   // Machines whose creeld is not running go first.
-  const rank = (step: UpgradeStep): number => (step.info ? rankOf(nodeOf(step)!) : -1);
+  const rank = (step: UpgradeStep): number => (step.info ? restartOrder(nodeOf(step)!) : -1);
   const pending = steps.filter((step) => !isUpToDate(step)).sort((a, b) => rank(a) - rank(b));
   for (const step of steps)
     lines.of(step.machine.name)(pending.includes(step) ? "waiting" : `already runs ${step.package.version}`);

@@ -26,7 +26,7 @@ export function startDrain(client: Client, id: string, body: DrainBody): Promise
 /** Drains a node. A dry run only records the change of availability. */
 export async function drainNode(context: Context, node: Node, o: DrainOptions): Promise<void> {
   const { client } = context;
-  if (context.planning)
+  if (context.isDryRun)
     return void (await updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })));
   const body = {
     MoveVolumes: o.moveVolumes,

@@ -45,11 +45,11 @@ export function update(command: Command, bind: Bind): void {
         const edit = (spec: NodeSpec): NodeSpec => withOptions(spec, o);
         const node = await findNode(context, name);
         // Resume traffic first, because the update may demote the manager that the client is connected to.
-        if (o.availability && o.availability !== "drain" && !context.planning)
+        if (o.availability && o.availability !== "drain" && !context.isDryRun)
           await resumeTraffic(context.client, node.ID);
         // Calling `edit` here rejects invalid options before the drain starts.
         const drains =
-          edit(node.Spec).Availability === "drain" && node.Spec.Availability !== "drain" && !context.planning;
+          edit(node.Spec).Availability === "drain" && node.Spec.Availability !== "drain" && !context.isDryRun;
         if (drains) await drainNode(context, node, o);
         await updateNode(context.client, drains ? await findNode(context, node.ID) : node, edit);
         context.print(name);
@@ -85,7 +85,7 @@ export function drain(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: DrainOptions) =>
         forEachName(context, names, async (name) => {
-          if (o.moveVolumes && context.planning)
+          if (o.moveVolumes && context.isDryRun)
             throw invalid("--move-volumes is not supported in a dry run");
           const node = await findNode(context, name);
           const { ID, Description } = node;
@@ -94,7 +94,7 @@ export function drain(command: Command, bind: Bind): void {
           for (const each of folders)
             context.warn(`WARNING: ${describeDrainImpact(each, Description.Hostname)}`);
           await drainNode(context, node, o);
-          if (!context.planning) await warnOfStoppedServices(context, ID);
+          if (!context.isDryRun) await warnOfStoppedServices(context, ID);
           return name;
         }),
       ),

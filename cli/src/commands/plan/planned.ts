@@ -56,7 +56,7 @@ export function withDryRun(define: DefineCommand): DefineCommand {
       bind((context, ...args) => {
         const o = command.opts<DryRunOptions>();
         return o.dryRun
-          ? planRequests(context, (planning) => action(planning, ...args), o)
+          ? planRequests(context, (dryRun) => action(dryRun, ...args), o)
           : action(context, ...args);
       }),
     );
@@ -79,11 +79,11 @@ export function planOnly(define: DefineCommand): DefineCommand {
 /** Shows what the requests of `action` would do. */
 async function planRequests(
   context: Context,
-  action: (planning: Context) => Promise<void> | void,
+  action: (dryRun: Context) => Promise<void> | void,
   o: { json?: boolean },
 ): Promise<void> {
   const client = new PlanningClient(context.client.host);
-  await action({ ...context, client, planning: true, print: () => {} });
+  await action({ ...context, client, isDryRun: true, print: () => {} });
   showPlan(
     context,
     await context.client.call("POST /creel/plan", { body: { Requests: client.requests } }),

@@ -52,7 +52,7 @@ export function waitOptions(
  * waiting but not the update.
  */
 export async function waitFor(context: Context, ids: string[], o: ConvergenceOptions): Promise<void> {
-  if (context.planning || (o.detach && !o.wait)) return;
+  if (context.isDryRun || (o.detach && !o.wait)) return;
   const causes: string[] = [];
   for (let from = 0; from < ids.length; from += MAX_SERVICES_PER_REQUEST)
     append(causes, await followServices(context, ids.slice(from, from + MAX_SERVICES_PER_REQUEST), o));

@@ -23,7 +23,7 @@ import { streamProblems } from "./continuous/status.ts";
 import { placesOf } from "./coverage.ts";
 import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./inventory.ts";
 import { stepsLeft } from "./operations/phases.ts";
-import { isAfterState } from "./plan/newer-data.ts";
+import { isNewerThanRecoveredState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
@@ -165,7 +165,7 @@ export function describeSnapshot(
     Method: snapshot.method as BackupMethod,
     ClusterID: snapshot.clusterId,
     Own: isOwnSnapshot(view, snapshot),
-    ...(isAfterState(view, snapshot, window?.until) && { AfterState: true }),
+    ...(isNewerThanRecoveredState(view, snapshot, window?.until) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
 }

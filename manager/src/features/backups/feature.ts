@@ -11,7 +11,7 @@ import { BACKUP_WRITES } from "./writes.ts";
 /** Backups, restores and moves of volumes. */
 export const backups = {
   writes: BACKUP_WRITES,
-  loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
   controllers: () => ({
     "volume operations": new VolumeController(),
     "log streams": new StreamController(),

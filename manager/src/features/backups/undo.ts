@@ -9,7 +9,8 @@ import { formatVolumeName } from "./volume-instance.ts";
 
 /**
  * Builds the operation that reverts a restore. `name` is either a restored volume, which selects its last restore, or the
- * volume in which a particular restore retained the replaced data.
+ * volume in which a particular restore retained the replaced data. In an operation, `kept` names such a volume, and `take` names
+ * the one that an undo reinstates.
  */
 export function undoOf(view: StoreView, name: string): Operation {
   requireIdle(view, name);
@@ -23,21 +24,21 @@ export function undoOf(view: StoreView, name: string): Operation {
   if (reinstatedNames(restores).has(name))
     throw conflict(`${formatVolumeName(name)} has been brought back already`);
   const { toNodeId } = last;
-  const kept = last.volumes.filter((volume) => volume.kept !== "");
-  const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
+  const replaced = last.volumes.filter((volume) => volume.kept !== "");
+  const [node, previousNode] = [nodeName(view, toNodeId), previousNodeName(view, last)];
   const restore = `the last restore of ${formatVolumeName(name)}`;
-  const former = left ? `: the former data is on ${left}` : "";
-  if (!kept[0]) throw conflict(`${restore} has replaced nothing on ${node}${former}`);
-  if (left && involvesVolume(last, name))
+  const former = previousNode ? `: the former data is on ${previousNode}` : "";
+  if (!replaced[0]) throw conflict(`${restore} has replaced nothing on ${node}${former}`);
+  if (previousNode && involvesVolume(last, name))
     throw conflict(
-      `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${kept[0].kept}`,
+      `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${replaced[0].kept}`,
     );
-  const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
+  const volumes = replaced.map((volume) => ({ name: volume.name, take: volume.kept }));
   return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
 }
 
 /** The name of the node that had the data before a restore on another one, if it is still in the cluster. */
-export function nodeLeftBy(view: StoreView, { fromNodeId, toNodeId }: Operation): string | undefined {
+export function previousNodeName(view: StoreView, { fromNodeId, toNodeId }: Operation): string | undefined {
   return fromNodeId !== toNodeId && view.node(fromNodeId) ? nodeName(view, fromNodeId) : undefined;
 }
 

@@ -15,7 +15,7 @@ export const dns = {
     unpublishHost: { propose: unpublishHost },
   },
   holdStep: holdForDns,
-  loops: ({ planning }) => (planning ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),
   controllers: ({ openDnsProvider }) => ({ "DNS records": new DnsController(openDnsProvider) }),
   problems: dnsProblems,
   explainHost: explainRecords,

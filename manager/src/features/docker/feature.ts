@@ -97,8 +97,8 @@ export const docker = {
   requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
   fitDeployment: (content, { stack }, view) => applyDiscovery(content, originOf(view, stack)),
   holdDeployment: awaitsDocker,
-  loops: ({ planning, checks }) =>
-    planning
+  loops: ({ isDryRun, checks }) =>
+    isDryRun
       ? []
       : [
           { name: "migrations", run: procedureLoop(MIGRATION, checks) },

@@ -7,6 +7,6 @@ import { DRAIN } from "./steps.ts";
 /** Drains and retirements of nodes. */
 export const drains = {
   requests: { drainNode: { propose: drainNode, needs: RUNNING_PROCEDURES, retries: true } },
-  loops: ({ planning, checks }) => (planning ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
+  loops: ({ isDryRun, checks }) => (isDryRun ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
   controllers: (manager) => ({ retirements: procedureController(DRAIN, manager) }),
 } satisfies ManagerFeature;

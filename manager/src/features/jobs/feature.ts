@@ -19,7 +19,7 @@ export const jobs = {
     if (schedule) checkCronSchedule("the label creel.schedule", schedule, clock.now());
     return [];
   },
-  loops: ({ planning }) => (planning ? [] : [{ name: "schedules", run: schedules() }]),
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "schedules", run: schedules() }]),
   serviceCauses: (_, service) => scheduleCauses(service),
   assess: (facts, service, verdict) =>
     isJob(service) ? { problem: jobProblem(facts, service, verdict), state: jobState } : undefined,

@@ -33,8 +33,12 @@ export function memberCauses(view: StoreView, service: Service, nodeId?: string)
     const text = `${memberNames(service, [task.slot])} on ${nodeName(view, task.nodeId)} has the service's address`;
     return newCause("member-address", task.updatedAt, text);
   });
-  const rivals = describeMultiplePrimaries(view, service);
-  return [...waits, ...addressed, ...(rivals ? [newCause("member-address", 0, rivals)] : [])];
+  const multiplePrimaries = describeMultiplePrimaries(view, service);
+  return [
+    ...waits,
+    ...addressed,
+    ...(multiplePrimaries ? [newCause("member-address", 0, multiplePrimaries)] : []),
+  ];
 }
 
 /** Reports changes blocked by a missing member, a service address without a member, and multiple primaries. */
@@ -59,7 +63,7 @@ export function memberProblems({ view }: DiagnosticContext): DetectedProblem[] {
           causes: () => waits.slice(1).map(({ text }) => text),
         });
       const { healthy, missing } = rosterOf(view, service);
-      const rivals = describeMultiplePrimaries(view, service);
+      const multiplePrimaries = describeMultiplePrimaries(view, service);
       const ofAddress = { ...common, ID: `address/${service.id}`, Kind: "member-address" } as const;
       if (lacksAddress(view, service) && healthy.length > 0)
         problems.push({
@@ -71,12 +75,12 @@ export function memberProblems({ view }: DiagnosticContext): DetectedProblem[] {
             ...(missing.length > 0 ? [`missing: ${memberNames(service, missing)}`] : []),
           ],
         });
-      else if (rivals)
+      else if (multiplePrimaries)
         problems.push({
           ...ofAddress,
           Severity: "warning",
           Summary: `${Subject.Name} has several primaries`,
-          causes: () => [rivals],
+          causes: () => [multiplePrimaries],
         });
       return problems;
     });

@@ -23,10 +23,10 @@ export const previews = {
     checkTaskLimit(spec, existing?.spec, view);
     return checkIsolation(spec, existing?.spec, view);
   },
-  loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewExpiry }]),
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "previews", run: previewExpiry }]),
   // Run before the reaper, which deletes the tasks that record failed hooks.
-  firstLoops: ({ planning, checks }) =>
-    planning
+  firstLoops: ({ isDryRun, checks }) =>
+    isDryRun
       ? []
       : [
           { name: "preview removal steps", run: procedureLoop(PREVIEW_REMOVAL, checks) },

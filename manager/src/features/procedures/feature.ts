@@ -34,5 +34,5 @@ const history: Loop = (view, changed) => {
 /** Cancellation and history, shared by all kinds of procedures. */
 export const procedures = {
   requests: { cancelProcedure: { propose: cancelProcedure, needs: RUNNING_PROCEDURES, retries: true } },
-  loops: ({ planning }) => (planning ? [] : [{ name: "procedure history", run: history }]),
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "procedure history", run: history }]),
 } satisfies ManagerFeature;

@@ -13,7 +13,7 @@ export const removals = {
     return [];
   },
   // Run before the reaper, which deletes the tasks that record failed hooks.
-  firstLoops: ({ planning, checks }) =>
-    planning ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
+  firstLoops: ({ isDryRun, checks }) =>
+    isDryRun ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
   controllers: (manager) => ({ "removals from nodes": procedureController(REMOVAL, manager) }),
 } satisfies ManagerFeature;

@@ -16,7 +16,7 @@ export const sleep = {
   loops: (options) => [
     { name: "sleeping replicas", run: shrinkSleepers },
     { name: "sleeps", run: sleeps(options) },
-    ...(options.planning ? [] : [{ name: "wake leases", run: expireLeases() }]),
+    ...(options.isDryRun ? [] : [{ name: "wake leases", run: expireLeases() }]),
   ],
   controllers: () => ({
     "idle services": new IdleWatch(new ProxyActivity()),

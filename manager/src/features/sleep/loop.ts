@@ -38,7 +38,7 @@ type Step = ObjectWrite | ObjectWrite[] | Millis | undefined;
  * Drives the sleep transitions that depend only on the store. `IdleWatch` and `DemandWatch` handle those that depend on
  * traffic.
  */
-export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
+export function sleeps({ isDryRun }: Pick<LoopOptions, "isDryRun">): Loop {
   let leadsSince: Millis | undefined;
   return (view, _changed, { now }) => {
     leadsSince ??= now;
@@ -52,7 +52,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
     for (const sleeper of sleepers.values()) {
       const sleep = records.get(sleeper.service.id);
       if (sleep) steps.push(advance(round, sleeper, sleep));
-      else if (!planning && sleeper.idleMs === undefined) steps.push(sleepAfterDependents(round, sleeper));
+      else if (!isDryRun && sleeper.idleMs === undefined) steps.push(sleepAfterDependents(round, sleeper));
     }
     const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step].flat())] : []));
     return { actions, wakeAt: minOf(steps.filter((step) => typeof step === "number")) };

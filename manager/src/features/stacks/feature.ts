@@ -37,7 +37,7 @@ export const stacks = {
   firstLoops: (options) => [
     { name: "deployment leftovers", run: leftovers(options) },
     { name: "deployments", run: deployments(options) },
-    ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),
+    ...(options.isDryRun ? [] : [{ name: "deployment history", run: cleanup() }]),
   ],
   loops: () => [{ name: "stack records", run: stackRecords }],
   controllers: ({ peers }) => ({

@@ -28,7 +28,7 @@ export interface Round {
   /** The context for internal requests, which are validated like user requests. */
   requests: RequestContext;
   /** A dry run for `creel plan`. Tasks that do not run cause no failure, so that it shows the whole change. */
-  planning: boolean;
+  isDryRun: boolean;
   /** Whether a later deployment of the stack waits. */
   isAwaited: boolean;
   actions: Action[];

@@ -13,8 +13,8 @@ export const users = {
     checkStackCase(spec, existing?.spec, view);
     return imageWarnings(spec, existing?.spec, view);
   },
-  loops: ({ planning }) =>
-    planning
+  loops: ({ isDryRun }) =>
+    isDryRun
       ? []
       : [
           { name: "owners", run: owners() },

@@ -35,7 +35,7 @@ export class DryRun {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #loops = allLoops({ planning: true });
+  readonly #loops = allLoops({ isDryRun: true });
   #now: Millis;
   #index: number;
   #pending: ChangeSet;

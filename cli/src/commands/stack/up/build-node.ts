@@ -6,7 +6,10 @@ import type { Context } from "../../../context.ts";
 /** Matches `build_node_unavailable` by its message, because errors in build output have no code. */
 const UNAVAILABLE = /build node \S+ is unavailable: .*/;
 
-/** Sends the builds of one command to the first build node that works, or else to the connected manager. */
+/**
+ * Sends the builds of one command to the first build node that works, or else to the connected manager. The manager lists the nodes
+ * with `buildCandidates`.
+ */
 export class BuildNodes {
   readonly #context: Context;
   readonly #remaining: NonNullable<StackPaths["BuildNodes"]>;

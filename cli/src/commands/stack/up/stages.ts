@@ -8,11 +8,11 @@ import type { UpOptions } from "./options.ts";
 import { plan } from "./plan.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import { submit } from "./submit.ts";
-import { sendValues } from "./values.ts";
+import { NO_INLINING, sendValues } from "./values.ts";
 
 /**
  * Deploys the `named` services, or all, in five stages with a file each: load, inspect, build, plan and submit. Only submit
- * changes services.
+ * changes services, or with `--from-docker` the migration that replaces it.
  */
 export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
   const readAhead = new ReadAhead();
@@ -66,6 +66,6 @@ async function prepareConnected(given: Context, name: string, options: UpOptions
   const release = await build(context, project, cluster, o);
   const { prepared, body } = await plan(context, project, cluster, release, o);
   // All projects share one request, so upload every value separately to keep it small.
-  await sendValues(context, prepared.values, -1);
+  await sendValues(context, prepared.values, NO_INLINING);
   return { name, prepared, body, takeover: cluster.takeover };
 }

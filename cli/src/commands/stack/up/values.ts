@@ -3,6 +3,8 @@ import type { Context } from "../../../context.ts";
 
 /** The total size of the values that may be inlined in a deployment request. */
 const MAX_INLINE_BYTES = 512 << 10;
+/** A budget that even an empty value exceeds. */
+export const NO_INLINING = -1;
 const PARALLEL_UPLOADS = 4;
 
 /**

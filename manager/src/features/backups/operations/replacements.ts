@@ -13,7 +13,7 @@ import { consistencyGroupsOf } from "../consistency-groups.ts";
 import { instancesNamed, recordedInstances, servicesMounting } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
-import { keptEarlier, nodeLeftBy } from "../undo.ts";
+import { keptEarlier, previousNodeName } from "../undo.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { OperationContext } from "./context.ts";
 import { planNewest, unpack, unpackStandby } from "./unpack.ts";
@@ -166,7 +166,7 @@ export async function completeReplacement(work: OperationContext): Promise<void>
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
   const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
   const notes = kept ? [`the previous data is in ${formatVolumeName(kept)} on ${to}`] : [];
-  const left = nodeLeftBy(work.view, work.operation);
+  const left = previousNodeName(work.view, work.operation);
   const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
   if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
   const others = snapshot ? unrestoredGroupMembers(work.view, work.operation) : [];

@@ -23,9 +23,9 @@ interface UnreachableData {
 const MISSING_WAL = "the repository lacks a part of its WAL";
 
 /** Empty if nothing newer is known. */
-export function newerData(catalog: Catalog, reach: RecoveryPoint): UnreachableData[] {
+export function newerData(catalog: Catalog, restorable: RecoveryPoint): UnreachableData[] {
   return [missingBackup, missingWal, unavailableReceivers, laterVolumes, laterStandby].flatMap((find) =>
-    find(catalog, reach),
+    find(catalog, restorable),
   );
 }
 
@@ -33,7 +33,11 @@ export function newerData(catalog: Catalog, reach: RecoveryPoint): UnreachableDa
  * Whether the lost cluster wrote to this volume after the recovered state was backed up, while no recovered service uses it and
  * it is not restored yet. `until` is the end of the snapshot's WAL.
  */
-export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, until: Millis = 0): boolean {
+export function isNewerThanRecoveredState(
+  view: StoreView,
+  snapshot: RepositorySnapshot,
+  until: Millis = 0,
+): boolean {
   const { volume, writer, time } = snapshot;
   const lost = recoveryIn(view)?.ancestors.at(-1);
   if (volume === "" || writer !== lost?.writer || !isOwnSnapshot(view, snapshot)) return false;
@@ -70,11 +74,11 @@ function missingWal(
     ...receivers.flatMap((each) => (each.volume === volume && "piece" in each ? each.piece : [])),
     ...(stream ? [{ chainId: stream.chain.id, to: stream.stored, until: stream.storedUntil }] : []),
   ];
-  const isBare = base?.chainId && !replay && !pieces.some(({ chainId }) => chainId === base.chainId);
+  const baseHasNoWal = base?.chainId && !replay && !pieces.some(({ chainId }) => chainId === base.chainId);
   return [
     ...stored.flatMap((piece) => beyond(piece, MISSING_WAL)),
     ...(stream?.seen ? beyond(stream.seen, "no node has received the end of its WAL") : []),
-    ...(isBare ? [{ at: 0, cause: MISSING_WAL }] : []),
+    ...(baseHasNoWal ? [{ at: 0, cause: MISSING_WAL }] : []),
   ];
 }
 
@@ -87,7 +91,7 @@ function unavailableReceivers(
     const node = nodeName(view, report.receiver.nodeId);
     if (report.state === "failed")
       return { at: 0, cause: `${node} cannot upload the end of its WAL (${report.error})` };
-    // A successor has all WAL of the former receiver, so data past the outage means nothing is missing.
+    // If the recovery point is later than the outage, a replacement receiver already has this WAL.
     return report.state === "down" && at < report.since
       ? { at: 0, cause: `the end of its WAL is on ${node}, which is down` }
       : [];
@@ -99,7 +103,8 @@ function laterVolumes(
   { view, snapshots, pieces }: Catalog,
   { snapshot, at }: RecoveryPoint,
 ): UnreachableData[] {
-  if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
+  if (!snapshot.base || snapshot.writer === writerOf(view) || isNewerThanRecoveredState(view, snapshot, at))
+    return [];
   const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
   return snapshots.flatMap((each) => {
     if (!each.base) return [];
@@ -108,7 +113,7 @@ function laterVolumes(
       each.time,
     );
     const cause = `${formatVolumeName(each.volume)} is newer than the recovered state, and may have replaced it`;
-    return end > at && isAfterState(view, each, end) ? { at: end, cause } : [];
+    return end > at && isNewerThanRecoveredState(view, each, end) ? { at: end, cause } : [];
   });
 }
 

@@ -36,7 +36,7 @@ const UNUSED_VALUE_MS = 10 * 60_000;
 const RESULT_MS = 60_000;
 
 /** Deletes the records that only a running deployment needs, and the jobs that users have killed. */
-export function leftovers({ planning }: LoopOptions): Loop {
+export function leftovers({ isDryRun }: LoopOptions): Loop {
   return (view, _changed, { now }) => {
     const timer: Timer = { now, wakeAt: Infinity };
     const deployments = view.of(DEPLOYMENTS);
@@ -50,7 +50,7 @@ export function leftovers({ planning }: LoopOptions): Loop {
       if (view.service(id)) actions.push(serviceRemoval(id));
     for (const { id, deployment } of view.list(MANUAL_CHANGES))
       if (!isOpen(deployments.get(deployment))) actions.push(write([MANUAL_CHANGES.remove(id)]));
-    return { actions, wakeAt: planning ? Infinity : timer.wakeAt };
+    return { actions, wakeAt: isDryRun ? Infinity : timer.wakeAt };
   };
 }
 

@@ -16,12 +16,12 @@ const hasWorkLeft = (each: Deployment): boolean =>
   !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn);
 
 /** Executes each stack's deployments, one at a time. */
-export function deployments({ planning, checks }: LoopOptions): Loop {
+export function deployments({ isDryRun, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
   const turns = (view: StoreView, context: LoopContext): Round[] => {
     const { now } = context;
     leadsSince ??= now;
-    const common = { view, now, leadsSince, planning, requests: requestContext(view, context, checks) };
+    const common = { view, now, leadsSince, isDryRun, requests: requestContext(view, context, checks) };
     const open = view
       .list(DEPLOYMENTS)
       .filter(hasWorkLeft)

@@ -29,13 +29,13 @@ export function stepsOf({ deployment }: Round): Step<Round>[] {
 }
 
 function awaitTurn(round: Round): boolean {
-  const { view, deployment, planning, requests } = round;
+  const { view, deployment, isDryRun, requests } = round;
   if (deploymentsOf(view, deployment.stack).find((each) => !hasEnded(each))?.id !== deployment.id) {
     recordWait(round, deployment.changes);
     return false;
   }
   if (deployment.state !== "queued") return true;
-  const isHeld = !planning && requests.checks.some((each) => each.holdDeployment?.(view, deployment.stack));
+  const isHeld = !isDryRun && requests.checks.some((each) => each.holdDeployment?.(view, deployment.stack));
   return !isHeld && begin(round);
 }
 
@@ -59,8 +59,8 @@ export function failOnRejection(round: Round, error: CreelError): StepProgress {
 }
 
 /** Stores what a queued deployment waits for. */
-function recordWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
-  const wait = planning ? undefined : waitOf(view, deployment, changes);
+function recordWait({ view, deployment, isDryRun }: Round, changes: StackChange[]): void {
+  const wait = isDryRun ? undefined : waitOf(view, deployment, changes);
   if (wait || deployment.wait) deployment.wait = wait;
 }
 

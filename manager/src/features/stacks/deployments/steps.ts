@@ -125,14 +125,14 @@ function recordObservation(observed: Observation, next: Transition, { duration }
       (observed.ready.fresh.length > 0 && policyOf(service.spec).data.written.length > 0) || undefined;
   if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
   step.note = [
-    !round.planning && noteOf(observed, next, duration),
+    !round.isDryRun && noteOf(observed, next, duration),
     next.state === "done" && addressNote(round, service),
   ]
     .filter(Boolean)
     .join("; ");
   if (phase === "finishing")
     append(round.warnings, [...(rollout?.warnings ?? []), ...(siteWatchOf(round)?.warnings ?? [])]);
-  const wakeAt = round.planning && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
+  const wakeAt = round.isDryRun && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
   if (isPhase(next.state)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
 }
 

@@ -68,7 +68,7 @@ export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: 
   if (step) step.wasOnProbation = true;
   const stored = view.of(ROLLOUTS).get(id);
   if (stored?.deployment === deployment.id) return;
-  const passed = round.planning || deployment.immediate === true;
+  const passed = round.isDryRun || deployment.immediate === true;
   const needsClearance = (hasChecks || isInternalServer(spec, round.content)) && !passed;
   const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
   const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });

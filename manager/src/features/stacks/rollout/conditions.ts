@@ -26,10 +26,10 @@ import type { Observation } from "./observation.ts";
 export function conditionsOf(observed: Observation): Conditions {
   const { round, service, rollout, verdict } = observed;
   if (hasSchedule(service.spec)) return { hasConverged: true };
-  const failures = round.planning ? {} : detectFailures(observed);
+  const failures = round.isDryRun ? {} : detectFailures(observed);
   const isLost = lostNodesCause(observed) !== undefined;
   const hasConverged =
-    verdict.state === "converged" || keepsRunning(observed) || (round.planning && isPlanned(observed));
+    verdict.state === "converged" || keepsRunning(observed) || (round.isDryRun && isPlanned(observed));
   return {
     ...failures,
     wait: waitOf(observed, failures.stuck?.code),

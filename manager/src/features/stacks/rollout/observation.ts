@@ -41,10 +41,10 @@ export function observe(
   service: Service,
   capacity: CapacityOutlook,
 ): Observation {
-  const { view, now, planning, deployment } = round;
+  const { view, now, isDryRun, deployment } = round;
   const rollout = rolloutIn(round, service);
   const phase = phaseOf(round, rollout);
-  const serverGoal = planning || rollout?.passed ? "ready" : "steady";
+  const serverGoal = isDryRun || rollout?.passed ? "ready" : "steady";
   const verdict = verdictOf(view, service, now, {
     since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
     timeoutMs: deployment.timeout,
@@ -64,6 +64,6 @@ export function observe(
 }
 
 /** A dry run skips the probation. */
-export function phaseOf({ planning }: Round, rollout: Rollout | undefined): Phase {
-  return rollout && isPhase(rollout.phase) && !planning ? rollout.phase : "finishing";
+export function phaseOf({ isDryRun }: Round, rollout: Rollout | undefined): Phase {
+  return rollout && isPhase(rollout.phase) && !isDryRun ? rollout.phase : "finishing";
 }

@@ -25,7 +25,7 @@ export function siteWatchOf({ view, deployment }: Round): SiteWatch | undefined 
 /** Starts the watch before any service changes. Returns false while the deployment waits for the sites' baseline. */
 export function watchSites(round: Round): boolean {
   const { deployment, now } = round;
-  if (deployment.state !== "preparing" || deployment.immediate || round.planning) return true;
+  if (deployment.state !== "preparing" || deployment.immediate || round.isDryRun) return true;
   const stored = siteWatchOf(round);
   const watch = stored ?? newWatch(round);
   if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
