@@ -11,13 +11,14 @@ describe("automatic failover", () => {
   let world: World;
   let databases: Databases;
   let home: Machine;
-  beforeEach(async () => {
-    world = new World(3, { managers: 3, workers: 0 }, 5_000);
+  async function setUp(managers: number): Promise<void> {
+    world = new World(3, { managers, workers: 0 }, 5_000);
     databases = new Databases(world);
     await world.setUp();
     await databases.create("2m");
     home = databases.writerOf("db") ?? assert.fail(world.failure);
-  });
+  }
+  beforeEach(() => setUp(3));
   afterEach(() => {
     world.end();
     assert.equal(world.failure, undefined, world.trace.lines.slice(-40).join("\n"));
@@ -300,6 +301,26 @@ describe("automatic failover", () => {
     databases.steps.hanging = undefined;
     await world.advance(120_000);
     assert.deepEqual([place(), (await state())?.State], [undefined, "blocked"]);
+  });
+
+  it("still fails over after a manual restore has superseded a stalled one and was rejected", async () => {
+    world.end();
+    await setUp(5);
+    const { backups } = leader().features;
+    const spare = world.machine(
+      (await done(backups.volumes(false))).find(({ Name }) => Name === "db")!.Standby!.Node,
+    );
+    databases.steps.hanging = "unpack";
+    home.powerOff();
+    await world.advance(70_000);
+    assert.equal((await state())?.State, "restoring");
+    spare.powerOff();
+    await world.advance(35_000);
+    await done(assert.rejects(leader().features.backups.restore({ Volume: "db", Snapshot: "typo" })));
+    databases.steps.hanging = undefined;
+    spare.start();
+    await world.advance(120_000, hasMoved);
+    assert.equal(place(), spare.name);
   });
 
   for (const hasLabel of [true, false])

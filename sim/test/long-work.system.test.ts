@@ -206,7 +206,10 @@ describe("long work under faults", () => {
     await db.until("the move waits", () => /waiting for it/.test(db.operation(move).message));
     db.restored = db.steps.snapshots[0]?.content;
     const end = await db.ended(await db.call(backups.restore({ Volume: "data" })));
-    assert.deepEqual([end.phase, db.operation(move).message], [Phase.PHASE_SUCCEEDED, "it was cancelled"]);
+    assert.deepEqual(
+      [end.phase, db.operation(move).message],
+      [Phase.PHASE_SUCCEEDED, "it was cancelled for a restore"],
+    );
     world.end();
   });
 

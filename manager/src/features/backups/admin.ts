@@ -39,7 +39,15 @@ import { instancesNamed, recordedInstances } from "./inventory.ts";
 import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWritableRepository } from "./recovery.ts";
-import { assignOperationIds, backupsOf, draft, moveOf, requireIdle, verificationsOf } from "./requests.ts";
+import {
+  abortOperation,
+  assignOperationIds,
+  backupsOf,
+  draft,
+  moveOf,
+  requireIdle,
+  verificationsOf,
+} from "./requests.ts";
 import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { changeConfig, configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { runVolumeStep } from "./steps.ts";
@@ -214,12 +222,12 @@ export class VolumeAdmin {
     return await this.#start((view) => [plan(view)]);
   }
 
-  /** Reads the backup catalog and returns a function that builds the restore operation for a store view. */
+  /** Aborts a stalled operation, reads the backup catalog, and returns a function that builds the restore for a store view. */
   async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
     const { peers, clock } = this.#manager;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
-    await this.#cancelStalled(before, request.To || request.Volume);
+    await this.#abortStalled(request.To || request.Volume);
     const standby = standbyFor(before, request, time);
     const nothing: Listing = { snapshots: [], pieces: [] };
     const list = async (): Promise<Listing> => {
@@ -269,11 +277,17 @@ export class VolumeAdmin {
     });
   }
 
-  /** Cancels a lost volume's operation that is stuck on a down node, so that a restore can supersede it. */
-  async #cancelStalled(view: StoreView, name: string): Promise<void> {
-    const other = replacementOf(view, name);
-    if (!other || other.phase > Phase.PHASE_FINISHING || !downNodeOf(view, other)) return;
-    if (instancesNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
+  /**
+   * Aborts a lost volume's operation that is stuck on a down node, so that a restore can supersede it. Unlike a cancelled failover,
+   * an aborted one is retried if that restore is rejected.
+   */
+  #abortStalled(name: string): Promise<void> {
+    return this.#write((view) => {
+      const other = replacementOf(view, name);
+      if (!other || !downNodeOf(view, other)) return [];
+      if (instancesNamed(view, name).every(({ state }) => state === "present")) return [];
+      return abortOperation(other, "it was cancelled for a restore", this.#manager.clock.now());
+    });
   }
 
   async #snapshots(): Promise<Listing> {
@@ -315,7 +329,10 @@ export class VolumeAdmin {
 
   /** Proposes the writes, recomputing them from a fresh view after a version conflict. */
   async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
-    await retryOutOfSequence(async () => this.#manager.control(write(writesIn(await this.#view()))));
+    await retryOutOfSequence(async () => {
+      const writes = writesIn(await this.#view());
+      if (writes.length > 0) await this.#manager.control(write(writes));
+    });
   }
 }
 
