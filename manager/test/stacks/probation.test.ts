@@ -302,6 +302,7 @@ describe("a probation", () => {
       assert.equal(sim.last.state, "running");
       sim.run(10_000);
       assert.equal(sim.last.state, state, JSON.stringify(listeners));
+      if (state === "failed") assert.match(sim.last.error, /use a longer --timeout/);
     }
   });
 

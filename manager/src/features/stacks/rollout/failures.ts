@@ -150,11 +150,17 @@ function unreachable({ round, service, verdict, awaited }: Observation, { earlie
     return round.now >= until && (isRunning || isDown || isWrong || isUnroutable);
   });
   if (!port) return undefined;
-  const { task, reason: portError } = port;
-  const reason = task.err === "" ? `${portError}. To deploy it anyway: creel up --now` : portError;
-  const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
+  const { task, reason } = port;
+  const text = `${taskName(round.view, task)} cannot be reached: ${reason}${portAdvice(task)}`;
   const heading = earlier.length > 0 ? "could not be updated" : "cannot converge";
   return withPrefix(heading, { code: "unreachable", text, task });
+}
+
+function portAdvice({ err, errCode }: TaskRecord): string {
+  if (err === "") return ". To deploy it anyway: creel up --now";
+  return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE
+    ? ". If it opens the port later, use a longer --timeout"
+    : "";
 }
 
 /** Fails early if waiting is probably futile and another deployment, which may be the fix, is queued. */
