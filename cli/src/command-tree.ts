@@ -281,7 +281,7 @@ export const groups: CommandGroup[] = [
     name: "alert",
     summary: "manage alerts and webhook notifications",
     commands: [
-      command("add", "send alerts to a webhook", alerts.add),
+      command("add", "send alerts to a webhook or by email", alerts.add),
       command("ls", "list receivers, silences and firing alerts", alerts.ls, "list"),
       command("rm", "remove receivers", alerts.rm, "remove"),
       command("silence", "silence new alerts temporarily", alerts.silence),

@@ -165,13 +165,29 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /host-n3 is down[\s\S]*\(3 earlier messages could not be delivered\)$/);
   });
 
+  it("are a risk while they cannot be delivered", async () => {
+    const risks = () =>
+      cluster
+        .status()
+        .Risks?.filter(({ Kind }) => Kind === "alerts-refused")
+        .map(({ Summary }) => Summary);
+    add("ops");
+    refusal = "no answer";
+    cluster.kill("w");
+    await pass(30);
+    assert.deepEqual(risks(), ["the last alert was not delivered to the receiver ops: no answer"]);
+    refusal = "";
+    await pass(130);
+    assert.deepEqual(risks(), []);
+  });
+
   it("drop a message that the receiver rejects permanently, and continue with the next", async () => {
     add("ops");
     [refusal, refusalKind] = ["it responded with status 400", { isPermanent: true }];
     cluster.kill("w");
     await pass(600);
     assert.equal(attempts.length, 5);
-    assert.match(cluster.status().Risks![0]!.Summary, /ops rejected the last alert: .* 400/);
+    assert.match(cluster.status().Risks![0]!.Summary, /not delivered to the receiver ops: .* 400/);
     refusal = "";
     cluster.nodes("x");
     cluster.kill("x");

@@ -3,7 +3,7 @@ import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import { clusterSubject } from "../../diagnostics/status/nodes.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { Alerts } from "./alerts.ts";
+import { Alerts, listenersOf } from "./alerts.ts";
 import { DirectAlerts } from "./direct.ts";
 import type { CallWebhook } from "./webhook.ts";
 import { ALERT_WRITES } from "./writes.ts";
@@ -12,7 +12,7 @@ import { ALERT_WRITES } from "./writes.ts";
 export const alerts = {
   writes: ALERT_WRITES,
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
-  risks: (view) => [...refusedAlerts(view), ...noHeartbeat(view)],
+  risks: (view) => [...undeliveredAlerts(view), ...noHeartbeat(view)],
   serve(manager) {
     const direct = new DirectAlerts({ ...manager, raftHealth: () => manager.monitor.raftHealth() });
     const unsubscribe = manager.raft.onStatus((status) => direct.raftChanged(status));
@@ -25,13 +25,13 @@ export const alerts = {
   },
 } satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
 
-function refusedAlerts(view: StoreView): Risk[] {
-  const refusing = view.list(ALERT_RECEIVERS).filter(({ refused }) => refused);
-  return refusing.map(({ id, error }) => ({
+function undeliveredAlerts(view: StoreView): Risk[] {
+  const failing = listenersOf(view).filter(({ error }) => error !== "");
+  return failing.map(({ id, error }) => ({
     Kind: "alerts-refused",
     Subject: clusterSubject(view),
-    Summary: `the receiver ${id} rejected the last alert: ${error}`,
-    Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
+    Summary: `the last alert was not delivered to the receiver ${id}: ${error}`,
+    Advice: `fix it, or replace it: creel alert rm ${id}, then creel alert add URL`,
   }));
 }
 

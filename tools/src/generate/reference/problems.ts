@@ -167,7 +167,7 @@ const RISKS: Record<RiskKind, string> = {
     "a network's [subnet](../networking/networks.md#subnets-and-address-pools) overlaps one of a node's IP routes",
   "full-network":
     "a network uses 80% of its IP addresses, and [cannot grow](../networking/networks.md#subnets-and-address-pools)",
-  "alerts-refused": "a receiver rejected the last [alert](../monitor/alerts.md#delivery)",
+  "alerts-refused": "the last [alert](../monitor/alerts.md#delivery) was not delivered to a receiver",
   "no-heartbeat": "alerts have receivers, but no [heartbeat](../monitor/alerts.md#heartbeat-monitoring)",
   "no-backups": "services keep data in volumes, and [backups](../data/backups.md) are not set up",
 };
