@@ -38,7 +38,7 @@ export interface Application {
   /** Its folder in deploy/examples, and the name of production's stack. */
   name: string;
   /** It is made of another example with `service create`, is visited at a published port, and has events of its own. */
-  withoutStack?: { example: string; port: number };
+  withoutStack?: { example: string; port: number; healthPath: string };
   /** The compose files. They take the route's host from `${HOST}`. */
   files: string[];
   /** Other variables of the compose files. Environments do not read `.env`, and must not share a published port. */

@@ -67,5 +67,5 @@ export const plain: Application = {
   ...guestbook,
   ...client("/v1", { connection: "close" }),
   name: "plain",
-  withoutStack: { example: "guestbook", port: 8080 },
+  withoutStack: { example: "guestbook", port: 8080, healthPath: "/v1/" },
 };

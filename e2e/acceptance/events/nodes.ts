@@ -27,9 +27,11 @@ export async function reboot(world: World, node = world.database().node): Promis
   await world.boot(node);
   // as a load balancer does before it takes the node back
   const { address } = world.lab.node(node);
+  // Without a route there is no proxy, so the balancer checks the application's own port.
+  const { port, healthPath = "/.creel/ready" } = world.app.withoutStack ?? {};
   await until(
     `${node} takes traffic`,
-    async () => (await ask(address, `http://${address}/.creel/ready`)).status === 200,
+    async () => (await ask(address, `http://${address}${healthPath}`, { port })).status === 200,
     world.deadlineMs,
   );
   world.avoided.delete(node);

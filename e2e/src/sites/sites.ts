@@ -121,6 +121,7 @@ export interface Answer {
 export interface Question {
   /** The roots to trust. */
   ca?: string;
+  port?: number | undefined;
   method?: string;
   headers?: Record<string, string>;
   /** Parts are sent as they come. */

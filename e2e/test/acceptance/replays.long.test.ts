@@ -15,6 +15,7 @@ const FIXED = {
     plain,
     "server-dies,bad-release:localhost,wrong-target-port",
   ],
+  "a published port serves again after a reboot": [plain, "reboot"],
   "an API behind nginx is judged by its new tasks": [
     guestbook,
     "bad-release:wrong-redis-url,bad-release:wrong-target-port",
