@@ -147,14 +147,14 @@ describe("a release", () => {
     sideBySide({
       ...Object.fromEntries(
         [...RELEASES, ...(process.env.CREEL_TEST_LONG ? FURTHER : [])].map((release) => [
-          `${release.title} ${release.status === 0 ? "is deployed" : "goes back"}`,
+          `${release.title} ${release.status === 0 ? "is deployed" : "rolls back"}`,
           async () =>
             release.needsDatabase
               ? withoutDatabase(release)
               : deploySecond(release, await deployFirst(release)),
         ]),
       ),
-      "is the first of a site and answers only 500 is no success, nor after a change that does not mend it":
+      "is the first of a site and answers only 500 fails, also after a change that does not fix it":
         async () => {
           const project = new Project(fixture.lab, "first");
           const write = (environment: Record<string, string>) =>
@@ -166,7 +166,7 @@ describe("a release", () => {
             );
           await write({}).ok("up", "-q", "--probation", "3s");
         },
-      "has no visitors is said to be tried by Creel alone, and the proxy logs the causes of its own errors":
+      "has no visitors is reported as tested only by Creel, and the proxy logs the causes of its own errors":
         async () => {
           const project = await deployFirst(site("quiet"));
           project.write({ "compose.yaml": composeFile(site("quiet"), 2) });
@@ -220,7 +220,7 @@ describe("a release", () => {
           /cannot converge: typo_web\.\d cannot be reached: it listens on port 8000, but not on port 3000/,
         );
       },
-      "only leads its route to a wrong port is no success of service update": async () => {
+      "only leads its route to a wrong port fails service update": async () => {
         const project = await deployFirst(site("label"));
         const update = ["service", "update", "--label-add", "creel.http.port=8001", "label_web"];
         for (const options of [["--update-failure-action", "rollback"], []]) {
