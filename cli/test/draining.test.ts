@@ -9,6 +9,7 @@ import { DaemonError } from "../src/error.ts";
 import { drainBehindBalancer } from "../src/machines/balancers.ts";
 import { waitUntilEmpty } from "../src/machines/draining.ts";
 import type { Client } from "../src/rest/client.ts";
+import { jumpingClock } from "./jumping-clock.ts";
 
 const NODE = {
   ID: "n2",
@@ -18,7 +19,7 @@ const NODE = {
   Status: { State: "ready" },
 } as Node;
 
-/** A manager of release 0.4.0, with a node behind a balancer. Its clock jumps to each timer. */
+/** A manager of release 0.4.0, with a node behind a balancer. */
 class Manager {
   now = 0;
   tasksEndAt = 0;
@@ -27,16 +28,7 @@ class Manager {
   refusal: number | undefined;
   readonly pauses: { from: number; until: number }[] = [];
   readonly client = {
-    clock: {
-      now: () => this.now,
-      after: (ms: number, run: () => void) => {
-        const timer = setImmediate(() => {
-          this.now += ms;
-          run();
-        });
-        return { cancel: () => clearImmediate(timer) };
-      },
-    },
+    clock: jumpingClock(this),
     call: async (route: string, request?: { body?: { Seconds: number } }) =>
       this.#answer(route, request?.body?.Seconds ?? 0),
   } as unknown as Client;

@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import type { Machine } from "../src/machines/machine.ts";
 import { restartNodeSafely } from "../src/machines/rolling.ts";
 import type { Client } from "../src/rest/client.ts";
+import { jumpingClock } from "./jumping-clock.ts";
 
 describe("a rolling reboot", () => {
   it("keeps the node out of DNS while it waits for a database member that failed during the DNS wait", async () => {
-    let [now, pausedUntil] = [0, 0];
+    const time = { now: 0 };
+    let pausedUntil = 0;
     const lapses: number[] = [];
     const missingMember = {
       Kind: "service",
@@ -13,25 +15,16 @@ describe("a rolling reboot", () => {
       MissingMembers: { NodeIDs: ["n2"], Text: "one is down" },
     };
     const cluster = {
-      clock: {
-        now: () => now,
-        after: (ms: number, run: () => void) => {
-          const timer = setImmediate(() => {
-            now += ms;
-            run();
-          });
-          return { cancel: () => clearImmediate(timer) };
-        },
-      },
+      clock: jumpingClock(time),
       async *lines() {
-        yield { Services: now > 10_000 && now < 240_000 ? [missingMember] : [] };
+        yield { Services: time.now > 10_000 && time.now < 240_000 ? [missingMember] : [] };
       },
       async call(route: string, request?: { body: { Seconds: number } }) {
         if (route === "GET /creel/nodes/:id/dns")
-          return { LimitSeconds: 180, Waiting: now < 60_000 ? "of the TTL" : "" };
+          return { LimitSeconds: 180, Waiting: time.now < 60_000 ? "of the TTL" : "" };
         if (route !== "POST /creel/routes/pause") return [];
-        if (now > pausedUntil) lapses.push(now);
-        pausedUntil = now + request!.body.Seconds * 1000;
+        if (time.now > pausedUntil) lapses.push(time.now);
+        pausedUntil = time.now + request!.body.Seconds * 1000;
         return {};
       },
     } as unknown as Client;
@@ -47,7 +40,7 @@ describe("a rolling reboot", () => {
       restartNodeSafely(context, () => Promise.reject(new Error("rebooting"))),
       /rebooting/,
     );
-    assert.ok(now >= 240_000 && now < pausedUntil);
+    assert.ok(time.now >= 240_000 && time.now < pausedUntil);
     assert.deepEqual(lapses, []);
   });
 });

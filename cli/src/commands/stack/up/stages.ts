@@ -12,7 +12,7 @@ import { NO_INLINING, sendValues } from "./values.ts";
 
 /**
  * Deploys the `named` services, or all, in five stages with a file each: load, inspect, build, plan and submit. Only submit
- * changes services, or with `--from-docker` the migration that replaces it.
+ * changes services. With `--from-docker`, a migration runs in its place.
  */
 export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
   const readAhead = new ReadAhead();
