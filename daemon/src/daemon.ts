@@ -40,6 +40,7 @@ import { EngineSupervisor } from "./engine-supervisor.ts";
 import { hostPaths } from "./host-paths.ts";
 import { startImageGc } from "./image-gc.ts";
 import { creelCommit, creelVersion, engineId, storedEngineId } from "./installation.ts";
+import { renewerPidfile } from "./lease-renewer.ts";
 import { checkHosts, listenAll } from "./listen.ts";
 import { rotateLogs } from "./log-rotation.ts";
 import { returnMemory } from "./memory.ts";
@@ -143,6 +144,7 @@ export async function startDaemon(
       dockerSocket: config.dockerSocket,
       hostPaths: hostPaths(config),
       imageSocketDir: join(config.execRoot, "images"),
+      renewerPidfile: renewerPidfile(config.execRoot),
       volumes: {
         ...volumeFolders(config),
         engineBinary: resolve(config.engineBinary),

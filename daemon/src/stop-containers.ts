@@ -1,10 +1,11 @@
 import { existsSync, globSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { CreelError, createLogger, elapsed, messageOf, sleep, systemClock } from "@creel/shared";
 import { LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
-import { connectEngine, Shutdown } from "@creel/worker";
+import { connectEngine, isShimRunning, Shutdown } from "@creel/worker";
 import { MembershipFiles } from "./cluster/membership-files.ts";
 import type { DaemonConfig } from "./config.ts";
+import { stopLeaseRenewer } from "./lease-renewer.ts";
 import { livePid, runningDaemon } from "./pidfile.ts";
 import { killProxies } from "./proxy/supervisor.ts";
 
@@ -13,11 +14,8 @@ const TIMEOUT_MS = 24 * 3_600_000;
 /** How long creel-engine may take to exit after its containers. */
 const END_TIMEOUT_MS = 20_000;
 
-/** Whether a shim has a socket and no exit record (runtime-native/shim/src/protocol.rs). */
 function hasRunningContainers(execRoot: string): boolean {
-  return globSync("containers/*/shim-*/shim.sock", { cwd: execRoot }).some(
-    (socket) => !existsSync(join(execRoot, dirname(socket), "exit.json")),
-  );
+  return globSync("containers/*/shim-*", { cwd: execRoot }).some((dir) => isShimRunning(join(execRoot, dir)));
 }
 
 /**
@@ -35,6 +33,7 @@ export async function stopContainers(config: DaemonConfig): Promise<void> {
   await shutdown?.handOver();
   killProxies(config);
   await stopEngine(config);
+  stopLeaseRenewer(config.execRoot);
   await shutdown?.stopped();
 }
 

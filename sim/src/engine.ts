@@ -1,4 +1,4 @@
-import { CreelError, invalid, type Random } from "@creel/shared";
+import { CreelError, conflict, invalid, type Random } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription, type Place } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -9,7 +9,7 @@ import {
 import { type SetLeaseRequest, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { DATA_ROOT } from "@creel/shared/places";
-import type { LeasePorts } from "@creel/worker";
+import type { LeasedContainers, LeasePorts } from "@creel/worker";
 import { type Engine, TASK_LABEL, volumeFacts } from "@creel/worker";
 import type { Process, VirtualTime } from "./time.ts";
 import type { Trace } from "./trace.ts";
@@ -33,6 +33,7 @@ export class SimulatedEngine {
   readonly #restarts = new Map<string, Promise<void>>();
   /** As the shims have them. */
   readonly #leases = new Map<string, SetLeaseRequest>();
+  #starts = 0;
   readonly #stopping = new Set<string>();
   readonly #machine: string;
   readonly #time: VirtualTime;
@@ -92,7 +93,7 @@ export class SimulatedEngine {
   exit(id: string, exitCode: number): void {
     const container = this.containers.get(id);
     if (container?.state?.status !== "running") return;
-    Object.assign(container.state, { status: "exited", exitCode, pid: 0 });
+    Object.assign(container.state, { status: "exited", exitCode, pid: 0, shimDir: undefined });
     this.#trace.log(this.#machine, `${container.name} exited (${exitCode})`);
     for (const { resolve } of this.#waiting.get(id) ?? []) resolve({ exitCode, error: "" });
     this.#waiting.delete(id);
@@ -104,6 +105,7 @@ export class SimulatedEngine {
     for (const { reject } of [...this.#waiting.values()].flat())
       reject(new CreelError("stopped", { what: "creel-engine" }));
     this.#waiting.clear();
+    for (const lease of this.#leases.values()) lease.sentAt = 0;
   }
 
   /** `docker restart` of a running container. */
@@ -134,7 +136,13 @@ export class SimulatedEngine {
     this.#listeners.clear();
     for (const { state } of this.containers.values())
       if (state?.status === "running")
-        Object.assign(state, { status: "exited", exitCode: 255, pid: 0, interrupted: true });
+        Object.assign(state, {
+          status: "exited",
+          exitCode: 255,
+          pid: 0,
+          shimDir: undefined,
+          interrupted: true,
+        });
   }
 
   /** The worker's client of this engine. */
@@ -223,6 +231,20 @@ export class SimulatedEngine {
     };
   }
 
+  /** The lease renewer reaches the shims also if the engine does not respond. */
+  containersForRenewer(): LeasedContainers {
+    const isRunning = (id: string, shimDir: string): boolean =>
+      this.containers.get(id)?.state.shimDir === shimDir;
+    return {
+      canWrite: async ({ id, shimDir }) => isRunning(id, shimDir) && this.diskCondition === "ok",
+      setLease: async ({ id, shimDir, sentAt }, term) => {
+        if (!this.unresponsive) this.#setLease({ id, sentAt, term });
+        else if (isRunning(id, shimDir))
+          this.#setLease({ id, sentAt: this.#leases.get(id)?.sentAt ?? 0, term });
+      },
+    };
+  }
+
   #hasExpired(id: string): boolean {
     return (this.#leases.get(id)?.term?.stopAt ?? Infinity) <= this.#time.now;
   }
@@ -231,7 +253,7 @@ export class SimulatedEngine {
   #setLease(request: SetLeaseRequest): void {
     const { id, term, sentAt } = request;
     const { state } = this.#get(id);
-    if (sentAt < (this.#leases.get(id)?.sentAt ?? 0)) throw invalid("a later lease has been set");
+    if (sentAt < (this.#leases.get(id)?.sentAt ?? 0)) throw conflict("a later lease has been set");
     this.#leases.set(id, request);
     if (!term) return;
     this.#time.after(term.killAt - this.#time.now, () => {
@@ -277,7 +299,14 @@ export class SimulatedEngine {
       if (type === "volume") this.createVolume(source, volumeLabels);
     this.containers.set(
       id,
-      Container.fromPartial({ id, name, spec, mergedExposedPorts: ["80/tcp"], state: { status: "created" } }),
+      Container.fromPartial({
+        id,
+        name,
+        spec,
+        mounts: spec.mounts,
+        mergedExposedPorts: ["80/tcp"],
+        state: { status: "created" },
+      }),
     );
     return id;
   }
@@ -287,7 +316,7 @@ export class SimulatedEngine {
     if (state.status === "running") throw new CreelError("not_modified");
     if (this.#hasExpired(id)) throw invalid("its lease has expired");
     this.onStart(this.#get(id));
-    Object.assign(state, { status: "running", pid: 100 + this.#created });
+    Object.assign(state, { status: "running", pid: 100 + this.#created, shimDir: `shim-${++this.#starts}` });
     this.#trace.log(this.#machine, `${name} runs ${spec.image}`);
     for (const listener of this.#listeners) listener(id);
     const image = spec.image;

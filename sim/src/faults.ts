@@ -66,6 +66,12 @@ export class Faults {
     this.#begin(fault, ms);
   }
 
+  /** The daemon or the engine fails on a machine that keeps running. */
+  failProgram(machine: Machine, ms: number): void {
+    const fault = this.#world.chance(0.7) ? this.#stopMachine(machine, false) : this.#stopEngine(machine);
+    if (fault) this.#begin(fault, ms);
+  }
+
   shutDown(machine: Machine, ms: number): void {
     const fault = this.#reboot(machine);
     if (fault) this.#begin(fault, ms);
@@ -119,9 +125,9 @@ export class Faults {
     return world.pick(kinds)();
   }
 
-  #stopMachine(machine: Machine): Fault | undefined {
+  #stopMachine(machine: Machine, mayLosePower = true): Fault | undefined {
     if (!machine.isRunning) return undefined;
-    const power = this.#world.chance(0.5);
+    const power = mayLosePower && this.#world.chance(0.5);
     return {
       description: `${machine.name} ${power ? "has no power" : "has no running daemon"}`,
       begin: () => (power ? machine.powerOff() : machine.kill()),

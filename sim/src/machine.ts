@@ -7,6 +7,9 @@ import { type Identity, LiveIdentity } from "@creel/shared/tls";
 import {
   changeRole,
   type Engine,
+  type LeasedContainer,
+  type LeasePorts,
+  LeaseRenewer,
   leaseRenewal,
   Reconciler,
   Shutdown,
@@ -40,6 +43,8 @@ export class Machine {
   #managers: string[] = [];
   readonly #formerAddrs = new Set<string>();
   #process: Process | undefined;
+  /** The processes of lease renewers, which outlive their daemons. */
+  readonly #renewers = new Set<Process>();
   #worker: Worker | undefined;
   #proxy: SimulatedProxy | undefined;
   #manager: Manager | undefined;
@@ -128,6 +133,7 @@ export class Machine {
   /** Switches the machine off. `completedWrites`: how many pending writes reached the disk; by default a random number. */
   powerOff(completedWrites = Math.floor(this.#random.next() * (this.disk.pending + 1))): void {
     this.#terminate("loses power");
+    this.#killRenewers();
     this.#env.network.poweredOff.add(this.name);
     this.engine.powerOff();
     this.disk.crash(completedWrites);
@@ -181,6 +187,12 @@ export class Machine {
   /** Stops the machine at the end of the simulation. */
   end(): void {
     this.#process?.kill();
+    this.#killRenewers();
+  }
+
+  #killRenewers(): void {
+    for (const process of this.#renewers) process.kill();
+    this.#renewers.clear();
   }
 
   #terminate(reason: string): void {
@@ -210,7 +222,7 @@ export class Machine {
     this.#proxy.serve(server);
     const peers = this.#env.rpc.peers(process, () => identity.current());
     const worker = startWorker({
-      leases: { ...this.engine.leasesFor(process), renew: leaseRenewal(peers, () => this.#managers) },
+      leases: { ...this.#leasePorts(process), delegate: this.#leaseRenewer() },
       proxy: this.#proxy,
       nodeId: identity.current().nodeId,
       managers: this.#managers,
@@ -241,6 +253,25 @@ export class Machine {
     if (identity.current().role !== NodeRole.NODE_ROLE_MANAGER) return;
     if (create) await this.#startManager(process, server, create);
     else requestRole(NodeRole.NODE_ROLE_MANAGER);
+  }
+
+  #leasePorts(process: Process): LeasePorts {
+    const peers = this.#env.rpc.peers(process, () => this.#identity?.current());
+    return { ...this.engine.leasesFor(process), renew: leaseRenewal(peers, () => this.#managers) };
+  }
+
+  /** One daemon's lease renewer. */
+  #leaseRenewer(): (container: LeasedContainer) => void {
+    const process = new Process(this.name, this.#env.time, () => this.skew);
+    this.#renewers.add(process);
+    const renewer = new LeaseRenewer({
+      containers: this.engine.containersForRenewer(),
+      renew: this.#leasePorts(process).renew,
+      clock: process.clock,
+      logger: this.#logger("lease renewer"),
+      onIdle() {},
+    });
+    return (container) => renewer.update(container);
   }
 
   #watched(client: Engine): Engine {

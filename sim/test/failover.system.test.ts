@@ -104,6 +104,93 @@ describe("automatic failover", () => {
     assert.ok(hasMoved(), "the long term has ended with creeld's return");
   });
 
+  describe("on a node whose creeld or engine has failed", () => {
+    async function loseCreeld(ms: number): Promise<void> {
+      const tasks = home.engine.running();
+      home.kill();
+      await world.advance(ms);
+      assert.deepEqual(home.engine.running(), tasks);
+    }
+    async function assertNoFailover(tasks: string[]): Promise<void> {
+      home.start();
+      await databases.awaitProtection(120_000);
+      assert.deepEqual([home.engine.running(), leader().view().of(FAILOVERS).size], [tasks, 0]);
+    }
+
+    it("keeps the service running, and says why it does not fail over", async () => {
+      const tasks = home.engine.running();
+      await loseCreeld(100_000);
+      assert.match(JSON.stringify(await state()), /waiting.*still get traffic.*check creeld/);
+      await assertNoFailover(tasks);
+    });
+
+    it("keeps the service running while creeld crashes at any point of its start", async () => {
+      const tasks = home.engine.running();
+      for (const ms of [0, 5, 20, 50, 100, 200, 500, 1_000, 2_000, 4_000]) {
+        await loseCreeld(45_000);
+        home.start();
+        await world.advance(ms);
+      }
+      await assertNoFailover(tasks);
+    });
+
+    for (const hasCreeld of [true, false])
+      it(`keeps the service running if the engine hangs for good ${hasCreeld ? "beside" : "without"} creeld`, async () => {
+        const tasks = home.engine.running();
+        home.engine.unresponsive = true;
+        if (!hasCreeld) home.kill();
+        await world.advance(100_000);
+        home.engine.unresponsive = false;
+        await assertNoFailover(tasks);
+      });
+
+    it("keeps the service running after the extended term of a graceful stop", async () => {
+      await relabel({ "creel.standby": "20s", "creel.failover": "1h" });
+      await done(home.stopDaemon());
+      await loseCreeld(700_000);
+      const failedAt = world.time.now;
+      home.powerOff();
+      await world.advance(640_000, hasMoved);
+      await world.advance(5_000);
+      const failover = leader().view().list(FAILOVERS)[0];
+      assert.ok(failover && failover.stoppedAt >= failedAt, "the reported loss ends with the last write");
+    });
+
+    const failures: Record<string, () => void> = {
+      "loses power": () => home.powerOff(),
+      "is cut off": () => link("block"),
+      "loses its overlay network": () => world.network.setOverlayClosed(home.name, true),
+      "has a read-only disk": () => Object.assign(home.engine, { diskCondition: "read-only" }),
+      "loses the container": () => {
+        for (const id of home.engine.containers.keys()) home.engine.exit(id, 1);
+      },
+    };
+    for (const [failure, cause] of Object.entries(failures))
+      it(`fails over if the node then ${failure}`, async () => {
+        await relabel({ "creel.standby": "20s", "creel.failover": "1h" });
+        await loseCreeld(100_000);
+        cause();
+        await world.advance(90_000, hasMoved);
+        assert.ok(hasMoved());
+      });
+
+    it("stops the old writer before a forced promotion", async () => {
+      await loseCreeld(70_000);
+      await done(leader().features.failover.promote("db", true));
+      await world.advance(60_000, hasMoved);
+      assert.ok(hasMoved());
+    });
+
+    for (const reason of ["the copy is too old", "the label is removed"])
+      it(`ends the lease once ${reason}, so the service survives the loss of quorum`, async () => {
+        await loseCreeld(reason === "the copy is too old" ? 200_000 : 30_000);
+        if (reason === "the label is removed") await relabel({ "creel.standby": "20s" });
+        others()[0]?.powerOff();
+        await world.advance(90_000);
+        assert.equal(place(), home.name);
+      });
+  });
+
   it("gives an orderly shutdown ten minutes, and loses no write", async () => {
     await done(home.shutDown());
     await world.advance(580_000, hasMoved);

@@ -8,7 +8,7 @@ import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
 import { AssignedBalancers } from "./balancers.ts";
 import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } from "./dependencies.ts";
-import { LeaseKeeper, type LeasePorts } from "./failover/lease-keeper.ts";
+import { LeaseKeeper, type LeaseKeeperPorts } from "./failover/lease-keeper.ts";
 import { Fence } from "./fence.ts";
 import { AssignmentRecorder, type AssignmentStorage } from "./last-assignments.ts";
 import type { Places } from "./places/places.ts";
@@ -33,7 +33,7 @@ export interface WorkerOptions {
   places?: Pick<Places, "require" | "poll">;
   proxy?: HttpProxy;
   /** Without them, no service fails over from this node. */
-  leases?: LeasePorts;
+  leases?: LeaseKeeperPorts;
   /** Fetches a task's secret from its driver plugin, through a manager. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   /** The IPv4 address at which VXLAN traffic reaches this node. */

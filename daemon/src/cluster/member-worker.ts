@@ -4,8 +4,9 @@ import type { LostAddress } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import {
   dispatcherConnector,
-  leaseRenewal,
+  leasePorts,
   MigratedLayers,
+  RenewerProcess,
   sentFileWriter,
   startWorker,
   type Worker,
@@ -19,8 +20,6 @@ import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState } from "./membership-files.ts";
 import { publicAddresses } from "./public-addresses.ts";
 import { fetchDriverSecret } from "./secret-drivers.ts";
-
-const LEASE_CALL_MS = 10_000;
 
 /** The parts of a member that its worker uses. */
 interface WorkerContext extends Pick<WorkerOptions, "storage" | "onManagers" | "onRole" | "onTrustedRoots"> {
@@ -73,6 +72,14 @@ export function startMemberWorker(
     clock,
     logger,
   );
+  const renewer = new RenewerProcess(
+    {
+      engineSocket: engine.socket,
+      engineBinary: dependencies.volumes.engineBinary,
+      pidfile: dependencies.renewerPidfile,
+    },
+    logger,
+  );
   const worker = startWorker({
     nodeId: identity.current().nodeId,
     managers,
@@ -84,9 +91,9 @@ export function startMemberWorker(
     hostPaths: dependencies.hostPaths,
     proxy,
     leases: {
-      time: async () => (await engine.containers.leaseTime({}, { timeoutMs: LEASE_CALL_MS })).now,
-      set: (request) => engine.containers.setLease(request, { timeoutMs: LEASE_CALL_MS }),
-      renew: leaseRenewal(tlsNodeConnector(identity), () => state.managers),
+      ...leasePorts(engine, tlsNodeConnector(identity), () => state.managers),
+      delegate: (container) =>
+        renewer.send({ container, identity: identity.current(), managers: state.managers }),
     },
     driverSecret: (request) => fetchDriverSecret(identity, state.managers, request),
     dataPathAddr: addresses.dataPath,

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { onNode, standbyRefreshed } from "../../src/faults/disk-faults.ts";
-import { nodeState, type Program, pidOf } from "../../src/faults/faults.ts";
+import { killNow, nodeState, type Program, pidOf } from "../../src/faults/faults.ts";
 import { suspend } from "../../src/faults/partial-faults.ts";
 import { busyboxImage } from "../../src/images/images.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -16,6 +16,8 @@ const HOME = "node3";
 const LABELS = { "creel.standby": "20s", "creel.failover": "2m" };
 /** Long enough for a lease to expire and a failover to follow. */
 const BEYOND_LEASE_MS = 65_000;
+/** Long enough for the standby copy to become too old, so that the lease is removed. */
+const BEYOND_MAX_LOSS_MS = 200_000;
 /** The two clients are not in step, and two services do not start at the same moment. */
 const SLACK_MS = 3_000;
 /** After a power cut of all managers. */
@@ -34,6 +36,15 @@ interface Trial {
 export const TRIALS: Record<string, Trial> = {
   "hung-engine": { strike: (world) => hang(world, "engine") },
   "hung-creeld": { strike: (world) => hang(world, "creeld") },
+  "crashing-engine": { strike: (world) => crashRepeatedly(world, "engine") },
+  "crashing-creeld": { strike: (world) => crashRepeatedly(world, "creeld") },
+  "lost-creeld": {
+    async strike({ lab }) {
+      const resume = suspend(lab, HOME, "creeld");
+      await delay(BEYOND_MAX_LOSS_MS);
+      await resume();
+    },
+  },
   pinned: {
     isPinned: true,
     async strike({ lab }) {
@@ -163,4 +174,16 @@ async function hang(world: World, program: Program): Promise<void> {
   await delay(BEYOND_LEASE_MS);
   if (pidOf(world.lab, HOME, program) === pid)
     throw new Violation("status", `the hung ${program} was not restarted`);
+}
+
+/** Kills each replacement as soon as it has written its pidfile, which is before it can renew a lease. */
+async function crashRepeatedly({ lab }: World, program: Program): Promise<void> {
+  let killed = 0;
+  for (const end = Date.now() + BEYOND_LEASE_MS; Date.now() < end; await delay(10)) {
+    const pid = pidOf(lab, HOME, program);
+    // 0 while the file is being written
+    if (pid === killed || pid === 0) continue;
+    killNow(lab, HOME, pid);
+    killed = pid;
+  }
 }

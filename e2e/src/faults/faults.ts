@@ -10,7 +10,7 @@ import { loadTestImages } from "../images/images.ts";
 import { until } from "../wait.ts";
 
 /** A node's programs that are restarted when they are killed. */
-export type Program = "creeld" | "engine" | "watchdog";
+export type Program = "creeld" | "engine" | "watchdog" | "leases";
 
 /** Makes the cluster notice the loss of a node within seconds. On a busy machine, it may then take a slow node for lost. */
 export async function shortenHeartbeat(lab: Lab): Promise<void> {

@@ -9,6 +9,7 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState, pidOf, runningTasks } from "../../src/faults/faults.ts";
+import { suspend } from "../../src/faults/partial-faults.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
 import { startLab } from "../../src/lab/temporary-lab.ts";
@@ -67,12 +68,12 @@ describe("automatic failover", function () {
   });
   afterEach(() => remove());
 
-  it("stops the old writer while its creeld, watchdog and engine hang, and keeps its data [main]", async () => {
+  it("stops the old writer while all of Creel's programs hang, and keeps its data [main]", async () => {
     assert.match(
       await creel(lab).ok("plan", "failure", home),
       /service db: fails over.*data data: loses up to/s,
     );
-    const programs = (["creeld", "watchdog", "engine"] as const)
+    const programs = (["creeld", "watchdog", "engine", "leases"] as const)
       .map((each) => pidOf(lab, home, each))
       .join(" ");
     lab.exec(home, ["sh", "-c", `kill -STOP ${programs}`]);
@@ -103,6 +104,35 @@ describe("automatic failover", function () {
     await creel(lab, home).ok("volume", "prune", "-af");
     assert.deepEqual(logOn(home), old);
     assert.equal(await creel(lab, other).ok("failover", "ack"), "db");
+  });
+
+  it("keeps the writer while creeld and the engine hang, until its disk turns read-only", async () => {
+    suspend(lab, home, "creeld");
+    await delay(15_000);
+    suspend(lab, home, "engine");
+    await delay(55_000);
+    assert.deepEqual(writers(), [home]);
+    assert.match(await creel(lab, other).ok("failover", "ls"), /waiting.*still get traffic/s);
+
+    lab.disk(home).turnReadOnly();
+    await until("the new writer", async () => writers().some((node) => node !== home), WAIT_MS, 500);
+    assert.ok(!writers().includes(home));
+  });
+
+  it("runs one lease renewer across restarts of creeld, and none without a lease [long]", async () => {
+    const renewers = () => lab.exec(home, ["pgrep", "-x", "creel-leases"]).stdout.split("\n").filter(Boolean);
+    const before = renewers();
+    assert.equal(before.length, 1);
+    lab.exec(home, ["sh", "-c", `kill ${pidOf(lab, home, "creeld")}`]);
+    await until(
+      "another renewer",
+      async () => renewers().length === 1 && renewers()[0] !== before[0],
+      60_000,
+    );
+    await creel(lab, other).ok("service", "update", "-d", "--label-rm=creel.failover", "db");
+    await until("no renewer", async () => renewers().length === 0, 30_000);
+    await delay(45_000);
+    assert.deepEqual(writers(), [home]);
   });
 
   it("waits for a node that reboots in order for longer than a lease [long]", async () => {

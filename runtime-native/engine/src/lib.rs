@@ -26,6 +26,7 @@ mod ids;
 mod images;
 mod info;
 mod init;
+pub mod lease_command;
 pub mod log_level;
 mod logs;
 mod managed_plugins;

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use creel_engine::config::{self, Command};
+use creel_engine::lease_command;
 use creel_engine::log_level;
 use creel_engine::relay::{self, Side};
 use creel_engine::server;
@@ -12,6 +13,7 @@ fn main() -> ExitCode {
     match arguments.next().as_deref() {
         Some("tunnel") => return run_tunnel(&arguments.collect::<Vec<_>>()),
         Some("relay") => return run_relay(arguments.next().as_deref(), arguments.next().as_deref()),
+        Some("lease") => return run_lease(&arguments.collect::<Vec<_>>()),
         _ => {}
     }
     let config = match config::parse(lexopt::Parser::from_env()) {
@@ -103,6 +105,16 @@ fn run_tunnel(arguments: &[String]) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("creel-tunnel: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run_lease(arguments: &[String]) -> ExitCode {
+    match lease_command::run(arguments) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("creel-engine lease: {error}");
             ExitCode::FAILURE
         }
     }

@@ -23,6 +23,11 @@ type Reply =
   | { kind: "error"; error: Error; fields: Pick<CreelError, "code"> | undefined }
   | { kind: "too-complex" };
 
+/** The module `name` next to the module `beside`. It needs an entry point of that name in creeld's bundle. */
+export function entryPoint(name: string, beside: string): URL {
+  return new URL(`${name}.${beside.endsWith(".ts") ? "ts" : "mjs"}`, beside);
+}
+
 /** Runs the jobs of a module that calls {@link serveJobs}, one at a time. The thread starts on demand. */
 export class JobThread<T extends Jobs> {
   readonly #module: URL;
@@ -31,9 +36,9 @@ export class JobThread<T extends Jobs> {
   #worker: Worker | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
 
-  /** The module `name` is next to the module `beside`. It needs an entry point of that name in creeld's bundle. */
+  /** See {@link entryPoint} for `name` and `beside`. */
   constructor(name: string, beside: string, maxCpuMs: number) {
-    this.#module = new URL(`${name}.${beside.endsWith(".ts") ? "ts" : "mjs"}`, beside);
+    this.#module = entryPoint(name, beside);
     this.#maxCpuMs = maxCpuMs;
   }
 

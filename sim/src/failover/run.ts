@@ -21,9 +21,15 @@ export async function failOverUnderFaults(world: World, minutes: number): Promis
     const victim = databases.writerOf(service) ?? world.pick(world.machines);
     // many end around the moment of the failover
     const ms = world.randomInt(35_000, world.pick([60_000, 100_000]));
-    const event = world.pick(["strike", "strike", "strike", "disk", "promotion", "shutdown"]);
+    const event = world.pick(["strike", "strike", "strike", "disk", "promotion", "shutdown", "program"]);
     if (event === "disk") faults.failDisk(victim, ms);
     if (event === "shutdown") faults.shutDown(victim, ms);
+    if (event === "program") {
+      // what follows hits a node whose leases the lease renewer keeps
+      const aloneMs = world.randomInt(0, 60_000);
+      faults.failProgram(victim, aloneMs + ms);
+      await world.advance(aloneMs);
+    }
     if (event === "promotion") promote(world, service);
     if (event === "strike" || world.chance(0.4)) {
       await world.advance(world.randomInt(0, 12_000));

@@ -69,6 +69,7 @@ export async function bundleDaemon() {
     entryPoints: [
       "daemon/src/main.ts",
       "builder/src/solve/planner-thread.ts",
+      "worker/src/failover/renewer-main.ts",
       "worker/src/tasks/template-thread.ts",
     ],
     entryNames: "[name]",

@@ -12,32 +12,33 @@ import {
 import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Lease, LeaseReport } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import type { SetLeaseRequest } from "@creel/shared/gen/engine/v1/engine.ts";
-import { isUnderLease, LEASE_GRACE_MS, leaseTermMs } from "@creel/shared/leases";
+import { isUnderLease, leaseTermMs } from "@creel/shared/leases";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
-import type { Renew } from "./renewal.ts";
+import type { LeasedContainer } from "./lease-renewer.ts";
+import { type LeasePorts, MAX_ROUNDS, RENEW_MS, termUntil } from "./renewal.ts";
 
-const RENEW_MS = 3_000;
-/** Maximum number of concurrent renewal rounds. */
-const MAX_ROUNDS = 6;
 const RETRY_MS = 500;
-/** A task does not start on a lease that is about to expire. */
-const START_RESERVE_MS = 15_000;
+/** A grant with less time left is about to expire, so no task starts on it. */
+const RESERVE_MS = 15_000;
 const EXTEND_TIMEOUT_MS = 8_000;
 /** Attempts to clear removed leases: enough to span the extended term. Bounded because older engines always reject that. */
 const RELEASE_ROUNDS = leaseTermMs(true) / RENEW_MS;
 
-/** The engine's and the leader's side of leases. */
-export interface LeasePorts {
-  /** Milliseconds since the boot. */
-  time(): Promise<number>;
-  set(request: SetLeaseRequest): Promise<unknown>;
-  renew: Renew;
+export interface LeaseKeeperPorts extends LeasePorts {
+  /** Sends a running container's lease to the lease renewer, which takes over if no later one follows. */
+  delegate(container: LeasedContainer): void;
+}
+
+interface Setting {
+  /** Identifies one run of a container under one set of leases. */
+  run: string;
+  /** 0 if a lease is revoked. */
+  killAt: number | undefined;
 }
 
 interface Options {
-  ports: LeasePorts;
+  ports: LeaseKeeperPorts;
   engine: Pick<Engine, "containersWithLabel" | "inspectContainer">;
   clock: Clock;
   logger: Logger;
@@ -55,6 +56,8 @@ export class LeaseKeeper {
   #leases: Lease[] | undefined;
   #grants = new Map<string, { version: number; killAt: number }>();
   #reports: LeaseReport[] = [];
+  /** What has been set last, by container id. */
+  #applied = new Map<string, Setting>();
   /** While positive, containers may have a lease that has been removed. */
   #releaseRounds = 0;
   #isRenewing = false;
@@ -89,7 +92,7 @@ export class LeaseKeeper {
     return await this.#semaphore.run(async () => {
       const now = await ports.time();
       const leases = this.#leasesOf(container);
-      if (leases.some((lease) => (this.#killTimeOf(lease) ?? 0) < now + START_RESERVE_MS)) return false;
+      if (leases.some((lease) => (this.#killTimeOf(lease) ?? 0) < now + RESERVE_MS)) return false;
       await this.#setContainerLease(container, leases, now);
       return true;
     });
@@ -116,7 +119,6 @@ export class LeaseKeeper {
     return this.#extension;
   }
 
-  /** Rounds overlap, so that one that waits for a dead leader does not delay the request to its successor. */
   async #keepRenewing(): Promise<void> {
     const { clock, signal } = this.#options;
     this.#isRenewing = true;
@@ -174,6 +176,7 @@ export class LeaseKeeper {
       const writers = (await engine.containersWithLabel(TASK_LABEL)).filter(({ spec }) =>
         spec.mounts.some(({ readOnly }) => !readOnly),
       );
+      this.#applied = new Map([...this.#applied].filter(([id]) => writers.some((each) => each.id === id)));
       const now = writers.length > 0 ? await ports.time() : 0;
       let isReleased = true;
       await Promise.all(
@@ -193,13 +196,20 @@ export class LeaseKeeper {
     });
   }
 
-  async #setContainerLease({ id }: Container, leases: Lease[], sentAt: number): Promise<void> {
+  async #setContainerLease(container: Container, leases: Lease[], sentAt: number): Promise<void> {
+    const [{ id, state }, { ports }] = [container, this.#options];
     const times = leases.flatMap((lease) => this.#killTimeOf(lease) ?? []);
     // the container keeps the deadline that an earlier creeld set
     if (times.length < leases.length && !times.includes(0)) throw invalid("a lease has not been granted yet");
-    const killAt = minOf(times);
-    const term = leases.length > 0 ? { killAt, stopAt: Math.max(killAt - LEASE_GRACE_MS, 0) } : undefined;
-    await this.#options.ports.set({ id, sentAt, term });
+    const term = leases.length > 0 ? termUntil(minOf(times)) : undefined;
+    const setting = { run: [state.shimDir, ...leases.map((lease) => lease.id)].join(), killAt: term?.killAt };
+    if (state.shimDir) {
+      if (isOutdated(setting, this.#applied.get(id), sentAt)) return;
+      // first, because this request makes the lease renewer of an earlier creeld give up
+      ports.delegate({ ...describe(container, leases), sentAt, term });
+    }
+    await ports.set({ id, sentAt, term });
+    this.#applied.set(id, setting);
   }
 
   #killTimeOf({ id, state }: Lease): number | undefined {
@@ -209,4 +219,26 @@ export class LeaseKeeper {
   #leasesOf({ spec }: Container): Lease[] {
     return this.#leases?.filter((lease) => isUnderLease(lease, spec.mounts)) ?? [];
   }
+}
+
+/** Whether the setting has an old grant, which would take back what the lease renewer has added to the term since. */
+function isOutdated({ run, killAt }: Setting, applied: Setting | undefined, now: number): boolean {
+  if (run !== applied?.run || !killAt) return false;
+  return killAt === applied.killAt || killAt < now + RESERVE_MS;
+}
+
+function describe(
+  { id, spec, state, mounts, mergedStopSignal }: Container,
+  leases: Lease[],
+): Omit<LeasedContainer, "sentAt" | "term"> {
+  const leased = mounts.filter((mount) =>
+    leases.some((lease) => isUnderLease(lease, [{ ...mount, source: mount.volumeName || mount.source }])),
+  );
+  return {
+    id,
+    task: { id: spec.labels[TASK_LABEL] ?? "", leaseIds: leases.map((lease) => lease.id) },
+    shimDir: state.shimDir ?? "",
+    stopSignal: mergedStopSignal ?? 0,
+    paths: leased.map(({ source }) => source),
+  };
 }

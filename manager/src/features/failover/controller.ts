@@ -20,6 +20,7 @@ import { isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   hasChangesOf,
+  isDown,
   isReady,
   isShuttingDown,
   occupiesNode,
@@ -33,6 +34,7 @@ import { LeaseGranter } from "./grants.ts";
 import {
   type FailoverGroup,
   failoverGroups,
+  hasDiskFailed,
   hasNodeOrDiskFailed,
   isFailoverOn,
   isLeaseOf,
@@ -99,10 +101,12 @@ export class FailoverController implements Controller {
 
   /** A lease is dropped if no failover is possible, since its expiry would only stop the service. */
   #needsLease({ view, clock }: ControllerContext, grants: LeaseGranter, group: FailoverGroup): boolean {
-    const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
+    const [lease, node] = [leaseOf(view(), group), view().node(group.nodeId)];
+    // For a node that is down, only the copies matter: its own failure would count as a blocker.
+    const blocker = isDown(node) ? undefined : setupBlocker(view(), group);
     const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
     if (!lease) return canFailOver;
-    if (canFailOver || hasNodeOrDiskFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
+    if (canFailOver || hasDiskFailed(view(), group) || isShuttingDown(node)) {
       this.#uselessSince.delete(lease.id);
       return true;
     }

@@ -4,20 +4,23 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type GrantedLeases,
   type Lease,
+  type LeasedTask,
   type LeasesServer,
   LeasesService,
   type RenewLeases,
 } from "@creel/shared/gen/cluster/v1/failover.ts";
-import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { leaseTermMs } from "@creel/shared/leases";
 import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
 import type { ManagerContext } from "../../feature.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { lostTaskVerdict } from "../../orchestration/loops/lost-tasks.ts";
 import { leasesOn } from "../../state/locations/mod.ts";
-import { isDown } from "../../state/store/mod.ts";
+import { isDown, type StoreView } from "../../state/store/mod.ts";
 import { updateLease } from "./records.ts";
+import { servesWithoutCreeld } from "./revocation.ts";
 
 /** Safety margin for killing the containers, and for clock drift. */
 const MARGIN_MS = 5_000;
@@ -59,12 +62,10 @@ export class LeaseGranter {
     return this.#lastGrantedAt.get(id) ?? this.#termStartedAt;
   }
 
-  async #renew(nodeId: string, { extend, reports }: RenewLeases): Promise<GrantedLeases> {
+  async #renew(nodeId: string, { extend, reports, task }: RenewLeases): Promise<GrantedLeases> {
     const { view, propose, signal, clock, logger } = this.#context;
     const open = (): Lease[] =>
-      isGivenUp(view().node(nodeId), clock.now())
-        ? []
-        : leasesOn(view(), nodeId).filter(({ state }) => state !== "revoked");
+      leasesOn(view(), nodeId).filter((lease) => isRenewable(view(), lease, task, clock.now()));
     // A leader of an older release would not update `activeUntil`, leaving it stale.
     const isRecorded = nodesWithout(PROMOTION, view().nodes()).length === 0;
     const activeUntil = isRecorded
@@ -81,18 +82,44 @@ export class LeaseGranter {
     for (const id of this.#lastGrantedAt.keys())
       if (!view().of(LEASES).get(id)) this.#lastGrantedAt.delete(id);
     for (const { id } of granted) this.#lastGrantedAt.set(id, elapsed(clock));
-    const writes = extend ? [] : granted.flatMap((lease) => renewed(lease, reports, activeUntil) ?? []);
+    const writes = extend
+      ? []
+      : granted.flatMap(
+          (lease) => (task ? stillActive(lease, activeUntil) : renewed(lease, reports, activeUntil)) ?? [],
+        );
     // a slow disk must not delay the grant
     if (writes.length > 0)
       propose([write(writes)]).catch((error: unknown) =>
         logger.debug({ error: messageOf(error) }, "cannot store a node's report of its leases"),
       );
-    return { versions: Object.fromEntries(granted.map(({ id, meta }) => [id, meta?.version ?? 0])) };
+    return {
+      versions: Object.fromEntries(granted.map(({ id, meta }) => [id, meta?.version ?? 0])),
+      removed: task ? removedLeases(view(), task) : [],
+    };
   }
 }
 
-function isGivenUp(node: Node | undefined, now: Millis): boolean {
-  return isDown(node) && Math.abs(now - (node?.status?.since ?? 0)) > DOWN_GRACE_MS;
+/** `task` is set if the lease renewer asks. Unlike creeld, it has checked the container and its disks. */
+function isRenewable(view: StoreView, lease: Lease, task: LeasedTask | undefined, now: Millis): boolean {
+  const node = view.node(lease.nodeId);
+  if (lease.state === "revoked" || (task && !task.leaseIds.includes(lease.id))) return false;
+  if (!isDown(node)) return true;
+  return task
+    ? servesWithoutCreeld(view, lease)
+    : Math.abs(now - (node?.status?.since ?? 0)) <= DOWN_GRACE_MS;
+}
+
+/** A lease is also removed after a manual restore. That one has to expire, so that the old writer stops. */
+function removedLeases(view: StoreView, { id, leaseIds }: LeasedTask): string[] {
+  const task = view.record(id);
+  if (!task || lostTaskVerdict(view, task) === "disconnected") return [];
+  return leaseIds.filter((leaseId) => !view.of(LEASES).get(leaseId));
+}
+
+function stillActive(lease: Lease, activeUntil: Millis | undefined): ObjectWrite | undefined {
+  return Math.abs((activeUntil ?? 0) - (lease.activeUntil ?? 0)) >= ACTIVE_MS
+    ? updateLease(lease, { activeUntil })
+    : undefined;
 }
 
 function renewed(
@@ -100,10 +127,7 @@ function renewed(
   reports: RenewLeases["reports"],
   activeUntil: Millis | undefined,
 ): ObjectWrite | undefined {
-  if (lease.state === "held" && !lease.extended)
-    return Math.abs((activeUntil ?? 0) - (lease.activeUntil ?? 0)) >= ACTIVE_MS
-      ? updateLease(lease, { activeUntil })
-      : undefined;
+  if (lease.state === "held" && !lease.extended) return stillActive(lease, activeUntil);
   const report = reports.find(({ id, version }) => id === lease.id && version === lease.meta?.version);
   if (!report) return undefined;
   const problem = report.error.slice(0, MAX_ERROR_LENGTH);

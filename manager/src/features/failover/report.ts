@@ -24,6 +24,7 @@ import { formatVolumeName } from "../backups/volume-instance.ts";
 import { type FailoverGroup, failoverGroups, hasNodeOrDiskFailed, isFailoverOn, leaseOf } from "./policy.ts";
 import { blockerOf } from "./readiness.ts";
 import { lastFailoverRestore } from "./records.ts";
+import { servesWithoutCreeld } from "./revocation.ts";
 
 /** For `creel failover ls`. */
 export function statusOf(view: StoreView, group: FailoverGroup, now: Millis): FailoverStatus {
@@ -47,6 +48,11 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   const running = replacementOf(view, group.instances[0].name);
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
+  if (lease?.state === "held" && servesWithoutCreeld(view, lease))
+    return [
+      "waiting",
+      `its tasks still get traffic, and fail over only if they stop; check creeld on ${nodeName(view, group.nodeId)}`,
+    ];
   const hasLongTerm = lease?.state === "held" && (lease.extended || isShuttingDown(node));
   if (isRebooting(node, now) || hasLongTerm)
     return [

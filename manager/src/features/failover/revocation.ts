@@ -3,7 +3,8 @@
 import { type Millis, maxOf } from "@creel/shared";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { isUnderLease, leaseTermMs } from "@creel/shared/leases";
-import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { lostTaskVerdict, nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { replacementOf } from "../../state/locations/mod.ts";
 import {
   isDown,
   isShuttingDown,
@@ -11,6 +12,8 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { continuousOf } from "../backups/labels.ts";
+import { failoverGroups, isLeaseOf } from "./policy.ts";
 
 /** The usual time from a dead node being marked down to its lease expiring. A node that kept renewing could write for longer. */
 const DOWN_TO_EXPIRY_MS = 30_000;
@@ -18,6 +21,15 @@ const DOWN_TO_EXPIRY_MS = 30_000;
 /** The tasks that run under the lease, or did. */
 export function tasksUnder(view: StoreView, lease: Lease): TaskRecord[] {
   return view.recordsOnNode(lease.nodeId).filter(({ spec }) => isUnderLease(lease, spec.container.mounts));
+}
+
+/** Whether the tasks of a down node still serve, so that a failover would only lose writes. */
+export function servesWithoutCreeld(view: StoreView, lease: Lease): boolean {
+  const instances = failoverGroups(view).find((group) => isLeaseOf(lease, group))?.instances ?? [];
+  // Synchronous commits block without creeld, and their failover loses nothing.
+  if (instances.some(({ services, name }) => continuousOf(services, name)?.synchronous)) return false;
+  if (lease.volumes.some((name) => replacementOf(view, name))) return false;
+  return tasksUnder(view, lease).some((task) => lostTaskVerdict(view, task) === "fallback");
 }
 
 /** The change that revokes the lease of a failed source. Undefined while its node still has time to return. */

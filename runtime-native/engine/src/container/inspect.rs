@@ -74,6 +74,7 @@ impl Containers {
         let named = self.images.find(&definition.spec.image);
         let own_name = named.is_ok_and(|image| image.id.to_string() == definition.image_id);
         let file = |name: &str| container.dir.file(name).to_string_lossy().into_owned();
+        let shim_dir = (state.status.has_process()).then(|| self.runtime_paths(container).state_dir);
         proto::Container {
             id: definition.id.clone(),
             name: definition.name.clone(),
@@ -100,6 +101,7 @@ impl Containers {
                 },
                 health_failing_streak: health.failing_streak,
                 health_log: health.log.into(),
+                shim_dir: shim_dir.map(|dir| dir.to_string_lossy().into_owned()),
             }),
             endpoints: state.endpoints.iter().map(visible).collect(),
             ports: state.ports.clone(),
@@ -124,6 +126,7 @@ impl Containers {
                 false => definition.image_id.clone(),
             },
             merged_exposed_ports: merged.exposed_ports.clone(),
+            merged_stop_signal: Some(merged.stop_signal),
             merged_healthcheck: merged.healthcheck.clone(),
             links: (state.links.iter())
                 .map(|link| {
