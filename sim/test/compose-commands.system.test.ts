@@ -106,6 +106,16 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
         assert.deepEqual(volumes(), []);
       });
 
+    it("keeps a standby copy that has become a volume, and says so", async () => {
+      world.machines[0]?.engine.createVolume("shop_pg15.standby-abc");
+      await world.advance(10_000);
+      assert.match(
+        await creel(down, "-v", "--yes"),
+        /volume shop_pg15.standby-abc stays.*creel volume rm --node/,
+      );
+      assert.deepEqual(volumes(), ["shop_pg15.standby-abc"]);
+    });
+
     it("keeps a volume that has left the file since the stack went down", async () => {
       await creel(down);
       useVersion(17);

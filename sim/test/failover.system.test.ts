@@ -174,6 +174,21 @@ describe("automatic failover", () => {
         assert.ok(hasMoved());
       });
 
+    it("refuses a manual restore, and stops the old writer after a forced one", async () => {
+      await loseCreeld(70_000);
+      const restore = (AcceptLoss: boolean) =>
+        leader().features.backups.restore({ Volume: "db", AcceptLoss });
+      await done(assert.rejects(restore(false), /is still running, and has newer data/));
+      // such a restore does not wait for the lease
+      for (const { engine } of others()) engine.onStart = () => {};
+      await done(restore(true));
+      await world.advance(45_000);
+      assert.ok(
+        hasMoved() &&
+          !home.engine.running().some((id) => leader().view().record(id)?.group.serviceName === "db"),
+      );
+    });
+
     it("stops the old writer before a forced promotion", async () => {
       await loseCreeld(70_000);
       await done(leader().features.failover.promote("db", true));
@@ -443,5 +458,6 @@ describe("automatic failover", () => {
     others()[0]?.powerOff();
     await world.advance(30_000);
     assert.equal((await plan()).KeepsQuorum, false);
+    assert.match(await outcome(), new RegExp(`"repair or replace ${others()[0]?.name}"`));
   });
 });

@@ -225,7 +225,7 @@ describe("services with local volumes", () => {
     sim.kill(home!);
     sim.run(60_000);
     assert.deepEqual(nodeOf(sim), []);
-    const expected = `no suitable node (volume is on another node on 2 nodes; 1 node not available for new tasks): the data of volume data is on host-${home}, which is down: start it, or remove it with creel node rm --force to start with an empty volume`;
+    const expected = `no suitable node (volume is on another node on 2 nodes; 1 node not available for new tasks): the data of volume data is on host-${home}, which is down: start it; if the machine is lost, remove it with creel node rm --force to start with an empty volume`;
     assert.deepEqual(errors(sim), [expected]);
     assert.match(
       why({ view: sim.view, now: sim.now, sources: FEATURES }, "service", "db").causes[0]!.text,

@@ -4,7 +4,6 @@ import { hostnameOf } from "../cluster/node-name.ts";
 import { SCRATCH_PREFIX } from "../data/volume-mounts.ts";
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import type { VolumeSelection } from "../gen/creel/cluster/v1/procedures.ts";
-import { OPERATIONS } from "../kinds/backups.ts";
 import { STACK_RECORDS } from "../kinds/stack-record.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
@@ -55,7 +54,7 @@ export function removableVolumes(
       if (reason) warnings.add(`volume ${name} stays: ${reason}`);
       else volumes.push({ name, node });
     }
-  return { volumes, warnings: [...warnings, ...replacedDataWarnings(view, volumes)] };
+  return { volumes, warnings: [...warnings, ...keptDataWarnings(view, volumes)] };
 }
 
 /** Maps each volume that is used outside the stack to a description of its user. */
@@ -71,19 +70,15 @@ export function otherUsers(view: OwnersView, stack: string): Map<string, string>
   return users;
 }
 
-function replacedDataWarnings(view: OwnersView, removed: { name: string }[]): string[] {
-  return view
-    .of(OPERATIONS)
-    .list()
-    .flatMap(({ volumes }) => volumes)
-    .filter(({ name, kept }) => kept !== "" && removed.some((each) => each.name === name))
-    .flatMap(({ kept }) =>
-      view
-        .nodes()
-        .filter(({ description }) => description?.volumes.includes(kept))
-        .map(
-          (node) =>
-            `volume ${kept} stays, with the data that a restore has replaced: remove it with creel volume rm --node ${hostnameOf(node)} ${kept}`,
-        ),
-    );
+/** Names the volumes that restores and standby copies have left beside the removed ones. They are never removed with a stack. */
+function keptDataWarnings(view: OwnersView, removed: { name: string }[]): string[] {
+  return view.nodes().flatMap((node) =>
+    (node.description?.volumes ?? []).flatMap((kept) => {
+      const [, original, kind] = /^(.+)\.(replaced|standby)-[^.]+$/.exec(kept) ?? [];
+      const isRemoved = (name: string | undefined): boolean => removed.some((each) => each.name === name);
+      if (!isRemoved(original) || isRemoved(kept)) return [];
+      const content = kind === "standby" ? "an earlier standby copy" : "the data that a restore has replaced";
+      return `volume ${kept} stays, with ${content}: remove it with creel volume rm --node ${hostnameOf(node)} ${kept}`;
+    }),
+  );
 }

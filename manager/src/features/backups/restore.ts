@@ -16,7 +16,7 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { mountsData } from "../../state/locations/directories.ts";
-import { failsOver, involvesVolume, Locations, replacementOf } from "../../state/locations/mod.ts";
+import { involvesVolume, Locations, replacementOf } from "../../state/locations/mod.ts";
 import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
 import { consistencyGroupsOf } from "./consistency-groups.ts";
@@ -132,11 +132,10 @@ function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""):
   return hasFailed && wantsNewest && nodesWithout(PROMOTION, view.nodes()).length === 0 ? "tried" : undefined;
 }
 
-/** A node that is marked down may still be serving the original, unless its failover lease stops the writers. */
+/** A node that is marked down may still be serving the original. */
 function rejectIfStillServing(view: StoreView, volumes: Planned[], nodeId: string): void {
   const tasks = unmanagedTasks(view, nodeId);
-  const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
-  const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
+  const used = volumes.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
   if (!used) return;
   throw conflict(
     `${nodeName(view, nodeId)} is still running, and has newer data in ${formatVolumeName(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,

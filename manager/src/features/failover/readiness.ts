@@ -1,7 +1,7 @@
 // Checks whether a group could fail over if its node died now, and how much data it would lose.
 
 import type { Millis } from "@creel/shared";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { meetsMaxLoss } from "@creel/shared/policy";
@@ -87,13 +87,21 @@ export function clusterBlocker(view: StoreView): Blocker | undefined {
       fix: "add managers: creel node promote, or creel node add --role manager",
     };
   if (!isFailoverOn(view)) return { cause: "a node has an older release", fix: "run creel cluster upgrade" };
-  const managers = view.nodes().filter(({ manager }) => manager);
-  const lost = managers.filter((node) => isDown(node) || hasFailedDisk(node));
-  if (2 * (managers.length - lost.length - 1) > managers.length) return undefined;
-  return {
-    cause: "the managers would lose their quorum with the next failure",
-    fix: `repair or replace ${lost.map(hostnameOf).join(", ")}`,
-  };
+  const managers = view.nodes().filter(({ manager }) => manager).length;
+  if (2 * (managers - lostManagers(view).length - 1) > managers) return undefined;
+  return { cause: "the managers would lose their quorum with the next failure", fix: quorumAdvice(view) };
+}
+
+/** How to make the quorum survive the next failure. */
+export function quorumAdvice(view: StoreView): string {
+  const lost = lostManagers(view);
+  return lost.length > 0
+    ? `repair or replace ${lost.map(hostnameOf).join(", ")}`
+    : "run three managers: creel node promote, or creel node add --role manager";
+}
+
+function lostManagers(view: StoreView): Node[] {
+  return view.nodes().filter((node) => node.manager && (isDown(node) || hasFailedDisk(node)));
 }
 
 /** A blocker that applies regardless of the age of the copies. */

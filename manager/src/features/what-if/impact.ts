@@ -15,14 +15,13 @@ import { continuousOf, writersOf } from "../backups/labels.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
 import { followedHost } from "../dns/hosts.ts";
 import { failoverGroups, leaseOf } from "../failover/policy.ts";
-import { type Blocker, bestSource, missingCopyAdvice } from "../failover/readiness.ts";
+import { type Blocker, bestSource, missingCopyAdvice, quorumAdvice } from "../failover/readiness.ts";
 import { type Claim, claimsOf } from "../sites/claims.ts";
 import { standbyGroupOf } from "../standby/groups.ts";
 import { type FailureSimulation, NEEDS_CAPACITY } from "./simulation.ts";
 
 const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
 const ADD_COPY = "add the label creel.standby, or for PostgreSQL creel.backup.continuous";
-const MORE_MANAGERS = "run three managers: creel node promote, or creel node add --role manager";
 
 /** Compares the current cluster with its simulated state after the failure. */
 export function impactOf(view: StoreView, node: Node, after: FailureSimulation, now: Millis): NodeFailure {
@@ -42,7 +41,7 @@ export function impactOf(view: StoreView, node: Node, after: FailureSimulation, 
         ? {
             Outcome: "down",
             Reason: "its failover lease expires without a majority of managers",
-            Fix: MORE_MANAGERS,
+            Fix: quorumAdvice(view),
           }
         : serviceImpact(view, node, after, service, own);
     if (impact) impacts.set(service, { Name: service.spec.name, ...impact });
@@ -107,7 +106,8 @@ function replacementBlocker(
   service: Service,
   data: VolumeInstance[],
 ): Blocker | undefined {
-  if (!hasMajority) return { cause: "no majority of managers is left to replace it", fix: MORE_MANAGERS };
+  if (!hasMajority)
+    return { cause: "no majority of managers is left to replace it", fix: quorumAdvice(before) };
   if (isPerNode(service)) return { cause: "it runs on no other node", fix: "let it run on a second node" };
   const stranded = data.find((each) => !failedOver.has(each));
   if (stranded) {

@@ -319,7 +319,7 @@ function toDataNodes(view: StoreView, name: string, copies: VolumeCopy[]): DataN
     "remove it with creel node rm --force to start with an empty volume";
   const advice = failsOver(view, name, present[0])
     ? "it has automatic failover (see creel failover ls)"
-    : `start it, or ${otherwise}`;
+    : `start it; if the machine is lost, ${otherwise}`;
   const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId))) ? `, which is down: ${advice}` : "";
   return {
     ids,
