@@ -1,22 +1,20 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { dataRoot, serversOn, shutDown } from "../../acceptance/machines.ts";
+import { serversOn, shutDown } from "../../acceptance/machines.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
+import { createWriter, failoverReady, writesOn } from "../../src/database/failover-writer.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState, pidOf, runningTasks } from "../../src/faults/faults.ts";
 import { suspend } from "../../src/faults/partial-faults.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
 import { startLab } from "../../src/lab/temporary-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 400_000;
-const WRITER = "while true; do busybox date +%s >> /data/log; sleep 1; done";
 
 describe("automatic failover", function () {
   this.timeout(1_200_000);
@@ -25,44 +23,12 @@ describe("automatic failover", function () {
   let home: string;
   let other: string;
   const writers = () => serversOn(lab, "data", /while true/);
-  const logOn = (node: string) =>
-    readFileSync(join(dataRoot(lab, node), "volumes/data/_data/log"), "utf8")
-      .trim()
-      .split("\n")
-      .map(Number);
-  const ready = (via: string) =>
-    until(
-      "it is ready for a failover",
-      async () => (await lab.rest(via).get<{ State: string }[]>("/creel/failover"))[0]?.State === "ready",
-      WAIT_MS,
-      1_000,
-    );
+  const logOn = (node: string) => writesOn(lab, node);
 
   beforeEach(async () => {
-    // a disk of its own, since a copy needs a share of it to be free
-    ({ lab, remove } = await startLab({ nodes: 3, managers: 3, disk: { kind: "ext4", megabytes: 2_000 } }));
-    takeOffline(lab);
-    await lab.rest("node1").call("POST", "/images/load", await busyboxImage());
-    await creel(lab).ok(
-      "service",
-      "create",
-      "--name=db",
-      "--mount=source=data,target=/data",
-      "busybox",
-      "sh",
-      "-c",
-      WRITER,
-    );
-    // on a container that runs already
-    await creel(lab).ok(
-      "service",
-      "update",
-      "-d",
-      "--label-add=creel.standby=10s",
-      "--label-add=creel.failover=1h",
-      "db",
-    );
-    await ready("node1");
+    // disks of their own, since a copy needs a share of them to be free
+    ({ lab, remove } = await startLab({ nodes: 3, managers: 3, diskMegabytes: 2_000 }));
+    await createWriter(lab);
     home = await until("the writer", async () => writers()[0]);
     other = home === "node1" ? "node2" : "node1";
   });
@@ -89,7 +55,7 @@ describe("automatic failover", function () {
 
     lab.exec(home, ["sh", "-c", `kill -CONT ${programs}`]);
     await nodeState(lab, other, home, "ready", WAIT_MS);
-    await ready(other);
+    await failoverReady(lab, other);
     const { stdout } = await creel(lab, other).run(["status"]);
     const [, from = "", to = ""] =
       /failed over.*?writes from\s+(\S+)\s+to\s+(\S+)/s.exec(stdout) ?? assert.fail(stdout);
