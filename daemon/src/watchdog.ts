@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type Clock, elapsed, type Logger, messageOf, sleep } from "@creel/shared";
 
-/** How long creeld or the engine may be unresponsive. Shorter with a failover lease, which the restarted process must renew. */
+/** How long creeld or the engine may be unresponsive. With a failover lease, the restart fits into its term even without the lease renewer. */
 export function hangLimitMs(holdsLease: boolean): number {
   return holdsLease ? 12_000 : 120_000;
 }

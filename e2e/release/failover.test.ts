@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
-import { serversOn } from "../acceptance/machines.ts";
 import { createWriter, failoverReady, writesOn } from "../src/database/failover-writer.ts";
 import { nodeState, processIds } from "../src/faults/faults.ts";
 import { suspend } from "../src/faults/partial-faults.ts";
@@ -20,7 +19,7 @@ describe("automatic failover during an upgrade from 0.5.0", function () {
   let remove: () => Promise<void>;
   let home: string;
   let others: string[];
-  const writers = () => serversOn(lab, "data", /while true/);
+  const writers = () => NODES.filter((node) => lab.exec(node, ["pgrep", "-f", "[w]hile true"]).code === 0);
   async function upgrade(nodes: string[]): Promise<void> {
     const before = await processIds(lab, home);
     for (const node of nodes) await install(lab, node, root, "creeld", "engine");

@@ -150,7 +150,7 @@ describe("automatic failover", () => {
       await loseCreeld(700_000);
       const failedAt = world.time.now;
       home.powerOff();
-      await world.advance(640_000, hasMoved);
+      await world.advance(60_000, hasMoved);
       await world.advance(5_000);
       const failover = leader().view().list(FAILOVERS)[0];
       assert.ok(failover && failover.stoppedAt >= failedAt, "the reported loss ends with the last write");

@@ -18,12 +18,19 @@ describe("the lease keeper", () => {
         { type: "bind", source: "/mnt/nfs" },
       ],
     });
-    const world = { grants: true, lists: true, terms: [] as number[], delegated: [] as LeasedContainer[] };
+    const world = {
+      grants: true,
+      lists: true,
+      sets: true,
+      terms: [] as number[],
+      delegated: [] as LeasedContainer[],
+    };
     const keeper = new LeaseKeeper({
       ports: {
         time: async () => clock.now(),
         renew: async () => ({ versions: world.grants ? { lease: 1 } : ({} as never), removed: [] }),
-        set: async ({ term }) => world.terms.push(term?.killAt ?? Infinity),
+        set: async ({ term }) =>
+          world.sets ? world.terms.push(term?.killAt ?? Infinity) : assert.fail("the engine hangs"),
         delegate: (each) => world.delegated.push(each),
       },
       engine: {
@@ -39,7 +46,7 @@ describe("the lease keeper", () => {
         Assignments.fromPartial({ leases: { leases: [{ id: "lease", volumes: ["data"], state }] } }),
       );
     assign("held");
-    return { world, container, pass, assign };
+    return { world, keeper, container, pass, assign };
   }
 
   it("tells the renewer the host paths of only the leased data", async () => {
@@ -71,8 +78,29 @@ describe("the lease keeper", () => {
     await pass(1_000);
     world.grants = false;
     await pass(60_000);
+    world.terms = [];
     container.state.shimDir = "/run/shim-2";
-    await pass(3_000);
-    assert.deepEqual(world.terms, [40_000, 40_000]);
+    await pass(6_000);
+    assert.deepEqual(world.terms, [40_000]);
   });
+
+  it("sets no outdated grant as its first one", async () => {
+    const { world, pass } = setUp();
+    world.lists = false;
+    await pass(1_000);
+    world.grants = false;
+    await pass(60_000);
+    world.lists = true;
+    await pass(6_000);
+    assert.deepEqual(world.terms, []);
+  });
+
+  for (const sets of [true, false])
+    it(`${sets ? "tells" : "does not tell"} the renewer of an extended term that the engine ${sets ? "has" : "has not"} set`, async () => {
+      const { world, keeper, pass } = setUp();
+      await pass(1_000);
+      world.sets = sets;
+      await keeper.extend();
+      assert.equal(world.delegated.at(-1)?.term?.killAt, sets ? 601_000 : 41_000);
+    });
 });

@@ -7,7 +7,7 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
 import { createWriter, failoverReady, writesOn } from "../../src/database/failover-writer.ts";
 import { officialImage } from "../../src/database/official-image.ts";
-import { nodeState, pidOf, runningTasks } from "../../src/faults/faults.ts";
+import { killNow, nodeState, pidOf, runningTasks } from "../../src/faults/faults.ts";
 import { suspend } from "../../src/faults/partial-faults.ts";
 import { loadEverywhere } from "../../src/images/images.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -128,39 +128,59 @@ describe("automatic failover", function () {
 describe("automatic failover of PostgreSQL from its WAL [long]", function () {
   this.timeout(1_200_000);
 
-  it("loses no commit when its node is cut off, and ends the connections to the old server", async () => {
-    await using cleanup = new AsyncDisposableStack();
-    const { lab, remove } = await startLab({ nodes: 3, managers: 3 });
-    cleanup.defer(remove);
-    takeOffline(lab);
-    const shop = new Shop(lab);
-    await Promise.all([loadEverywhere(lab, [await officialImage()]), new FolderRepository(lab).init()]);
-    await shop.up({
-      labels: {
-        "creel.backup.continuous": "postgres",
-        "creel.backup.synchronous": "true",
-        "creel.failover": "1m",
-      },
-    });
-    const { Node: home } = await until(
-      "it is ready for a failover",
-      async () =>
-        (await lab.rest("node1").get<{ State: string; Node: string }[]>("/creel/failover")).find(
-          ({ State }) => State === "ready",
-        ),
-      WAIT_MS,
-      1_000,
-    );
+  let lab: Lab;
+  let remove: () => Promise<void>;
+  let shop: Shop;
+
+  /** Returns the database's node. */
+  async function deploy(labels: Record<string, string>): Promise<string> {
+    await shop.up({ labels: { "creel.backup.continuous": "postgres", ...labels } });
+    await failoverReady(lab, "node1");
+    const [{ Node: home }] = await lab.rest("node1").get<[{ Node: string }]>("/creel/failover");
     shop.via = home === "node1" ? "node2" : "node1";
     await shop.run("pgbench", "-i", "-q");
-    const stop = shop.keepBusy();
-    cleanup.defer(stop);
-    await shop.moreCommits(20);
-    lab.cut(home);
-    await nodeState(lab, shop.via, home, "down", WAIT_MS);
-    await shop.moreCommits(20);
-    await stop();
-    assert.ok(!serversOn(lab, "shop_data", /postgres/).includes(home));
-    shop.assertRows(await shop.rows(), Date.now(), true);
+    return home;
+  }
+  const servers = () => serversOn(lab, "shop_data", /postgres/);
+
+  beforeEach(async () => {
+    ({ lab, remove } = await startLab({ nodes: 3, managers: 3 }));
+    takeOffline(lab);
+    shop = new Shop(lab);
+    await Promise.all([loadEverywhere(lab, [await officialImage()]), new FolderRepository(lab).init()]);
+  });
+  afterEach(() => remove());
+
+  const faults = {
+    "is cut off": (home: string) => lab.cut(home),
+    "loses creeld": (home: string) => {
+      // the host's init would restart it
+      process.kill(lab.node(home).pid, "SIGSTOP");
+      killNow(lab, home, pidOf(lab, home, "creeld"));
+    },
+  };
+  for (const [fault, cause] of Object.entries(faults))
+    it(`loses no synchronous commit when its node ${fault}, and ends the connections to the old server`, async () => {
+      const home = await deploy({ "creel.backup.synchronous": "true", "creel.failover": "1m" });
+      await using cleanup = new AsyncDisposableStack();
+      const stop = shop.keepBusy();
+      cleanup.defer(stop);
+      await shop.moreCommits(20);
+      cause(home);
+      await nodeState(lab, shop.via, home, "down", WAIT_MS);
+      await until("another server", async () => servers().some((node) => node !== home), WAIT_MS, 500);
+      await shop.moreCommits(20);
+      await stop();
+      assert.ok(!servers().includes(home));
+      shop.assertRows(await shop.rows(), Date.now(), true);
+    });
+
+  it("keeps an asynchronous server and its lease without creeld, and fails over if the node then dies", async () => {
+    const home = await deploy({ "creel.failover": "1h" });
+    suspend(lab, home, "creeld");
+    await delay(80_000);
+    assert.deepEqual(servers(), [home]);
+    await lab.cutPower(home);
+    await until("another server", async () => servers().some((node) => node !== home), WAIT_MS, 500);
   });
 });

@@ -5,6 +5,7 @@
 use std::error::Error;
 use std::path::Path;
 
+use creel_runtime::ContainerState;
 use creel_shim::client::Shim;
 use creel_shim::protocol::Lease;
 
@@ -26,7 +27,11 @@ pub fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
         .enable_all()
         .build()?;
     runtime.block_on(async {
-        let (shim, _) = Shim::connect(Path::new(shim_dir)).await?;
+        let (shim, state) = Shim::connect(Path::new(shim_dir)).await?;
+        // Only an engine ends the pause of a standby copy, so such a container has to fail over.
+        if state.status != ContainerState::Running {
+            return Err("the container is paused or has exited".into());
+        }
         Ok(shim.set_lease(lease).await?)
     })
 }

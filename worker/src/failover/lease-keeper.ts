@@ -12,6 +12,7 @@ import {
 import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Lease, LeaseReport } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { LeaseTerm } from "@creel/shared/gen/engine/v1/engine.ts";
 import { isUnderLease, leaseTermMs } from "@creel/shared/leases";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
@@ -28,13 +29,6 @@ const RELEASE_ROUNDS = leaseTermMs(true) / RENEW_MS;
 export interface LeaseKeeperPorts extends LeasePorts {
   /** Sends a running container's lease to the lease renewer, which takes over if no later one follows. */
   delegate(container: LeasedContainer): void;
-}
-
-interface Setting {
-  /** Identifies one run of a container under one set of leases. */
-  run: string;
-  /** 0 if a lease is revoked. */
-  killAt: number | undefined;
 }
 
 interface Options {
@@ -56,8 +50,8 @@ export class LeaseKeeper {
   #leases: Lease[] | undefined;
   #grants = new Map<string, { version: number; killAt: number }>();
   #reports: LeaseReport[] = [];
-  /** What has been set last, by container id. */
-  #applied = new Map<string, Setting>();
+  /** By container id: the shim that has got its lease last. Each start has another. */
+  #shimDirs = new Map<string, string | undefined>();
   /** While positive, containers may have a lease that has been removed. */
   #releaseRounds = 0;
   #isRenewing = false;
@@ -176,7 +170,7 @@ export class LeaseKeeper {
       const writers = (await engine.containersWithLabel(TASK_LABEL)).filter(({ spec }) =>
         spec.mounts.some(({ readOnly }) => !readOnly),
       );
-      this.#applied = new Map([...this.#applied].filter(([id]) => writers.some((each) => each.id === id)));
+      this.#shimDirs = new Map([...this.#shimDirs].filter(([id]) => writers.some((each) => each.id === id)));
       const now = writers.length > 0 ? await ports.time() : 0;
       let isReleased = true;
       await Promise.all(
@@ -202,14 +196,23 @@ export class LeaseKeeper {
     // the container keeps the deadline that an earlier creeld set
     if (times.length < leases.length && !times.includes(0)) throw invalid("a lease has not been granted yet");
     const term = leases.length > 0 ? termUntil(minOf(times)) : undefined;
-    const setting = { run: [state.shimDir, ...leases.map((lease) => lease.id)].join(), killAt: term?.killAt };
-    if (state.shimDir) {
-      if (isOutdated(setting, this.#applied.get(id), sentAt)) return;
-      // first, because this request makes the lease renewer of an earlier creeld give up
-      ports.delegate({ ...describe(container, leases), sentAt, term });
-    }
+    if (term && this.#isOutdated(container, term, sentAt)) throw invalid("a lease has not been renewed");
+    const delegate = (delegated: LeaseTerm | undefined): void => {
+      if (state.shimDir) ports.delegate({ ...describe(container, leases), sentAt, term: delegated });
+    };
+    // Delegate first, because the request makes the renewer of an earlier creeld give up. It must not count on an extended
+    // term that the container may never get.
+    const isExtended = term && term.killAt > sentAt + leaseTermMs(false);
+    delegate(isExtended ? termUntil(sentAt + leaseTermMs(false)) : term);
     await ports.set({ id, sentAt, term });
-    this.#applied.set(id, setting);
+    this.#shimDirs.set(id, state.shimDir);
+    if (isExtended) delegate(term);
+  }
+
+  /** An old grant would take back what the lease renewer has added since. Only a container restarted by hand needs it. */
+  #isOutdated({ id, state: { shimDir } }: Container, { killAt }: LeaseTerm, now: number): boolean {
+    const isRestarted = this.#shimDirs.has(id) && this.#shimDirs.get(id) !== shimDir;
+    return shimDir !== undefined && !isRestarted && killAt > 0 && killAt < now + RESERVE_MS;
   }
 
   #killTimeOf({ id, state }: Lease): number | undefined {
@@ -219,12 +222,6 @@ export class LeaseKeeper {
   #leasesOf({ spec }: Container): Lease[] {
     return this.#leases?.filter((lease) => isUnderLease(lease, spec.mounts)) ?? [];
   }
-}
-
-/** Whether the setting has an old grant, which would take back what the lease renewer has added to the term since. */
-function isOutdated({ run, killAt }: Setting, applied: Setting | undefined, now: number): boolean {
-  if (run !== applied?.run || !killAt) return false;
-  return killAt === applied.killAt || killAt < now + RESERVE_MS;
 }
 
 function describe(

@@ -35,10 +35,10 @@ let latest: RenewerMessage;
 let identity: LiveIdentity | undefined;
 let renewer: LeaseRenewer | undefined;
 for await (const line of createInterface({ input: process.stdin })) {
-  // creeld may have been killed in the middle of a line
   try {
     latest = JSON.parse(line);
   } catch {
+    // creeld was killed in the middle of a line
     break;
   }
   identity ??= new LiveIdentity(latest.identity);

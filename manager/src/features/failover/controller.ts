@@ -20,7 +20,6 @@ import { isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   hasChangesOf,
-  isDown,
   isReady,
   isShuttingDown,
   occupiesNode,
@@ -34,7 +33,6 @@ import { LeaseGranter } from "./grants.ts";
 import {
   type FailoverGroup,
   failoverGroups,
-  hasDiskFailed,
   hasNodeOrDiskFailed,
   isFailoverOn,
   isLeaseOf,
@@ -101,12 +99,13 @@ export class FailoverController implements Controller {
 
   /** A lease is dropped if no failover is possible, since its expiry would only stop the service. */
   #needsLease({ view, clock }: ControllerContext, grants: LeaseGranter, group: FailoverGroup): boolean {
-    const [lease, node] = [leaseOf(view(), group), view().node(group.nodeId)];
-    // For a node that is down, only the copies matter: its own failure would count as a blocker.
-    const blocker = isDown(node) ? undefined : setupBlocker(view(), group);
+    const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
     const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
     if (!lease) return canFailOver;
-    if (canFailOver || hasDiskFailed(view(), group) || isShuttingDown(node)) {
+    // No copy is made without creeld, so the last one is at least this old.
+    const withoutCreeldMs = grants.timeWithoutCreeld(lease);
+    if (withoutCreeldMs > 0) return withoutCreeldMs <= group.maxLossMs;
+    if (canFailOver || hasNodeOrDiskFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
       this.#uselessSince.delete(lease.id);
       return true;
     }

@@ -38,6 +38,8 @@ export class LeaseGranter {
   readonly #termStartedAt: number;
   /** The monotonic time of the last grant, by lease id. */
   readonly #lastGrantedAt = new Map<string, number>();
+  /** The same, without the grants to the lease renewer. */
+  readonly #lastCreeldAt = new Map<string, number>();
 
   constructor(manager: ManagerContext, context: ControllerContext) {
     this.#manager = manager;
@@ -62,6 +64,11 @@ export class LeaseGranter {
     return this.#lastGrantedAt.get(id) ?? this.#termStartedAt;
   }
 
+  /** For how long only the lease renewer has renewed the lease, as far as this leader knows. */
+  timeWithoutCreeld(lease: Lease): number {
+    return this.lastAt(lease) - (this.#lastCreeldAt.get(lease.id) ?? this.#termStartedAt);
+  }
+
   async #renew(nodeId: string, { extend, reports, task }: RenewLeases): Promise<GrantedLeases> {
     const { view, propose, signal, clock, logger } = this.#context;
     const open = (): Lease[] =>
@@ -72,21 +79,19 @@ export class LeaseGranter {
       ? Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS)
       : undefined;
     // Rewrite leases that are already extended too: the new version invalidates reports in flight.
-    if (extend)
+    if (extend) {
+      for (const { id } of open()) this.#lastCreeldAt.set(id, elapsed(clock));
       await propose([write(open().map((lease) => updateLease(lease, { extended: true, activeUntil })))]);
+    }
     await this.#manager.replica.linearizableView();
     this.#manager.replica.requireLeader();
     signal.throwIfAborted();
 
     const granted = open().filter(({ extended }) => extended || !extend);
-    for (const id of this.#lastGrantedAt.keys())
-      if (!view().of(LEASES).get(id)) this.#lastGrantedAt.delete(id);
-    for (const { id } of granted) this.#lastGrantedAt.set(id, elapsed(clock));
-    const writes = extend
-      ? []
-      : granted.flatMap(
-          (lease) => (task ? stillActive(lease, activeUntil) : renewed(lease, reports, activeUntil)) ?? [],
-        );
+    this.#record(granted, task === undefined);
+    const update = (lease: Lease): ObjectWrite | undefined =>
+      task ? this.#renewedWithoutCreeld(lease, activeUntil) : renewed(lease, reports, activeUntil);
+    const writes = extend ? [] : granted.flatMap((lease) => update(lease) ?? []);
     // a slow disk must not delay the grant
     if (writes.length > 0)
       propose([write(writes)]).catch((error: unknown) =>
@@ -97,16 +102,29 @@ export class LeaseGranter {
       removed: task ? removedLeases(view(), task) : [],
     };
   }
+
+  #record(granted: Lease[], isForCreeld: boolean): void {
+    const [leases, now] = [this.#context.view().of(LEASES), elapsed(this.#context.clock)];
+    for (const times of isForCreeld ? [this.#lastGrantedAt, this.#lastCreeldAt] : [this.#lastGrantedAt]) {
+      for (const id of times.keys()) if (!leases.get(id)) times.delete(id);
+      for (const { id } of granted) times.set(id, now);
+    }
+  }
+
+  /** The lease renewer sends no reports, so an extended term ends when it has run out. */
+  #renewedWithoutCreeld(lease: Lease, activeUntil: Millis | undefined): ObjectWrite | undefined {
+    return lease.extended && this.timeWithoutCreeld(lease) >= leaseTermMs(true) + MARGIN_MS
+      ? updateLease(lease, { extended: false, activeUntil })
+      : stillActive(lease, activeUntil);
+  }
 }
 
 /** `task` is set if the lease renewer asks. Unlike creeld, it has checked the container and its disks. */
 function isRenewable(view: StoreView, lease: Lease, task: LeasedTask | undefined, now: Millis): boolean {
   const node = view.node(lease.nodeId);
-  if (lease.state === "revoked" || (task && !task.leaseIds.includes(lease.id))) return false;
-  if (!isDown(node)) return true;
-  return task
-    ? servesWithoutCreeld(view, lease)
-    : Math.abs(now - (node?.status?.since ?? 0)) <= DOWN_GRACE_MS;
+  if (lease.state === "revoked") return false;
+  if (task) return task.leaseIds.includes(lease.id) && servesWithoutCreeld(view, lease);
+  return !isDown(node) || Math.abs(now - (node?.status?.since ?? 0)) <= DOWN_GRACE_MS;
 }
 
 /** A lease is also removed after a manual restore. That one has to expire, so that the old writer stops. */

@@ -43,15 +43,13 @@ export function failoverGroups(view: StoreView): FailoverGroup[] {
   });
 }
 
-type NodeVolumes = Pick<Lease, "nodeId" | "volumes">;
-
-/** Whether the disk of one of these volumes has failed. */
-export function hasDiskFailed(view: StoreView, { nodeId, volumes }: NodeVolumes): boolean {
-  return volumes.some((name) => failedDiskOf(view.node(nodeId), name));
-}
-
-export function hasNodeOrDiskFailed(view: StoreView, source: NodeVolumes): boolean {
-  return isDown(view.node(source.nodeId)) || hasDiskFailed(view, source);
+/** Whether the node is down, or the disk of one of these volumes has failed. */
+export function hasNodeOrDiskFailed(
+  view: StoreView,
+  { nodeId, volumes }: Pick<Lease, "nodeId" | "volumes">,
+): boolean {
+  const node = view.node(nodeId);
+  return isDown(node) || volumes.some((name) => failedDiskOf(node, name));
 }
 
 /** Whether the lease is for exactly these volumes. */

@@ -48,7 +48,7 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   const running = replacementOf(view, group.instances[0].name);
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
-  if (lease?.state === "held" && servesWithoutCreeld(view, lease))
+  if (isDown(node) && lease?.state === "held" && servesWithoutCreeld(view, lease))
     return [
       "waiting",
       `its tasks still get traffic, and fail over only if they stop; check creeld on ${nodeName(view, group.nodeId)}`,

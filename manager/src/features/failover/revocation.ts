@@ -23,12 +23,13 @@ export function tasksUnder(view: StoreView, lease: Lease): TaskRecord[] {
   return view.recordsOnNode(lease.nodeId).filter(({ spec }) => isUnderLease(lease, spec.container.mounts));
 }
 
-/** Whether the tasks of a down node still serve, so that a failover would only lose writes. */
+/** Whether the tasks serve although their node has no working creeld, so that a failover would only lose writes. */
 export function servesWithoutCreeld(view: StoreView, lease: Lease): boolean {
   const instances = failoverGroups(view).find((group) => isLeaseOf(lease, group))?.instances ?? [];
   // Synchronous commits block without creeld, and their failover loses nothing.
   if (instances.some(({ services, name }) => continuousOf(services, name)?.synchronous)) return false;
   if (lease.volumes.some((name) => replacementOf(view, name))) return false;
+  if (!isDown(view.node(lease.nodeId))) return true;
   return tasksUnder(view, lease).some((task) => lostTaskVerdict(view, task) === "fallback");
 }
 
