@@ -9,6 +9,7 @@ mod host;
 mod image;
 mod images;
 mod kills;
+mod lease_command;
 mod lifecycle;
 mod mounts;
 mod networks;
