@@ -16,6 +16,12 @@ import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 400_000;
 
+/** Kills creeld, and keeps the host's init from restarting it. */
+function loseCreeld(lab: Lab, node: string): void {
+  process.kill(lab.node(node).pid, "SIGSTOP");
+  killNow(lab, node, pidOf(lab, node, "creeld"));
+}
+
 describe("automatic failover", function () {
   this.timeout(1_200_000);
   let lab: Lab;
@@ -72,8 +78,8 @@ describe("automatic failover", function () {
     assert.equal(await creel(lab, other).ok("failover", "ack"), "db");
   });
 
-  it("keeps the writer while creeld and the engine hang, until its disk turns read-only", async () => {
-    suspend(lab, home, "creeld");
+  it("keeps the writer without creeld and with a hung engine, until its disk turns read-only", async () => {
+    loseCreeld(lab, home);
     await delay(15_000);
     suspend(lab, home, "engine");
     await delay(55_000);
@@ -153,11 +159,7 @@ describe("automatic failover of PostgreSQL from its WAL [long]", function () {
 
   const faults = {
     "is cut off": (home: string) => lab.cut(home),
-    "loses creeld": (home: string) => {
-      // the host's init would restart it
-      process.kill(lab.node(home).pid, "SIGSTOP");
-      killNow(lab, home, pidOf(lab, home, "creeld"));
-    },
+    "loses creeld": (home: string) => loseCreeld(lab, home),
   };
   for (const [fault, cause] of Object.entries(faults))
     it(`loses no synchronous commit when its node ${fault}, and ends the connections to the old server`, async () => {
@@ -177,10 +179,10 @@ describe("automatic failover of PostgreSQL from its WAL [long]", function () {
 
   it("keeps an asynchronous server and its lease without creeld, and fails over if the node then dies", async () => {
     const home = await deploy({ "creel.failover": "1h" });
-    suspend(lab, home, "creeld");
+    loseCreeld(lab, home);
     await delay(80_000);
     assert.deepEqual(servers(), [home]);
-    await lab.cutPower(home);
+    await lab.kill(home);
     await until("another server", async () => servers().some((node) => node !== home), WAIT_MS, 500);
   });
 });

@@ -25,7 +25,7 @@ function claim(pidfile: string): void {
     } catch {
       // no other renewer has claimed it
     }
-  }, RENEW_MS).unref();
+  }, RENEW_MS);
 }
 
 const [engineSocket = "", engineBinary = "", pidfile = ""] = process.argv.slice(2);
@@ -52,3 +52,6 @@ for await (const line of createInterface({ input: process.stdin })) {
   });
   renewer.update(latest.container);
 }
+// creeld has exited. The clock's timers alone would not keep this process alive.
+if (renewer) setInterval(() => {}, 2 ** 30);
+else process.exit(0);
