@@ -24,6 +24,8 @@ export class VolumeSteps {
   /** Steps of standby copies that fail, or never end. */
   failing: StandbyStep["action"] | undefined;
   hanging: StandbyStep["action"] | undefined;
+  /** Those that have been requested so far. */
+  readonly standbyActions = new Set<StandbyStep["action"]>();
   /** What a standby copy notes of a volume when it is captured. */
   stampOf: (volume: string) => number = () => 0;
   /** The stamp of each content that has come from a standby copy. */
@@ -85,6 +87,7 @@ export class VolumeSteps {
       }
       case "standby": {
         const { action, volume, copy, generation, offers } = kind.value;
+        this.standbyActions.add(action);
         if (action === this.failing) throw new CreelError("conflict", { message: "the disk is full" });
         if (engine.diskCondition === "failed" || (engine.diskCondition !== "ok" && !kind.value.last))
           throw new CreelError("operation_failed", { message: "the disk has failed" });

@@ -12,6 +12,7 @@ import { isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder, nodePathsOf } from "../../state/locations/directories.ts";
+import { standbyOf } from "../../state/locations/mod.ts";
 import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { exclusionBy, mountsOf, writersOf } from "./labels.ts";
 import { writerOf } from "./recovery.ts";
@@ -125,7 +126,7 @@ function findInstances(view: StoreView): VolumeInstance[] {
 
 /**
  * Drops lost instances of a read-only directory that another node still has, since a restore would overwrite it with older
- * files. Instances from before a cluster recovery are retained, as each still has to be restored.
+ * files. Retained are those that a standby node needs for a failover, and those from before a cluster recovery.
  */
 function withoutSpareCopies(view: StoreView, instances: VolumeInstance[]): VolumeInstance[] {
   const isPresent = ({ state }: VolumeInstance) => state === "present";
@@ -133,8 +134,12 @@ function withoutSpareCopies(view: StoreView, instances: VolumeInstance[]): Volum
     const last = view.of(BACKUP_RECORDS).get(series)?.last;
     return last !== undefined && last.writer !== writerOf(view);
   };
+  const isNeededByStandby = (lost: VolumeInstance) => {
+    const copy = standbyOf(view, lost);
+    return copy !== undefined && !instances.some((each) => isPresent(each) && each.nodeId === copy.nodeId);
+  };
   return instances.some(isPresent)
-    ? instances.filter((each) => isPresent(each) || isInherited(each))
+    ? instances.filter((each) => isPresent(each) || isNeededByStandby(each) || isInherited(each))
     : instances;
 }
 
@@ -164,9 +169,11 @@ function nodesOf(view: StoreView, service: Service, path: string): Node[] {
   const recorded = nodePathsOf(view, service)
     .filter(({ nodePath }) => isWithin(nodePath, path))
     .flatMap(({ users }) => Object.values(users));
+  const hasStandby = ({ id }: Node) =>
+    standbyOf(view, { name: path, nodeId: id, createdAt: 0 }) !== undefined;
   const isThere = (node: Node | undefined, i: number): node is Node =>
-    // An exited task does not pin its service to an unavailable node.
-    node !== undefined && (i >= current.length || isReady(node) || isLive(current[i]!));
+    // An exited task does not pin its service to an unavailable node, unless a standby copy can replace the directory.
+    node !== undefined && (i >= current.length || isReady(node) || isLive(current[i]!) || hasStandby(node));
   return [...current.map(({ nodeId }) => nodeId), ...recorded].map((id) => view.node(id)).filter(isThere);
 }
 

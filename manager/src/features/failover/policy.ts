@@ -52,9 +52,10 @@ export function hasNodeOrDiskFailed(
   return isDown(node) || volumes.some((name) => failedDiskOf(node, name));
 }
 
-/** Whether the lease is for exactly these volumes. */
-export function isLeaseOf(lease: Lease, { nodeId, volumes }: FailoverGroup): boolean {
-  return lease.nodeId === nodeId && lease.volumes.join("\0") === volumes.join("\0");
+/** Whether the lease is for exactly these volumes. A lost group may lack the read-only directories that its standby node has. */
+export function isLeaseOf(lease: Lease, { nodeId, volumes, instances }: FailoverGroup): boolean {
+  if (lease.nodeId !== nodeId || !volumes.every((name) => lease.volumes.includes(name))) return false;
+  return volumes.length === lease.volumes.length || instances.some(({ state }) => state !== "present");
 }
 
 /** The lease of a group, if it has one. */

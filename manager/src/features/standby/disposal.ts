@@ -3,7 +3,9 @@
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { isCopyOf, operationsIn, replacementOf, standbyOf } from "../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { directoryInstances } from "../backups/directories.ts";
 import { allInstances } from "../backups/inventory.ts";
+import { writersOf } from "../backups/labels.ts";
 import { currentCopy, type StandbyGroup } from "./groups.ts";
 
 /** "set-aside" drops the copy's record, but retains its data on the node. */
@@ -14,8 +16,17 @@ export function disposalOf(view: StoreView, copy: StandbyCopy, groups: StandbyGr
   if (groups.some((group) => currentCopy(view, group)?.id === copy.id)) return "keep";
   if (copy.sources.some(({ name }) => replacementOf(view, name))) return "keep";
   if (copy.generation === "" || !view.node(copy.nodeId)) return "delete";
-  const disposals = copy.sources.map(({ name }) => disposalOfSource(view, copy, name, groups));
+  const needed = copy.sources.filter(({ name }) => !isSpare(view, copy, name));
+  const disposals = (needed.length > 0 ? needed : copy.sources).map(({ name }) =>
+    disposalOfSource(view, copy, name, groups),
+  );
   return (["keep", "set-aside"] as const).find((disposal) => disposals.includes(disposal)) ?? "delete";
+}
+
+/** A failover does not restore a read-only directory that the standby node has itself. */
+function isSpare(view: StoreView, { nodeId }: StandbyCopy, name: string): boolean {
+  const own = directoryInstances(view).find((each) => each.name === name && each.nodeId === nodeId);
+  return own?.state === "present" && writersOf(own.services, name).length === 0;
 }
 
 function disposalOfSource(

@@ -10,7 +10,7 @@ import { isPreview } from "../../state/feature-state/mod.ts";
 import { isCopyOf, replacementOf } from "../../state/locations/mod.ts";
 import { isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { allInstances, isPerNodeInstance } from "../backups/inventory.ts";
-import { owningServices } from "../backups/labels.ts";
+import { owningServices, writersOf } from "../backups/labels.ts";
 import { linkedInstances, type VolumeInstance } from "../backups/volume-instance.ts";
 
 /** The volumes and directories of one node that share tasks. They are captured at one instant, and restored together. */
@@ -57,7 +57,7 @@ function findColocationGroups(view: StoreView): ColocationGroup[] {
     for (const each of instances) remaining.delete(each);
     const services = instances
       .flatMap((each) => owningServices(each.services, each.name))
-      .filter((service) => !isPreview(view, stackOf(service)));
+      .filter((service) => !isPreview(view, stackOf(service)) && mayRunOn(view, service, first.nodeId));
     groups.push({
       instances,
       services,
@@ -66,6 +66,14 @@ function findColocationGroups(view: StoreView): ColocationGroup[] {
     });
   }
   return groups;
+}
+
+/** A service runs where it writes. Other nodes may have a directory that it only reads, but those copies are not its data. */
+function mayRunOn(view: StoreView, service: Service, nodeId: string): boolean {
+  const written = allInstances(view).filter(
+    ({ services, name }) => services.includes(service) && writersOf([service], name).length > 0,
+  );
+  return written.length === 0 || written.some((each) => each.nodeId === nodeId);
 }
 
 /** A service that only reads another stack's data is grouped with that data only if both stacks have standby copies. */
