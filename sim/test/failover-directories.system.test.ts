@@ -67,28 +67,31 @@ describe("automatic failover of host directories", () => {
       },
     );
 
-  it("restores a writable one that has no backup", async () => {
-    world = new World(3, { managers: 3, workers: 0 }, 5_000);
-    const databases = new Databases(world);
-    await world.setUp();
-    await create("db", 1, [DATA, { ...CONFIG, readOnly: false }], {
-      "creel.standby": "20s",
-      "creel.failover": "2m",
-    });
-    const home = databases.writerOf("db") ?? assert.fail("it does not run");
-    assert.deepEqual(await listed(), [`${home.name} ready`]);
-    home.powerOff();
-    await world.advance(120_000);
-    assert.deepEqual(
-      leader()
+  for (const volumes of [[DATA], []])
+    it(`restores a writable one that has no backup, ${volumes.length > 0 ? "beside a volume" : "as a service's only data"}`, async () => {
+      world = new World(3, { managers: 3, workers: 0 }, 5_000);
+      new Databases(world);
+      await world.setUp();
+      const mounts = [...volumes, { ...CONFIG, readOnly: false }];
+      await create("db", 1, mounts, { "creel.standby": "20s", "creel.failover": "2m" });
+      const writers = () => world.machines.filter(({ engine }) => engine.running().length > 0);
+      const home = writers()[0] ?? assert.fail("it does not run");
+      assert.deepEqual(await listed(), [`${home.name} ready`]);
+      home.powerOff();
+      await world.advance(35_000);
+      assert.deepEqual(writers(), []);
+      await world.advance(60_000);
+      const restores = leader()
         .view()
         .list(OPERATIONS)
-        .map(({ volumes }) => volumes.length),
-      [2],
-    );
-    home.start();
-    await world.advance(120_000);
-    assert.deepEqual(await listed(), [`${databases.writerOf("db")?.name} ready`]);
-    assert.notEqual(databases.writerOf("db"), home);
-  });
+        .map(({ volumes, toNodeId }) => [volumes.length, toNodeId]);
+      assert.deepEqual(restores, [[mounts.length, writers()[0]?.id]]);
+      home.start();
+      await world.advance(120_000);
+      assert.deepEqual(
+        await listed(),
+        writers().map(({ name }) => `${name} ready`),
+      );
+      assert.ok(writers().length === 1 && writers()[0] !== home);
+    });
 });

@@ -61,7 +61,10 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
     ];
   if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
   if (!lease || lease.state === "pending")
-    return ["blocked", "it was not ready to fail over, so its tasks had no lease and may still be running"];
+    return [
+      "blocked",
+      "it was not ready to fail over, or its copy is too old by now; its tasks have no lease, and may still be running",
+    ];
   const restore = lastFailoverRestore(view, lease);
   const problem = lease.problem || (restore && `its restore has failed: ${restore.message}`);
   return problem ? ["blocked", problem] : ["waiting", "its lease has to expire first"];

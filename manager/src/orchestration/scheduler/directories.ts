@@ -6,6 +6,7 @@
 // | is data of a stack                         | where its slot has had it    | up --reset-path          |
 // | was restored, or its cluster was           | where its data has come back | backup run --accept      |
 // | is on a data disk, and has a single writer | where it was last written    | drain, constraint, adopt |
+// | has a standby copy, and a single writer    | the same                     | the same                 |
 // | any other                                  | anywhere, as in Swarm        |                          |
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -126,7 +127,7 @@ function restoredNodes(view: StoreView, task: TaskRecord): DataNodes | undefined
 }
 
 /**
- * Pins a single replica to the node whose data disk it last wrote to. On another node, the path would be an empty mount point.
+ * Pins a single replica to the node where it last wrote. On another node, the path would be empty.
  */
 function dataDiskNode(view: StoreView, { id, spec }: Service, task: TaskRecord): DataNodes | undefined {
   if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas !== 1) return undefined;

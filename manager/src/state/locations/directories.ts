@@ -23,6 +23,7 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { dataVolumes, userName } from "./names.ts";
+import { standbyOf } from "./standby-copies.ts";
 
 /**
  * The stack's node-local data paths that the service mounts, wholly or in part. Empty for global services, which use each
@@ -110,9 +111,18 @@ export function findHome(view: StoreView, home: FolderHome): { node: Node | unde
   return { node, hasDisk: node !== undefined && (hasDisk(node) || home.engineId === "") };
 }
 
-/** The node on whose data disk the service last wrote to the directory, or the one where that data has since been restored. */
+/**
+ * The node where the service last wrote to the directory, or the one where that data has since been restored. It is known only
+ * for a data disk, or from a standby copy.
+ */
 export function lastWrittenOn(view: StoreView, serviceId: string, path: string): Node | undefined {
-  const writtenAt = (node: Node): number => placeOn(node, path)?.writers[serviceId] ?? 0;
+  const copiedAt = ({ id }: Node): number | undefined => {
+    const copy = standbyOf(view, { name: path, nodeId: id, createdAt: 0 });
+    return copy && view.recordsOfService(serviceId).some(({ nodeId }) => nodeId === id)
+      ? copy.time
+      : undefined;
+  };
+  const writtenAt = (node: Node): number => placeOn(node, path)?.writers[serviceId] ?? copiedAt(node) ?? 0;
   const [last] = view
     .nodes()
     .filter(writtenAt)
