@@ -85,6 +85,12 @@ export async function startDaemon(
     checkHosts(config);
     checkDataFormat(config.dataRoot);
     cleanups.push(writePidfile(config.pidfile));
+    let holdsLease = (): boolean => false;
+    const limitMs = (): number => hangLimitMs(holdsLease());
+    const watching = new AbortController();
+    cleanups.push(() => watching.abort());
+    const pidfile = join(config.execRoot, "watchdog.pid");
+    void runWatchdog({ pidfile, env: process.env, limitMs, clock, logger, signal: watching.signal });
     await requireDataRoot(config, logger, signal);
     const facts = readFacts(config, random);
     const rootDisk = await recordDataRoot(config.dataRoot, facts.id, logger);
@@ -107,7 +113,6 @@ export async function startDaemon(
       onFatal(error);
       throw error;
     };
-    const limitMs = (): number => hangLimitMs(cluster.member?.holdsLease() ?? false);
     const engineOptions = {
       ...config,
       hangLimitMs: limitMs,
@@ -157,6 +162,7 @@ export async function startDaemon(
       onFatal,
     };
     const cluster = new ClusterNode(dependencies);
+    holdsLease = () => cluster.member?.holdsLease() ?? false;
     const metrics = new Metrics({
       engine,
       manager: () => cluster.member?.manager,
@@ -241,14 +247,6 @@ export async function startDaemon(
     cleanups.push(() => stopping.abort());
     void returnMemory(clock, logger, stopping.signal);
     void rotateLogs(dataRoot, clock, logger, stopping.signal);
-    void runWatchdog({
-      pidfile: join(config.execRoot, "watchdog.pid"),
-      env: process.env,
-      limitMs,
-      clock,
-      logger,
-      signal: stopping.signal,
-    });
     cluster.resume();
     logger.info(
       { hosts: config.hosts, dataRoot: config.dataRoot, version: facts.version },

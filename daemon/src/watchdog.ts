@@ -2,7 +2,8 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { type Clock, elapsed, type Logger, messageOf, sleep } from "@creel/shared";
 
 /** How long creeld or the engine may be unresponsive. With a failover lease, the restart fits into its term even without the lease renewer. */
@@ -64,6 +65,7 @@ async function feedWatchdog({ pidfile, limitMs, clock, signal }: WatchdogOptions
   // the loop notices its exit
   child.stdin.on("error", () => {});
   try {
+    mkdirSync(dirname(pidfile), { recursive: true });
     writeFileSync(pidfile, `${child.pid}\n`);
     let last = { at: -Infinity, waitMs: 0 };
     while (!signal.aborted && child.stdin.writable) {

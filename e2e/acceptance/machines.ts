@@ -57,7 +57,13 @@ export function setFrozen(lab: Lab, node: string, isFrozen: boolean): void {
   if (existsSync("/sys/fs/cgroup/freezer"))
     writeFileSync(join("/sys/fs/cgroup/freezer", cgroup, "freezer.state"), isFrozen ? "FROZEN" : "THAWED");
   else writeFileSync(join("/sys/fs/cgroup", cgroup, "cgroup.freeze"), isFrozen ? "1" : "0");
-  for (const { pid } of hostProcesses(lab, node)) process.kill(pid, isFrozen ? "SIGSTOP" : "SIGCONT");
+  for (const { pid } of hostProcesses(lab, node)) {
+    try {
+      process.kill(pid, isFrozen ? "SIGSTOP" : "SIGCONT");
+    } catch {
+      // It has exited since it was listed, like a container whose lease has expired.
+    }
+  }
 }
 
 /** Delays every fsync of a node's creeld, and so of its Raft log. */

@@ -107,6 +107,27 @@ describe("automatic failover", function () {
     assert.deepEqual(writers(), [home]);
   });
 
+  it("keeps the writer, and restarts a creeld that hangs again while it starts [long]", async () => {
+    const [before] = await runningTasks(lab, other);
+    const next = (pid: number) =>
+      until("another creeld", async () => ![0, pid].includes(pidOf(lab, home, "creeld")), WAIT_MS);
+    // without an engine, the start takes long enough to be interrupted
+    suspend(lab, home, "engine");
+    const first = pidOf(lab, home, "creeld");
+    killNow(lab, home, first);
+    await next(first);
+    await delay(4_000);
+    const second = pidOf(lab, home, "creeld");
+    lab.exec(home, ["kill", "-STOP", String(second)]);
+    await next(second);
+    await until(
+      "the same task runs",
+      async () => (await runningTasks(lab, other))[0]?.ID === before?.ID,
+      WAIT_MS,
+    );
+    assert.deepEqual(writers(), [home]);
+  });
+
   it("waits for a node that reboots in order for longer than a lease [long]", async () => {
     await shutDown(lab, home);
     await delay(70_000);
