@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
 
@@ -12,7 +13,7 @@ describe("the purge of the Debian package", () => {
       printf '#!/bin/sh\\n' > /run/bin/deb-systemd-helper; chmod +x /run/bin/deb-systemd-helper
       touch /var/host/file /var/lib/creel/images/blob /var/lib/creel/.hidden /var/lib/creel-node/record /etc/creel/daemon.json
       ${prepare}
-      PATH=/run/bin:$PATH sh "$0" purge
+      PATH=/run/bin:$PATH sh -c "$0" postrm purge
       find /var /etc -type f | sort`;
     const args = [
       "--mount",
@@ -21,7 +22,8 @@ describe("the purge of the Debian package", () => {
       "sh",
       "-ec",
       script,
-      join(root, "deploy/debian/postrm"),
+      // as text, because the checkout may be below /var
+      readFileSync(join(root, "deploy/debian/postrm"), "utf8"),
     ];
     const { status, stdout, stderr } = spawnSync("unshare", args, { encoding: "utf8" });
     assert.equal(status, 0, stderr);
