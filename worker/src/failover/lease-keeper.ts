@@ -198,7 +198,7 @@ export class LeaseKeeper {
     const term = leases.length > 0 ? termUntil(minOf(times)) : undefined;
     if (term && this.#isOutdated(container, term, sentAt)) throw invalid("a lease has not been renewed");
     const delegate = (delegated: LeaseTerm | undefined): void => {
-      if (state.shimDir) ports.delegate({ ...describe(container, leases), sentAt, term: delegated });
+      if (state.shimDir) ports.delegate({ ...leasedContainerOf(container, leases), sentAt, term: delegated });
     };
     // Delegate first, because the request makes the renewer of an earlier creeld give up. It must not count on an extended
     // term that the container may never get.
@@ -224,7 +224,7 @@ export class LeaseKeeper {
   }
 }
 
-function describe(
+function leasedContainerOf(
   { id, spec, state, mounts, mergedStopSignal }: Container,
   leases: Lease[],
 ): Omit<LeasedContainer, "sentAt" | "term"> {

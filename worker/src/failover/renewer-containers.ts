@@ -26,7 +26,7 @@ export function localContainers(engineSocket: string, engineBinary: string): Lea
       return true;
     },
     async setLease({ id, sentAt, shimDir, stopSignal }, term) {
-      // Only the engine can reject an outdated request. While it does not respond, creeld cannot set a later one.
+      // Only the engine can reject an outdated request. If a slow one is bypassed, creeld sets its lease again in its next round.
       if (await engineResponds()) {
         await containers.setLease({ id, sentAt, term }, { timeoutMs: SET_TIMEOUT_MS });
         return;

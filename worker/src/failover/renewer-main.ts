@@ -11,7 +11,7 @@ import { localContainers } from "./renewer-containers.ts";
 import type { RenewerMessage } from "./renewer-process.ts";
 
 /** Exits once the renewer of a later creeld has started. */
-function claim(pidfile: string): void {
+function claimPidfile(pidfile: string): void {
   try {
     writeFileSync(pidfile, `${process.pid}\n`);
   } catch {
@@ -30,7 +30,7 @@ function claim(pidfile: string): void {
 
 const [engineSocket = "", engineBinary = "", pidfile = ""] = process.argv.slice(2);
 process.title = "creel-leases";
-claim(pidfile);
+claimPidfile(pidfile);
 let latest: RenewerMessage;
 let identity: LiveIdentity | undefined;
 let renewer: LeaseRenewer | undefined;
