@@ -24,7 +24,7 @@ async function installTestPackages(selection) {
   const output = await withProgress("installing the Debian packages that tests use", (exec) =>
     exec(pinnedNode().path, ["tools/test-packages.ts", ...selection]),
   );
-  if (/^Warning: cannot /m.test(output)) console.error(output);
+  for (const warning of output.match(/^Warning: cannot get .*/gm) ?? []) console.error(warning);
 }
 
 /**

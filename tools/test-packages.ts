@@ -1,24 +1,45 @@
 // Gets the packages for the stages that the arguments of tools/test.ts select. Setup runs this during the build. It starts and enables
-// no service. A server that only one test needs is unpacked by that test.
-import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import {
-  currentPostgres,
-  installQuietly,
-  unpackPackages,
-  unpackWithLibraries,
-  updateLists,
-} from "./src/debian-packages.ts";
-import { targetOf } from "./src/package/native-build.ts";
+// no service. A server that only one test needs is unpacked by that test. What it cannot get, tools/test.ts reports with the reason.
+import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
 import { root } from "./src/root.ts";
-import { DOCKER_CLIENT, LINTERS, UNPACKED, WRAPPERS } from "./src/servers.ts";
-import { isAvailable } from "./src/testing/availability.ts";
-import { SERVERS, TOOLS } from "./src/testing/packages.ts";
+import { UNPACKED, WRAPPERS } from "./src/servers.ts";
+import { FAILURES_FILE, isAvailable, isUnpacked, providerOf } from "./src/testing/availability.ts";
+import { type PackageName, SERVERS, TOOLS } from "./src/testing/packages.ts";
 import { fileListOf } from "./src/testing/programs.ts";
+import { PROVIDERS } from "./src/testing/providers.ts";
+import { needsOf } from "./src/testing/stage.ts";
 import { stagesFor } from "./src/testing/stages.ts";
 
 type Entry = [name: string, packages: string[]];
+
+const failures: Record<string, string> = {};
+
+function attempt(name: string, get: () => void): void {
+  try {
+    get();
+  } catch (error) {
+    failures[name] = (error as Error).message.trim().replaceAll(/\s*\n\s*/g, " ");
+  }
+}
+
+/** All at once, which is quicker. If that fails, one by one, so that a package that fails takes no other with it. */
+function getEach(entries: Entry[], get: (some: Entry[]) => void): void {
+  try {
+    if (entries.length > 0) get(entries);
+  } catch {
+    // The packages that caused the error raise it again.
+    for (const entry of entries) attempt(entry[0], () => get([entry]));
+  }
+}
+
+function installTools(tools: Entry[]): void {
+  installQuietly(
+    "install",
+    tools.flatMap(([, packages]) => packages),
+  );
+}
 
 function unpackServers(servers: Entry[]): void {
   const versioned = (name: string): string => name.replace("VERSION", currentPostgres);
@@ -26,11 +47,6 @@ function unpackServers(servers: Entry[]): void {
     UNPACKED,
     servers.flatMap(([, packages]) => packages.map(versioned)),
   );
-  if (servers.some(([name]) => name === "docker")) {
-    // Debian 12's client is 20.10, which builds without buildx and rejects compose files that have no version.
-    rmSync(join(UNPACKED, "usr/bin/docker"), { force: true });
-    unpackPackages(DOCKER_CLIENT, "trixie", ["docker-cli"]);
-  }
   for (const [, packages] of servers)
     writeFileSync(fileListOf(packages), packages.map((name) => files.get(versioned(name))).join(""));
 }
@@ -42,42 +58,32 @@ function copyWrappers(): void {
     if (existsSync(join(UNPACKED, "usr/sbin", name))) cpSync(join(folder, name), join(WRAPPERS, name));
 }
 
-/** Debian has neither actionlint nor micromamba, with which some long tests get further programs. */
-function fetchLinters(): void {
-  if (!isAvailable("micromamba"))
-    throw new Error("micromamba is missing: install it, as CONTRIBUTING.md says");
-  if (!isAvailable("actionlint"))
-    execFileSync("micromamba", [
-      "create",
-      "-qy",
-      "-p",
-      LINTERS,
-      "-c",
-      "conda-forge",
-      "actionlint",
-      "shellcheck",
-    ]);
-}
+const needs = new Set<string>(stagesFor(process.argv.slice(2)).flatMap(needsOf));
+const missing = new Set([...needs].filter((name) => !isAvailable(name)));
+const usedBy = (name: string): PackageName[] => providerOf(name)?.uses ?? [];
+for (const name of missing) for (const used of usedBy(name)) if (!isAvailable(used)) missing.add(used);
 
-/** On another system than Debian, the machine's own programs may do. tools/setup.mjs shows the warning. */
-function attempt(what: string, work: () => void): void {
-  try {
-    work();
-  } catch (error) {
-    console.error(`Warning: cannot ${what}, so tests that need them may fail: ${(error as Error).message}`);
-  }
-}
-
-const needs = new Set<string>(stagesFor(process.argv.slice(2)).flatMap((stage) => stage.needs ?? []));
-const isMissing = ([name]: Entry): boolean => needs.has(name) && !isAvailable(name);
-const tools = Object.entries(TOOLS)
-  .filter(isMissing)
-  .flatMap(([, packages]) => packages);
-const servers = Object.entries(SERVERS).filter(isMissing);
-if (tools.length + servers.length > 0) updateLists();
-if (tools.length > 0) attempt("install the tools", () => installQuietly("install", tools));
-if (servers.length > 0) attempt("unpack the servers", () => unpackServers(servers));
+const tools = Object.entries(TOOLS).filter(([name]) => missing.has(name));
+// The machine's own server may be another version, so it is only the second choice.
+const servers = Object.entries(SERVERS).filter(
+  ([name]) => (needs.has(name) || missing.has(name)) && !isUnpacked(name),
+);
+if (missing.size + servers.length > 0) updateLists();
+getEach(tools, installTools);
+getEach(servers, unpackServers);
 copyWrappers();
-if (needs.has("actionlint")) attempt("get the programs from conda-forge", fetchLinters);
-if (needs.has("rust-arm64"))
-  attempt("add Rust's library for arm64", () => execFileSync("rustup", ["target", "add", targetOf("arm64")]));
+for (const [name, provider] of Object.entries(PROVIDERS).filter(([name]) => missing.has(name)))
+  attempt(name, () => {
+    const lacking = usedBy(name).find((used) => !isAvailable(used));
+    if (lacking) throw new Error(`it needs ${lacking}: ${failures[lacking]}`);
+    provider.get();
+  });
+
+for (const name of missing)
+  if (!isAvailable(name)) {
+    failures[name] ??= "its package does not have it";
+    // tools/setup.mjs shows these lines.
+    console.error(`Warning: cannot get ${name}: ${failures[name]}`);
+  }
+mkdirSync(dirname(FAILURES_FILE), { recursive: true });
+writeFileSync(FAILURES_FILE, JSON.stringify(failures, undefined, 2));

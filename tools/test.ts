@@ -8,9 +8,10 @@ import { join } from "node:path";
 import "./src/servers.ts";
 import { failuresIn, uncheckedIn } from "./src/results.ts";
 import { root } from "./src/root.ts";
-import { skipReason } from "./src/testing/availability.ts";
+import { whyUnavailable } from "./src/testing/availability.ts";
 import { runStage, type StageResult, schedule } from "./src/testing/run.ts";
 import { Sandbox } from "./src/testing/sandbox.ts";
+import { withoutSkipped } from "./src/testing/skips.ts";
 import { type Stage, tierOf } from "./src/testing/stage.ts";
 import { stagesFor } from "./src/testing/stages.ts";
 
@@ -26,11 +27,7 @@ if (args.includes("--list")) {
 
 /** Setup has checked the machine. */
 const noContainers = process.env.CREEL_TEST_NO_CONTAINERS;
-const skipped = Map.groupBy(selected, (stage) =>
-  noContainers ? skipReason(stage, noContainers) : undefined,
-);
-const stages = skipped.get(undefined) ?? [];
-skipped.delete(undefined);
+const { stages, skipped } = withoutSkipped(selected, whyUnavailable, noContainers);
 const sandbox = new Sandbox(tier !== "unit" && !noContainers);
 process.on("exit", () => sandbox.remove());
 process.on("SIGINT", () => process.exit(130));
@@ -65,13 +62,17 @@ for (const { stage, failed, output } of results)
   if (failed > 0) console.log(`\n✗ ${stage.name}\n${failuresIn(output)}`);
 console.log(`\n${seed}`);
 for (const line of results.flatMap(({ output }) => uncheckedIn(output))) console.log(line);
-for (const [reason, group] of skipped)
-  console.log(`Skipped, because ${reason}:\n${group.map(({ name }) => `  ${name}`).join("\n")}`);
-const skippedCount = selected.length - stages.length;
+const maySkip = !args.includes("--no-skip");
+for (const [reason, group] of Map.groupBy(skipped, ({ reason }) => reason))
+  console.log(
+    `${maySkip ? "Skipped" : "✗ Not run"}, because ${reason}:\n${group.map(({ name }) => `  ${name}`).join("\n")}`,
+  );
 const total = (key: "passed" | "failed"): number => results.reduce((sum, result) => sum + result[key], 0);
-if (total("passed") + total("failed") === 0 && skippedCount === 0)
+const passed = total("passed");
+const failed = total("failed") + (maySkip ? 0 : skipped.length);
+if (passed + failed + skipped.length === 0)
   console.log("No test ran. Those tagged [long] run in npm run test:long.");
 console.log(
-  `${total("passed")} passed, ${total("failed")} failed${skippedCount > 0 ? `, ${skippedCount} skipped` : ""}`,
+  `${passed} passed, ${failed} failed${maySkip && skipped.length > 0 ? `, ${skipped.length} skipped` : ""}`,
 );
-process.exitCode = total("failed") === 0 && total("passed") > 0 ? 0 : 1;
+process.exitCode = failed === 0 && passed > 0 ? 0 : 1;

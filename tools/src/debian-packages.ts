@@ -24,17 +24,22 @@ function run(program: string, args: string[], cwd = "/"): string {
   }
 }
 
-/** The mirror from which this machine takes Debian's main archive. */
-function mirror(): string {
-  const format = ["--format", "$(RELEASE) $(REPO_URI)", "Created-By: Packages", "Component: main"];
-  const lines = run("apt-get", ["indextargets", ...format])
-    .trim()
-    .split("\n");
+const hasApt = (): boolean => !spawnSync("apt-get", ["--version"]).error;
+
+/** Throws on a machine without apt, and says which packages to install in another way. */
+function requireApt(packages: string[]): void {
+  if (!hasApt()) throw new Error(`this machine has no apt: install what Debian calls ${packages.join(", ")}`);
+}
+
+/** The mirror from which this machine takes Debian's main archive. Throws if it cannot take packages from there, as on Ubuntu. */
+export function debianMirror(): string {
+  if (!hasApt()) throw new Error("this machine has no apt");
+  if (!existsSync(KEYRING)) throw new Error(`this machine lacks Debian's keyring, ${KEYRING}`);
+  const format = ["--format", "$(ORIGIN) $(RELEASE) $(REPO_URI)", "Created-By: Packages", "Component: main"];
   // Updates and security fixes have separate archives, such as bookworm-security.
-  const main = lines.map((line) => line.split(" ")).find(([release]) => /^[a-z]+$/.test(release));
-  if (main === undefined)
-    throw new Error("apt has no mirror of Debian's main archive: add one to /etc/apt/sources.list.d");
-  return main[1]!;
+  const mirror = /^Debian [a-z]+ (\S+)$/m.exec(run("apt-get", ["indextargets", ...format]))?.[1];
+  if (mirror === undefined) throw new Error("apt has no mirror of Debian's main archive");
+  return mirror;
 }
 
 /**
@@ -54,7 +59,7 @@ export function unpackPackages(
     const at = (name: string) => join(work, name);
     for (const folder of ["lists/partial", "cache/archives/partial", "packages", "root"])
       mkdirSync(at(folder), { recursive: true });
-    const source = `deb [signed-by=${KEYRING} target=Packages] ${mirror()} ${release} main\n`;
+    const source = `deb [signed-by=${KEYRING} target=Packages] ${debianMirror()} ${release} main\n`;
     writeFileSync(at("sources.list"), source);
     const options = {
       "Dir::Etc::sourcelist": at("sources.list"),
@@ -84,6 +89,7 @@ export function unpackPackages(
 
 /** Fetches the machine's lists of packages. One source that fails is no reason to stop. */
 export function updateLists(): void {
+  if (!hasApt()) return;
   const [program, ...args] = asRoot(["apt-get", "update", "-q"]);
   spawnSync(program, args, { stdio: "inherit" });
 }
@@ -97,8 +103,7 @@ const SERVICE_TOOLS = ["deb-systemd-helper", "deb-systemd-invoke", "invoke-rc.d"
  */
 export function installQuietly(command: "install" | "satisfy", wanted: string[]): void {
   if (wanted.length === 0) return;
-  if (spawnSync("apt-get", ["--version"]).error)
-    throw new Error(`this machine has no apt: install what Debian calls ${wanted.join(", ")}`);
+  requireApt(wanted);
   console.log(`apt-get ${command} ${wanted.join(" ")}`);
   const idle = mkdtempSync(join(tmpdir(), "creel-apt-"));
   try {
@@ -115,7 +120,11 @@ export function installQuietly(command: "install" | "satisfy", wanted: string[])
     ];
     const env = { DEBIAN_FRONTEND: "noninteractive", NEEDRESTART_SUSPEND: "1" };
     const [program, ...args] = asRoot(["apt-get", command, ...options, ...wanted], env);
-    execFileSync(program, args, { stdio: "inherit" });
+    const { status, stderr } = spawnSync(program, args, {
+      encoding: "utf8",
+      stdio: ["inherit", "inherit", "pipe"],
+    });
+    if (status !== 0) throw new Error(`apt-get ${command} failed: ${stderr?.trim()}`);
   } finally {
     removeTreeSync(idle);
   }
@@ -123,6 +132,7 @@ export function installQuietly(command: "install" | "satisfy", wanted: string[])
 
 /** The major version of PostgreSQL in this machine's release. */
 export function currentPostgres(): string {
+  requireApt(["postgresql"]);
   const version = /Depends: postgresql-(\d+)/.exec(run("apt-cache", ["depends", "postgresql"]))?.[1];
   if (version === undefined) throw new Error("apt does not know the package postgresql");
   return version;
@@ -145,6 +155,7 @@ export function librariesIn(depends: string[]): string[] {
 
 /** Unpacks packages of this machine's release into `dir`, and installs the libraries that the machine lacks for them. Returns each package's list of files. */
 export function unpackWithLibraries(dir: string, packages: string[]): Map<string, string> {
+  requireApt(packages);
   mkdirSync(dirname(dir), { recursive: true });
   const work = mkdtempSync(`${dir}-`);
   try {

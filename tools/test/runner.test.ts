@@ -6,7 +6,9 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { root } from "../src/root.ts";
 import { areaOf } from "../src/testing/areas.ts";
+import { unpacksFromDebian } from "../src/testing/imports.ts";
 import { runStage, schedule } from "../src/testing/run.ts";
+import { withoutSkipped } from "../src/testing/skips.ts";
 import { type Stage, selectStages } from "../src/testing/stage.ts";
 import { stagesOf } from "../src/testing/stages.ts";
 
@@ -58,6 +60,43 @@ describe("the test runner", () => {
     assert.ok(stagesOf("unit").every(({ command }) => command[0] === process.execPath));
     assert.deepEqual(needsOf(selectStages(stagesOf("quick"), ["tidy"])), []);
     assert.ok(!needsOf(stagesOf("quick")).includes("qemu-system-x86_64"));
+  });
+
+  it("runs the files of an area that share labs in one stage", () => {
+    const users = globSync("e2e/test/**/*.test.ts", { cwd: root })
+      .map((file) => file.replaceAll("\\", "/"))
+      .filter((file) => /\buseShared\w+\(/.test(readFileSync(join(root, file), "utf8")));
+    assert.notDeepEqual(users, []);
+    assert.deepEqual(
+      filesOf(stagesOf("long").filter(({ name }) => name.endsWith("shared lab"))),
+      users.sort(),
+    );
+  });
+
+  it("skips only the stages and files whose needs are missing, each with the reason", () => {
+    const stages = [
+      stage("plain"),
+      stage("root", { root: true, needs: ["curl"] }),
+      stage("browser", { needs: ["curl", "chromium"] }),
+      stage("some", { files: ["x", "y"], fileNeeds: { y: ["chromium"] } }),
+      stage("none", { files: ["z"], fileNeeds: { z: ["chromium"] } }),
+    ];
+    const why = (need: string) => (need === "chromium" ? "no apt" : undefined);
+    const { stages: left, skipped } = withoutSkipped(stages, why, "no cgroups");
+    assert.deepEqual(left, [stages[0], { ...stages[3], files: ["x"] }]);
+    assert.deepEqual(
+      skipped.map(({ name, reason }) => `${name}: ${reason}`),
+      ["root: no cgroups", "browser: no apt", "y: no apt", "z: no apt"],
+    );
+    assert.deepEqual(
+      withoutSkipped(stages, () => undefined),
+      { stages, skipped: [] },
+    );
+  });
+
+  it("knows which files download packages from Debian's archive", () => {
+    assert.equal(unpacksFromDebian("e2e/test/docker/compose.test.ts"), true);
+    assert.equal(unpacksFromDebian("e2e/test/services/flags.test.ts"), false);
   });
 
   it("selects by area, name or file, and refuses a word that selects nothing", () => {

@@ -26,7 +26,7 @@ export const LAB_NEEDS: PackageName[] = [
 const SSH: PackageName[] = ["ssh", "sshd"];
 const DATABASE: PackageName[] = ["postgres", "nginx"];
 const BACKUPS: PackageName[] = ["restic", "rsync"];
-const DOCKERD: PackageName[] = ["containerd", "runc", "iptables"];
+const DOCKERD: PackageName[] = ["dockerd", "containerd", "runc", "iptables"];
 const PLUGINS: PackageName[] = ["go", "rclone", "fusermount3"];
 const DJANGO: PackageName[] = ["postgres", "redis-cli", "pip3"];
 
@@ -37,7 +37,11 @@ export const AREAS: Record<string, Area> = {
     needs: [...DJANGO, "chromium"],
     longNeeds: [...SSH, ...BACKUPS, "strace"],
   },
-  docker: { paths: ["docker"], needs: ["runc", "iptables", "rsync"], longNeeds: ["postgres", "tmux"] },
+  docker: {
+    paths: ["docker"],
+    needs: ["dockerd", "runc", "iptables", "rsync"],
+    longNeeds: ["postgres", "tmux"],
+  },
   containers: {
     paths: ["containers", "engine", "security"],
     needs: ["tmux", "rsyslogd", "journalctl", "dnsmasq", "conntrack", "getfattr"],

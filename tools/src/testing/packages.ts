@@ -2,8 +2,7 @@
 
 /** Only unpacked, so that no service is installed. Tests find them on the PATH, or by `unpacked` of ../servers.ts. */
 export const SERVERS = {
-  // With it, setup unpacks Debian 13's docker client.
-  docker: ["docker.io"],
+  dockerd: ["docker.io"],
   containerd: ["containerd", "tini"],
   registry: ["docker-registry"],
   sshd: ["openssh-server"],
@@ -17,7 +16,7 @@ export const SERVERS = {
   postgres: ["postgresql-VERSION", "postgresql-client-VERSION"],
 };
 
-/** Installed unless the machine has the program of that name, or its file in {@link TOOL_FILES}. */
+/** Installed unless the machine has the program of that name, or its file in {@link FILES}. */
 export const TOOLS = {
   ssh: ["openssh-client"],
   ip: ["iproute2"],
@@ -79,8 +78,14 @@ export const TOOLS = {
   "aarch64-linux-gnu-gcc": ["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross"],
 };
 
-/** For the tools that are not a program on the PATH. */
-export const TOOL_FILES: Record<string, string> = {
+/** The program or file by which a machine's own tool or server is found, unless that is a program of its name. */
+export const FILES: Record<string, string> = {
+  registry: "docker-registry",
+  sshd: "/usr/sbin/sshd",
+  nginx: "/usr/sbin/nginx",
+  nats: "nats-server",
+  ufw: "/usr/lib/python3/dist-packages/ufw",
+  postgres: "/usr/bin/pg_createcluster",
   tzdata: "/usr/share/zoneinfo/UTC",
   python3: "/usr/bin/python3",
   "python-venv": "/usr/share/doc/python3-venv",
@@ -90,13 +95,10 @@ export const TOOL_FILES: Record<string, string> = {
   apparmor: "/sbin/apparmor_parser",
 };
 
-/** actionlint comes from conda-forge, and Rust's library for arm64 from rustup. The user installs micromamba. */
-export type PackageName =
-  | keyof typeof SERVERS
-  | keyof typeof TOOLS
-  | "actionlint"
-  | "micromamba"
-  | "rust-arm64";
+/** What does not come from one of the machine's packages. Each has an entry in providers.ts. */
+export type ProvidedName = "debian-archive" | "docker" | "micromamba" | "actionlint" | "rust-arm64";
+
+export type PackageName = keyof typeof SERVERS | keyof typeof TOOLS | ProvidedName;
 
 /** What e2e/src/servers/registry.ts and Rust's tests need for a registry. */
 export const REGISTRY: PackageName[] = ["registry", "htpasswd", "skopeo"];

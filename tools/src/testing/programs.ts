@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { UNPACKED } from "../servers.ts";
-import { type PackageName, SERVERS, TOOLS } from "./packages.ts";
+import { FILES, type PackageName, SERVERS, TOOLS } from "./packages.ts";
 
 const PREREQUISITE_PACKAGES = ["apt", "git", "gcc", "libc6-dev", "ca-certificates"];
 const TOOLCHAINS = [
@@ -94,7 +94,11 @@ export const fileListOf = (packages: string[]): string => join(UNPACKED, `.${pac
 export function declaredPrograms(needs: PackageName[]): Set<string> | undefined {
   if (!existsSync("/usr/bin/dpkg-query") || !existsSync("/etc/debian_version")) return undefined;
   const packagesIn = (table: Record<string, string[]>): string[][] => needs.map((name) => table[name] ?? []);
-  const packages = withDependencies([...PREREQUISITE_PACKAGES, ...packagesIn(TOOLS).flat()]);
+  const ownServers = packagesIn(SERVERS).filter((server) => !existsSync(fileListOf(server)));
+  const packages = withDependencies([
+    ...PREREQUISITE_PACKAGES,
+    ...[...packagesIn(TOOLS), ...ownServers].flat(),
+  ]);
   const lists = [
     dpkgQuery("--listfiles", ...packages.map(({ id }) => id)),
     ...packagesIn(SERVERS)
@@ -105,7 +109,7 @@ export function declaredPrograms(needs: PackageName[]): Set<string> | undefined 
   const files = lists.flatMap((list) => list.match(/\/s?bin\/[^/\n]+$/gm) ?? []);
   return new Set([
     ...TOOLCHAINS,
-    ...needs.flatMap((name) => [name, ...(COMPANIONS[name] ?? [])]),
+    ...needs.flatMap((name) => [basename(FILES[name] ?? name), name, ...(COMPANIONS[name] ?? [])]),
     ...files.map((path) => basename(path)),
   ]);
 }

@@ -15,6 +15,8 @@ export interface Stage {
   files?: string[];
   /** It finds only these packages' programs, and those of the base system. */
   needs?: PackageName[];
+  /** What single files need beyond that. Without it, the other files still run. */
+  fileNeeds?: Record<string, PackageName[]>;
   /** Needs root, on a machine that can run containers. */
   root?: boolean;
   /** A plain `npm test` leaves it to `npm test -- --rest`. */
@@ -24,6 +26,12 @@ export interface Stage {
   /** Runs at the end, with no other stage beside it. */
   alone?: boolean;
 }
+
+/** All that a stage and its files need. */
+export const needsOf = ({ needs = [], files = [], fileNeeds }: Stage): PackageName[] => [
+  ...needs,
+  ...files.flatMap((file) => fileNeeds?.[file] ?? []),
+];
 
 /** The tier that the arguments of tools/test.ts ask for. */
 export function tierOf(args: string[]): Tier {

@@ -3,6 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../root.ts";
 import { AREAS, areaOf, LAB_NEEDS } from "./areas.ts";
+import { sharesLabs, unpacksFromDebian } from "./imports.ts";
 import type { PackageName } from "./packages.ts";
 import { rustStages } from "./rust-stages.ts";
 import { type Part, partOf, type Stage, selectStages, type Tier, tierOf } from "./stage.ts";
@@ -20,6 +21,9 @@ const MOCHA = node(
 const MAIN_TAG = "[main]";
 /** These count failed requests under load, and need both cores for it. */
 const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
+
+/** Where long tests get further programs. */
+const LONG_NEEDS: PackageName[] = ["micromamba", "debian-archive"];
 
 /** Their system tests mount file systems, or start the engine. */
 const MOUNTING_WORKSPACES = ["bench", "daemon", "node-raft-server", "shared", "tools", "worker"];
@@ -72,7 +76,7 @@ const contains = (file: string, text: string): boolean =>
 function endToEndTests(tier: Tier, part: Part): Stage[] {
   const all = testFiles(tier, "e2e/test", "**/*.test.ts");
   const byArea = Map.groupBy(part === "main" ? all.filter((file) => contains(file, MAIN_TAG)) : all, areaOf);
-  const isShared = (file: string): boolean => part === "main" || contains(file, "/src/shared-lab.ts");
+  const isShared = (file: string): boolean => part === "main" || sharesLabs(`e2e/test/${file}`);
   const commands = {
     main: ["env", "CREEL_TEST_SHARE_LABS=1", ...MOCHA, "--fgrep", MAIN_TAG],
     rest: [...MOCHA, "--fgrep", MAIN_TAG, "--invert"],
@@ -90,7 +94,13 @@ function endToEndTests(tier: Tier, part: Part): Stage[] {
       command: commands[part],
       rest: part === "rest",
       files: files.map((file) => `e2e/test/${file}`),
-      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? [...longNeeds, "micromamba" as const] : [])],
+      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : [])],
+      fileNeeds: Object.fromEntries(
+        files
+          .map((file) => `e2e/test/${file}`)
+          .filter(unpacksFromDebian)
+          .map((file) => [file, ["debian-archive" as const]]),
+      ),
       root: true,
       alone: ALONE.includes(files[0]),
     }));
