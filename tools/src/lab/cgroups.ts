@@ -3,12 +3,31 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 /** Mount points of all cgroup hierarchies, v1 and v2. */
-function hierarchies(): string[] {
+function hierarchies(types: string[] = ["cgroup", "cgroup2"]): string[] {
   return readFileSync("/proc/self/mounts", "utf8")
     .split("\n")
     .map((line) => line.split(" "))
-    .filter((fields) => fields[2] === "cgroup" || fields[2] === "cgroup2")
+    .filter((fields) => types.includes(fields[2]!))
     .map((fields) => fields[1]!);
+}
+
+/** The mount point of cgroup v2, which a machine with cgroup v1 may have too. */
+export const unifiedHierarchy = (): string | undefined => hierarchies(["cgroup2"])[0];
+
+/** The processes in a cgroup v2 and below it. */
+export function processesInCgroup(name: string): number[] {
+  const below = (path: string): number[] => {
+    try {
+      const own = readFileSync(join(path, "cgroup.procs"), "utf8").match(/^[1-9]\d*$/gm) ?? [];
+      const children = readdirSync(path, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+      return [...own.map(Number), ...children.flatMap((child) => below(join(path, child.name)))];
+    } catch {
+      // the cgroup does not exist, or was removed in the meantime
+      return [];
+    }
+  };
+  const mount = unifiedHierarchy();
+  return mount === undefined ? [] : below(join(mount, name));
 }
 
 function removeTree(path: string): boolean {

@@ -8,7 +8,7 @@ import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
 import { makePrivateDirectory, type Owner } from "./caller.ts";
-import { removeCgroups, thawCgroups } from "./cgroups.ts";
+import { processesInCgroup, removeCgroups, thawCgroups } from "./cgroups.ts";
 import { type FileSystem, NodeDisk } from "./node-disk.ts";
 import {
   hostProcesses,
@@ -60,7 +60,7 @@ export class Lab {
   readonly dir: string;
   #state: LabState;
 
-  private constructor(dir: string, state: LabState) {
+  protected constructor(dir: string, state: LabState) {
     this.dir = dir;
     this.#state = state;
   }
@@ -89,7 +89,7 @@ export class Lab {
     }
     checkNeighbourTable(options.nodes);
     const id = randomBytes(3).toString("hex");
-    const lab = new Lab(dir, { id, bridge: `lab-${id}`, network: NO_PROCESS, prefix: "", nodes: [] });
+    const lab = new this(dir, { id, bridge: `lab-${id}`, network: NO_PROCESS, prefix: "", nodes: [] });
     try {
       await lab.#make(options);
     } catch (error) {
@@ -147,6 +147,11 @@ export class Lab {
     return [native("creel-lab"), "exec", String(this.#pid(name)), "--", ...command];
   }
 
+  /** The command that runs a program of this machine, with this machine's files, in a node's network. It ends with the node. */
+  commandBeside(name: string, command: string[]): string[] {
+    return this.command(name, command);
+  }
+
   /** Runs a command on a node. */
   exec(name: string, command: string[], input?: string): { code: number; stdout: string; stderr: string } {
     const [program, ...args] = this.command(name, command);
@@ -156,6 +161,13 @@ export class Lab {
       maxBuffer: 64 << 20,
     });
     return { code: result.status ?? 1, stdout: result.stdout, stderr: result.stderr };
+  }
+
+  /** Runs a script on a node, and returns its output. Throws if one of its commands fails. */
+  sh(name: string, script: string): string {
+    const { code, stdout, stderr } = this.exec(name, ["sh", "-ec", script]);
+    if (code !== 0) throw new Error(`${name}: ${script}: exit code ${code}: ${stdout}${stderr}`);
+    return stdout.trim();
   }
 
   /** Like {@link exec}, with this process's terminal; returns the exit status. */
@@ -173,6 +185,7 @@ export class Lab {
       if (wait % 50 === 10) thawCgroups(join(this.cgroup, name));
       await delay(20);
     }
+    await killAll(() => processesInCgroup(join(this.cgroup, name)));
     // The port would disappear with its namespace, but later, and its name is needed now.
     this.#deletePort(node);
     // a machine has no cgroups after a restart
@@ -218,11 +231,11 @@ export class Lab {
 
   /** Disconnects a node from the network; the node keeps running. */
   cut(name: string): void {
-    this.#native(["port", "cut", this.#network, this.node(name).port]);
+    this.#native(["port", "cut", this.network, this.node(name).port]);
   }
 
   heal(name: string): void {
-    this.#native(["port", "heal", this.#network, this.node(name).port, this.#state.bridge]);
+    this.#native(["port", "heal", this.network, this.node(name).port, this.#state.bridge]);
   }
 
   /** Resolves when the node's daemon answers. */
@@ -237,7 +250,7 @@ export class Lab {
       if (error === undefined) return;
       if (Date.now() > until) {
         throw new Error(
-          `${name}: no answer within ${within / 1000} s (${error.message}); the end of its log:\n${this.#logTail(name)}`,
+          `${name}: no answer within ${within / 1000} s (${error.message}); the end of its log:\n${this.logTail(name)}`,
         );
       }
       await delay(50);
@@ -269,7 +282,7 @@ export class Lab {
     removeState(this.dir);
   }
 
-  #logTail(name: string): string {
+  protected logTail(name: string): string {
     const file = join(this.dir, name, "creeld.log");
     return existsSync(file)
       ? readFileSync(file, "utf8").trimEnd().split("\n").slice(-10).join("\n")
@@ -277,18 +290,17 @@ export class Lab {
   }
 
   /** The id of the process that holds the lab's network namespace. */
-  get #network(): string {
+  protected get network(): string {
     return String(this.#state.network.pid);
   }
 
   #deletePort(node: LabNode): void {
-    if (isUp(this.#state.network)) this.#native(["port", "delete", this.#network, node.port]);
+    if (isUp(this.#state.network)) this.#native(["port", "delete", this.network, node.port]);
   }
 
   async #make(options: LabOptions): Promise<void> {
     const report = options.progress ?? (() => {});
-    const { owner } = options;
-    if (owner) makePrivateDirectory(this.dir, owner);
+    if (options.owner) makePrivateDirectory(this.dir, options.owner);
     this.#makeNetwork();
     for (let i = 1; i <= options.nodes; i++) {
       const port = `lab-${this.#state.id}-${i}`;
@@ -301,6 +313,17 @@ export class Lab {
       });
     }
     writeState(this.dir, this.#state);
+    await this.startHosts(options);
+    report(
+      `${options.nodes} hosts run on bridge ${this.#state.bridge}: ${this.#state.nodes.map((node) => `${node.name} ${node.address}`).join(", ")}`,
+    );
+    if (options.join) await this.formCluster(options.managers, report);
+    for (const image of options.images ?? []) await this.rest("node1").post("/images/load", image);
+  }
+
+  /** Creates the hosts on the lab's network, and waits for their daemons. */
+  protected async startHosts(options: LabOptions): Promise<void> {
+    const { owner } = options;
     for (const { name } of this.#state.nodes) {
       // The directory keeps the other members of the owner's group away from the socket.
       if (owner) makePrivateDirectory(join(this.dir, name), owner);
@@ -310,11 +333,6 @@ export class Lab {
     const flags = [...(owner ? ["--group", String(owner.gid)] : []), ...(options.flags ?? [])];
     await Promise.all(this.#state.nodes.map((node) => this.#start(node, flags)));
     await Promise.all(this.#state.nodes.map((node) => this.ready(node.name)));
-    report(
-      `${options.nodes} hosts run on bridge ${this.#state.bridge}: ${this.#state.nodes.map((node) => `${node.name} ${node.address}`).join(", ")}`,
-    );
-    if (options.join) await this.formCluster(options.managers, report);
-    for (const image of options.images ?? []) await this.rest("node1").post("/images/load", image);
   }
 
   /**
@@ -368,7 +386,7 @@ export class Lab {
     ].flat();
     const pid = this.#native([
       "host",
-      ...["--name", node.name, "--network", this.#network, "--bridge", this.#state.bridge],
+      ...["--name", node.name, "--network", this.network, "--bridge", this.#state.bridge],
       ...["--port", node.port],
       ...[
         "--address",

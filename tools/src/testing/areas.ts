@@ -117,8 +117,8 @@ export const AREAS: Record<string, Area> = {
     longNeeds: ["ufw", "dbus-daemon", "python-firewall", "python-nftables"],
   },
   install: {
-    paths: ["cloud-machine", "machines", "package", "purge"],
-    needs: [...SSH, ...BACKUPS, "sudo", "xz"],
+    paths: ["cloud-machine", "lab-servers", "machines", "package", "purge"],
+    needs: [...SSH, ...BACKUPS, "sudo", "xz", "mmdebstrap"],
     longNeeds: ["tmux", "redis-cli", "dnsmasq", "zstd", "go"],
   },
   clients: {
