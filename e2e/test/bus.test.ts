@@ -107,6 +107,7 @@ describe("events, logs and stats on NATS", () => {
     assert.deepEqual((await events("--bus", url)).sort(), wanted.sort());
 
     await until("lines of all tasks", async () => {
+      // The lines so far must have no gap.
       const last = assertComplete((await creel(lab).run(["logs", "--bus", url, "talk"])).stdout);
       return last.size === 3 && Math.min(...last.values()) > 30;
     });

@@ -111,6 +111,7 @@ describe("IPv6 in a cluster", () => {
     const tasks = new Set<string>();
     await until("both tasks answer", async () => {
       const answer = await wget("[fd66::2]:8080");
+      // This holds for every response.
       assert.match(answer, /^client: \[fd66::70\]:/m);
       return tasks.add(/^address: (.*)/m.exec(answer)![1]!).size === 2;
     });

@@ -6,6 +6,7 @@ import type { Source } from "../src/tidy/files.ts";
 import { checkPolicy } from "../src/tidy/policy.ts";
 import { checkReference } from "../src/tidy/reference.ts";
 import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
+import { checkAssertionsInWaits } from "../src/tidy/waits.ts";
 
 const source = (path: string, text: string): Source => ({ path, text, lines: text.split("\n") });
 
@@ -17,6 +18,28 @@ describe("tidy", () => {
     assert.equal(count("features/stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
     assert.equal(count("features/sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
     assert.equal(count("state/feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+  });
+
+  it("finds an assertion in until, or in a wrapper of it, that has no reason", () => {
+    const check = (...lines: string[]): string[] =>
+      checkAssertionsInWaits([
+        source("e2e/a.ts", ['import {} from "./src/wait.ts";', ...lines].join("\n")),
+      ]).map((complaint) => complaint.split(":")[1] ?? "");
+    assert.deepEqual(
+      check('  await untilSlowly("a", async () => {', "    assert.ok(a);", "  });", "  assert.ok(b);"),
+      ["3"],
+    );
+    assert.deepEqual(check('for (const a of await until("a", all))', "  assert.ok(a);"), []);
+    assert.deepEqual(check("await until(", '  "a",', "  async () => assertSame(a),", ");"), ["4"]);
+    assert.deepEqual(check('await until("a", async () => assert.ok(a));'), ["2"]);
+    assert.deepEqual(
+      check('await until("a", async () => {', "  // Never false.", "  assert.ok(a);", "});"),
+      [],
+    );
+    assert.deepEqual(
+      check('assert.ok(await until("a", a));', 'await eventually("b", () => assert.ok(b));'),
+      [],
+    );
   });
 
   it("keeps the records of features out of the store", () => {

@@ -70,6 +70,7 @@ export async function bootWithLateDataRoot(lab: Lab, node: string): Promise<void
       .rest(node)
       .get("/info")
       .then(
+        // Waiting cannot undo this.
         () => assert.fail("creeld has started without its disk"),
         (error: Error) => error.message.includes(`disk at ${disk.mountPoint} is not mounted`),
       ),

@@ -81,6 +81,7 @@ describe("the usage of a cluster", () => {
       fixture.lab.rest("node1").get<History>(`/creel/stats/history?${query}`);
     await until("busy's memory is in its history", async () => {
       const { Step, Values } = await history("service=busy&minutes=10");
+      // An empty history has this shape too.
       assert.deepEqual([Step, Values.Memory!.length, Values.Memory![0]], [5, 120, null]);
       return Values.Memory!.at(-1)! > 20 * MIB && Values.CPU!.at(-1)! > 0.01;
     });

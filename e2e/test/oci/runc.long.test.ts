@@ -288,6 +288,7 @@ describe("creel-runtime compared with runc", () => {
         // It may not have begun to look when the first is killed.
         await until("the event", async () => {
           const { status } = runtime.call(["exec", "ID", "dd", "if=/dev/zero", "of=/dev/null", "bs=128M"]);
+          // Each attempt exceeds the limit.
           assert.notEqual(status, 0);
           return text.includes(`{"type":"oom","id":"${runtime.id}"}`);
         });

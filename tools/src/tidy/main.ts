@@ -13,6 +13,7 @@ import { checkRemovals } from "./removals.ts";
 import { checkSizes } from "./sizes.ts";
 import { checkSpreads } from "./spreads.ts";
 import { checkSwallowedErrors } from "./swallowed.ts";
+import { checkAssertionsInWaits } from "./waits.ts";
 
 const files = sources();
 const complaints = [
@@ -26,6 +27,7 @@ const complaints = [
   checkRemovals,
   checkSpreads,
   checkSwallowedErrors,
+  checkAssertionsInWaits,
   checkReference,
   checkPolicy,
   checkPathsInDocs,
