@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { debianPackage } from "../../tools/src/lab/servers/package.ts";
 import { root } from "../../tools/src/root.ts";
 import { VmCluster } from "../../tools/src/vm/machines.ts";
 import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/apps/storefront.ts";
@@ -59,7 +60,16 @@ describe("bare virtual machines", function () {
     // Emulated machines are too slow for elections, and their heartbeats are late.
     const emulated = machines[0]!.accelerator === "tcg";
     const slow = emulated ? ["--managers", "1", "--dispatcher-heartbeat", "30s"] : [];
-    creel(["cluster", "create", "prod", ...machines.map(({ name }) => `root@${name}`), ...slow]);
+    const file = debianPackage();
+    creel([
+      "cluster",
+      "create",
+      "prod",
+      ...machines.map(({ name }) => `root@${name}`),
+      "--package",
+      file,
+      ...slow,
+    ]);
     // The machines reach no registry, from which they would pull this image.
     creel(["load"], await storefrontBase());
     creel(["up", ...(emulated ? ["--timeout", "20m"] : [])]);

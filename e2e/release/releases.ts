@@ -8,8 +8,13 @@ import { nodeState, type Program, pidOf } from "../src/faults/faults.ts";
 import { until } from "../src/wait.ts";
 
 /** The commits of the releases that tests run. */
-export const RELEASES = { "0.3.0": "93a0e406", "0.4.0": "b7a72e95", "0.5.0": "a8cea428" };
-/** The commit of the last release. */
+export const RELEASES = {
+  "0.3.0": "93a0e406",
+  "0.4.0": "b7a72e95",
+  "0.5.0": "a8cea428",
+  "0.6.0": "06f1bdb6",
+};
+/** The commit from which the tests with applications upgrade. */
 export const PREVIOUS_RELEASE = RELEASES["0.5.0"];
 
 const QUICK_BUILD = { CARGO_INCREMENTAL: "0", CARGO_PROFILE_DEV_DEBUG: "0" };

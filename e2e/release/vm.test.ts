@@ -2,15 +2,11 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { requestWhoami } from "../../tools/src/demo/requests.ts";
-import { whoamiImage } from "../../tools/src/image.ts";
+import { debianPackage } from "../../tools/src/lab/servers/package.ts";
 import { root } from "../../tools/src/root.ts";
 import { VmCluster } from "../../tools/src/vm/machines.ts";
-import { busyboxImage } from "../src/images/images.ts";
-import { until } from "../src/wait.ts";
+import { untilSlowly, VmWorkload } from "./vm-workload.ts";
 
-/** Enough for emulated machines. */
-const WAIT_MS = 420_000;
 const NAMES = ["vm1", "vm2", "vm3"];
 
 describe("a cluster of virtual machines with the Debian package", function () {
@@ -21,43 +17,18 @@ describe("a cluster of virtual machines with the Debian package", function () {
   let cluster: VmCluster;
   const vm = (...args: string[]) =>
     execFileSync(join(root, "deploy/vm"), [...args, "--dir", machines], { stdio: "inherit" });
-  const run = (line: string, name = "vm1") => cluster.docker(name, ...line.split(" "));
-  const ask = (name: string) => requestWhoami(cluster.machine(name).address, 8080, 30_000);
-  const untilSlowly = <T>(what: string, check: () => Promise<T | false>) =>
-    until(what, check, WAIT_MS, 2_000);
-
-  /** Waits until this many replicas run, and each answers through each of these machines. Returns one response per replica. */
-  function serving(replicas: number, names = NAMES): Promise<Record<string, string>[]> {
-    return untilSlowly(`${replicas} replicas answer`, async () => {
-      assert.equal(await run("service ls -f name=web --format {{.Replicas}}"), `${replicas}/${replicas}`);
-      const answers = new Map<string, Record<string, string>>();
-      for (const name of names) {
-        answers.clear();
-        for (let n = 0; n < 10 * replicas; n++)
-          await ask(name).then((answer) => answers.set(answer.hostname!, answer));
-        assert.equal(answers.size, replicas, `through ${name}`);
-      }
-      return [...answers.values()];
-    });
-  }
-
-  /** The number of times that the container `kept` has started, which it counts in its volume. */
-  const starts = async (name: string) =>
-    (await untilSlowly(`kept on ${name}`, () => run("exec kept cat /data/starts", name))).split("\n").length;
+  let workload: VmWorkload;
+  const run = (line: string, name?: string) => workload.run(line, name);
+  const ask = (name: string) => workload.ask(name);
+  const serving = (replicas: number, names?: string[]) => workload.serving(replicas, names);
+  const starts = (name: string) => workload.starts(name);
 
   before("deploy/vm up", async () => {
-    vm("up", "--nodes", "3");
+    vm("up", "--nodes", "3", "--package", debianPackage());
     cluster = VmCluster.open(machines);
-    const file = join(dir, "file");
-    for (const image of [await whoamiImage(), await busyboxImage()]) {
-      writeFileSync(file, image);
-      await Promise.all(NAMES.map((name) => run(`load -i ${file}`, name)));
-    }
-    writeFileSync(file, "open-sesame");
-    await run(`secret create token ${file}`);
-    const kept = "run -d --init --name kept --restart always -v data:/data busybox sh -c".split(" ");
-    for (const name of NAMES)
-      await cluster.docker(name, ...kept, "echo start >> /data/starts; busybox sync; exec sleep 10000");
+    workload = await VmWorkload.start(cluster);
+    writeFileSync(join(dir, "token"), "open-sesame");
+    await run(`secret create token ${join(dir, "token")}`);
   });
   beforeEach("starts all machines and a service", async () => {
     await Promise.all(NAMES.map((name) => cluster.start(name)));

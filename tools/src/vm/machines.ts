@@ -2,7 +2,7 @@ import { execFile, execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
@@ -45,6 +45,8 @@ export interface VmOptions {
   managers?: number | undefined;
   /** The Debian package of Creel. */
   package: string;
+  /** Files to copy into /root of each machine. */
+  files?: string[];
   memory: string;
   /** Receives progress messages, one line each. */
   progress?: (line: string) => void;
@@ -215,7 +217,7 @@ export class VmCluster {
     rmSync(join(this.dir, "machines.json"), { force: true });
   }
 
-  #make({ nodes, memory }: Omit<VmOptions, "package">, accelerator: Accelerator): void {
+  #make({ nodes, memory, files = [] }: Omit<VmOptions, "package">, accelerator: Accelerator): void {
     const { id, bridge, debian, machines } = this.#state;
     const prefix = freePrefix();
     for (let i = 1; i <= nodes; i++) {
@@ -242,7 +244,10 @@ export class VmCluster {
       ip(["link", "set", machine.tap, "master", bridge, "up"]);
       mkdirSync(join(this.dir, machine.name), { recursive: true });
       copyDisk(debian.disk, machine.disk);
-      changeDisk(machine.disk, (root) => writeFiles(root, 0o644, configuration(machine, `${prefix}.1`)));
+      changeDisk(machine.disk, (root) => {
+        writeFiles(root, 0o644, configuration(machine, `${prefix}.1`));
+        for (const file of files) cpSync(file, join(root, "root", basename(file)));
+      });
     }
   }
 
