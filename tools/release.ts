@@ -10,6 +10,9 @@ import { buildIn, compile, missingFor } from "./src/release/builds.ts";
 import { writeRelease } from "./src/release/folder.ts";
 import { publicKeyOf, sign } from "./src/release/signing.ts";
 import { root } from "./src/root.ts";
+import { notPassedIn } from "./src/testing/history.ts";
+import { readHistory } from "./src/testing/history-file.ts";
+import { stagesOf } from "./src/testing/stages.ts";
 
 interface Options {
   key: string;
@@ -41,6 +44,15 @@ function compileAll(): NativeBuild[] {
   return ALL_ARCHITECTURES.map(compile);
 }
 
+function listUntested(): void {
+  const lines = notPassedIn(version, stagesOf("long"), readHistory());
+  if (lines.length === 0) return;
+  for (const line of lines) console.error(`  ${line}`);
+  console.error(
+    `Warning: these ${lines.length} stages have not passed in ${version}: run npm run test:long -- --oldest`,
+  );
+}
+
 function release(o: Options): void {
   const out = given(o.out);
   if (existsSync(out) && readdirSync(out).length > 0)
@@ -54,6 +66,7 @@ function release(o: Options): void {
   writeRelease(out, builds, publisher, o.compression);
   sign(out, given(o.key));
   for (const name of readdirSync(out)) console.log(join(out, name));
+  listUntested();
   for (const each of ALL_ARCHITECTURES)
     if (!architectures.has(each)) console.error(`Warning: the release has no packages for ${each}.`);
   if (!publisher.url)

@@ -1,6 +1,6 @@
 // Runs checks and tests, each once. The last line is the total. `--unit` and `--long` choose the tier, other words select stages.
 // `--list` only prints the stages, and `--reverse` runs mocha's tests last to first. `--main`, `--rest` and `--all`
-// choose a part of the quick tier.
+// choose a part of the quick tier. `--oldest` begins with the long stages that have gone longest without a pass, for `--minutes N`.
 import { randomInt } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -9,19 +9,22 @@ import "./src/servers.ts";
 import { failuresIn, uncheckedIn } from "./src/results.ts";
 import { root } from "./src/root.ts";
 import { whyUnavailable } from "./src/testing/availability.ts";
-import { runStage, type StageResult, schedule } from "./src/testing/run.ts";
+import { fitsInTime, oldestFirst } from "./src/testing/history.ts";
+import { currentCheckout, HISTORY_FILE, Recorder, readHistory } from "./src/testing/history-file.ts";
+import { batchesOf, runStage, type StageResult, schedule } from "./src/testing/run.ts";
 import { Sandbox } from "./src/testing/sandbox.ts";
 import { withoutSkipped } from "./src/testing/skips.ts";
-import { type Stage, tierOf } from "./src/testing/stage.ts";
+import { minutesOf, type Stage, tierOf } from "./src/testing/stage.ts";
 import { stagesFor } from "./src/testing/stages.ts";
 
 const LOGS = "build/test-logs";
 
 const args = process.argv.slice(2);
 const tier = tierOf(args);
-const selected = stagesFor(args);
+const history = args.includes("--oldest") ? readHistory() : undefined;
+const selected = history ? oldestFirst(stagesFor(args), history, currentCheckout().commit) : stagesFor(args);
 if (args.includes("--list")) {
-  for (const { area, name } of selected) console.log(`${area.padEnd(14)}${name}`);
+  for (const { area, name } of selected) console.log(`${area.padEnd(17)} ${name}`);
   process.exit(0);
 }
 
@@ -41,8 +44,13 @@ const seed = `CREEL_TEST_SEED=${process.env.CREEL_TEST_SEED}`;
 /** End-to-end tests wait about half of their time. */
 const width = Math.min(8, availableParallelism() + { unit: 0, quick: 2, long: 1 }[tier]);
 const results: StageResult[] = [];
+const recorder = tier === "long" ? new Recorder() : undefined;
+const deadline = performance.now() + minutesOf(args) * 60_000;
+let started = 0;
 
 async function runAndReport(stage: Stage): Promise<void> {
+  if (!fitsInTime(history?.get(stage.name), (deadline - performance.now()) / 1000, started === 0)) return;
+  started++;
   const log = join(root, LOGS, `${stage.name.replaceAll(/\W+/g, "-")}.log`);
   writeFileSync(log, "");
   const result = await runStage(sandbox.wrap(stage), (text) => {
@@ -51,17 +59,23 @@ async function runAndReport(stage: Stage): Promise<void> {
   });
   results.push(result);
   const mark = result.failed === 0 ? "✓" : "✗";
-  console.log(`${mark} [${results.length}/${stages.length}] ${stage.name} (${result.seconds} s)`);
+  const notRecorded = recorder?.record(result);
+  const details = `${result.seconds} s${notRecorded ? `; not recorded, as ${notRecorded}` : ""}`;
+  console.log(`${mark} [${results.length}/${stages.length}] ${stage.name} (${details})`);
 }
 
 mkdirSync(join(root, LOGS), { recursive: true });
 console.log(`${seed}; the output of each stage is in ${LOGS}`);
-await schedule(stages, width, runAndReport);
+for (const batch of history ? batchesOf(stages) : [stages]) await schedule(batch, width, runAndReport);
 
 for (const { stage, failed, output } of results)
   if (failed > 0) console.log(`\n✗ ${stage.name}\n${failuresIn(output)}`);
 console.log(`\n${seed}`);
 for (const line of results.flatMap(({ output }) => uncheckedIn(output))) console.log(line);
+if (started < stages.length)
+  console.log(
+    `No time was left for ${stages.length - started} stages. The same command continues, by ${HISTORY_FILE}.`,
+  );
 const maySkip = !args.includes("--no-skip");
 for (const [reason, group] of Map.groupBy(skipped, ({ reason }) => reason))
   console.log(

@@ -9,8 +9,10 @@ jobs:
     uses: ./.github/workflows/test.yml
   advisories:
     uses: ./.github/workflows/advisories.yml
+  long:
+    uses: ./.github/workflows/long.yml
   build:
-    needs: [test, advisories]
+    needs: [test, advisories, long]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # The programs need at least the glibc functions of the system that links them.
@@ -29,6 +31,10 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
       - run: apt-get install -qy --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross openssh-client
       - run: npm run build:client && npm run upstream
+      - uses: actions/download-artifact@v5
+        with:
+          name: test-results
+          path: tools
       - name: Make the release
         env:
           CREEL_RELEASE_URL: ${{ vars.CREEL_RELEASE_URL || format('{0}/{1}/releases/download/{2}', github.server_url, github.repository, github.ref_name) }}

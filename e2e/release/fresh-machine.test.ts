@@ -3,7 +3,12 @@ import { suggestedCommands } from "../src/clients/tutorial.ts";
 import { until } from "../src/wait.ts";
 import { FreshMachine } from "./fresh-machine.ts";
 
-describe("a user with sudo on a fresh Debian 12", function () {
+for (const [version, suite] of Object.entries({ 12: "bookworm", 13: "trixie" }))
+  describe(`a user with sudo on a fresh Debian ${version}`, function () {
+    testFreshMachine.call(this, suite);
+  });
+
+function testFreshMachine(this: Mocha.Suite, suite: string): void {
   this.timeout(3_600_000);
   let machine: FreshMachine;
   let firstStart: string;
@@ -17,7 +22,7 @@ describe("a user with sudo on a fresh Debian 12", function () {
 
   before(async () => {
     machine = new FreshMachine();
-    await machine.start();
+    await machine.start(suite);
     firstStart = await ok("time npm start -- --once");
     console.log(firstStart.match(/^(real|user|sys)\t.*/gm)?.join("\n"));
   });
@@ -74,4 +79,4 @@ describe("a user with sudo on a fresh Debian 12", function () {
   it("passes npm test, which skips nothing", async () => {
     assert.match(await ok("time npm test"), /^\d+ passed, 0 failed$/m);
   });
-});
+}

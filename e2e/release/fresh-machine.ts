@@ -1,4 +1,4 @@
-// A minimal Debian 12 with only the README's prerequisites, and a user whose sudo asks for a password.
+// A minimal Debian with only the README's prerequisites, and a user whose sudo asks for a password.
 import { type ChildProcessWithoutNullStreams, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
@@ -63,10 +63,10 @@ export class FreshMachine {
   readonly #files: string = join(this.dir, "root");
   #init: ChildProcessWithoutNullStreams | undefined;
 
-  /** Installs and starts the system. The user has a clone of this checkout's last commit. */
-  async start(): Promise<void> {
+  /** Installs and starts that Debian release. The user has a clone of this checkout's last commit. */
+  async start(suite: string): Promise<void> {
     const quick = ["--quiet", "--dpkgopt=force-unsafe-io", "--aptopt=Acquire::Languages none"];
-    run("mmdebstrap", ...quick, "--variant=minbase", `--include=${PACKAGES}`, "bookworm", this.#files);
+    run("mmdebstrap", ...quick, "--variant=minbase", `--include=${PACKAGES}`, suite, this.#files);
     cpSync("/etc/hosts", this.#at("/etc/hosts"));
     cpSync(CERTIFICATES, this.#at("/usr/local/share/ca-certificates/host.crt"));
     // Shorter than the build, so that setup has to keep the password valid.

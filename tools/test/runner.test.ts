@@ -7,10 +7,12 @@ import { setImmediate } from "node:timers/promises";
 import { root } from "../src/root.ts";
 import { areaOf } from "../src/testing/areas.ts";
 import { unpacksFromDebian } from "../src/testing/imports.ts";
+import { releaseStages } from "../src/testing/release-stages.ts";
 import { runStage, schedule } from "../src/testing/run.ts";
 import { withoutSkipped } from "../src/testing/skips.ts";
 import { type Stage, selectStages } from "../src/testing/stage.ts";
 import { stagesOf } from "../src/testing/stages.ts";
+import { listFiles } from "../src/tidy/files.ts";
 
 const filesOf = (stages: Stage[]) => [...new Set(stages.flatMap(({ files = [] }) => files))].sort();
 const needsOf = (stages: Stage[]) => stages.flatMap(({ needs = [] }) => needs);
@@ -18,24 +20,30 @@ const stage = (name: string, more: Partial<Stage> = {}): Stage => ({ name, area:
 
 describe("the test runner", () => {
   it("runs every test file in the long tier, and all but the long ones in the quick tier", () => {
-    const all = globSync("*/test/**/*.test.ts", { cwd: root })
-      .map((file) => file.replaceAll("\\", "/"))
-      .sort();
-    assert.deepEqual(
-      filesOf(stagesOf("long")),
-      [
-        ...all,
-        "e2e/release/arm64.test.ts",
-        "e2e/release/npm.test.ts",
-        "e2e/release/fresh-machine.test.ts",
-      ].sort(),
-    );
+    const all = listFiles(
+      "*.test.ts",
+      "*.test.tsx",
+      "*.test.mjs",
+      "*.test.js",
+      ":!runtime-native/vendor",
+    ).sort();
+    const stages = stagesOf("long");
+    assert.deepEqual(filesOf(stages), all);
     assert.deepEqual(
       filesOf(stagesOf("quick")),
-      all.filter((file) => !file.includes(".long.")),
+      all.filter((file) => !/\.long\.|^e2e\/release\//.test(file)),
     );
+    // Results and logs are kept by name.
+    assert.equal(new Set(stages.map(({ name }) => name)).size, stages.length);
+    assert.throws(() => releaseStages(["new.test.ts"]), /is in no stage/);
     assert.equal(areaOf("build/suites/buildah.long.test.ts"), "build-suites");
     assert.throws(() => areaOf("new.test.ts"), /is in no area/);
+  });
+
+  it("has an area for each alias in package.json", () => {
+    const aliases = readFileSync(join(root, "package.json"), "utf8").matchAll(/"e2e:\w+": ".* (.*)"/g);
+    const areas = new Set(stagesOf("long").map(({ area }) => area));
+    assert.deepEqual(new Set([...aliases].map(([, area = ""]) => areas.has(area))), new Set([true]));
   });
 
   it("splits the quick tier into two parts that leave nothing out", () => {

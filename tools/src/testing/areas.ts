@@ -23,6 +23,9 @@ export const LAB_NEEDS: PackageName[] = [
   "tzdata",
 ];
 
+/** Where long tests get further programs. */
+export const LONG_NEEDS: PackageName[] = ["micromamba", "debian-archive"];
+
 const SSH: PackageName[] = ["ssh", "sshd"];
 const DATABASE: PackageName[] = ["postgres", "nginx"];
 const BACKUPS: PackageName[] = ["restic", "rsync"];

@@ -49,3 +49,14 @@ export async function schedule(
   await Promise.all(Array.from({ length: width }, work));
   for (const stage of stages.filter(({ alone }) => alone)) await run(stage);
 }
+
+/** Splits the stages before and after each one that runs alone. Scheduled batch by batch, such a stage keeps its place. */
+export function batchesOf(stages: Stage[]): Stage[][] {
+  const batches: Stage[][] = [];
+  for (const stage of stages) {
+    const last = batches.at(-1);
+    if (last && !stage.alone && !last[0]?.alone) last.push(stage);
+    else batches.push([stage]);
+  }
+  return batches;
+}

@@ -46,6 +46,33 @@ export function partOf(args: string[]): Part {
   return named ?? (args.every((arg) => arg.startsWith("--")) ? "main" : "all");
 }
 
+const FLAGS = [
+  "--unit",
+  "--long",
+  "--list",
+  "--reverse",
+  "--no-skip",
+  "--main",
+  "--rest",
+  "--all",
+  "--oldest",
+];
+
+/** The arguments that select stages. */
+export const wordsOf = (args: string[]): string[] =>
+  args.filter((arg, i) => !FLAGS.includes(arg) && arg !== "--minutes" && args[i - 1] !== "--minutes");
+
+/** The time limit of `--minutes N`; Infinity without one. Throws if that or `--oldest` is used wrongly. */
+export function minutesOf(args: string[]): number {
+  if (args.includes("--oldest") && tierOf(args) !== "long")
+    throw new Error("--oldest is an option of npm run test:long");
+  if (!args.includes("--minutes")) return Infinity;
+  if (!args.includes("--oldest")) throw new Error("--minutes needs --oldest");
+  const minutes = Number(args[args.indexOf("--minutes") + 1]);
+  if (!(minutes > 0)) throw new Error("--minutes needs a positive number");
+  return minutes;
+}
+
 /** The stages that the words select; all without words. A word is an area, or else part of a stage's name or of a test file's path. */
 export function selectStages(stages: Stage[], words: string[]): Stage[] {
   if (words.length === 0) return stages;

@@ -2,28 +2,26 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../root.ts";
-import { AREAS, areaOf, LAB_NEEDS } from "./areas.ts";
+import { AREAS, areaOf, LAB_NEEDS, LONG_NEEDS } from "./areas.ts";
+import { MOCHA, node } from "./commands.ts";
 import { sharesLabs, unpacksFromDebian } from "./imports.ts";
 import type { PackageName } from "./packages.ts";
+import { releaseStages } from "./release-stages.ts";
 import { rustStages } from "./rust-stages.ts";
-import { type Part, partOf, type Stage, selectStages, type Tier, tierOf } from "./stage.ts";
+import {
+  minutesOf,
+  type Part,
+  partOf,
+  type Stage,
+  selectStages,
+  type Tier,
+  tierOf,
+  wordsOf,
+} from "./stage.ts";
 
-const node = (script: string, ...args: string[]): string[] => [process.execPath, join(root, script), ...args];
-/** `--exit`: what a failed test leaves running would keep the process alive. */
-const MOCHA = node(
-  "node_modules/mocha/bin/mocha.js",
-  "--exit",
-  "--forbid-only",
-  "--no-color",
-  "--reporter",
-  join(root, "tools/src/reporter.cjs"),
-);
 const MAIN_TAG = "[main]";
 /** These count failed requests under load, and need both cores for it. */
 const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
-
-/** Where long tests get further programs. */
-const LONG_NEEDS: PackageName[] = ["micromamba", "debian-archive"];
 
 /** Their system tests mount file systems, or start the engine. */
 const MOUNTING_WORKSPACES = ["bench", "daemon", "node-raft-server", "shared", "tools", "worker"];
@@ -134,41 +132,6 @@ function simulations(tier: Tier): Stage[] {
   ];
 }
 
-const ARM64: Stage = {
-  name: "e2e: the package for arm64",
-  area: "arm64",
-  root: true,
-  command: MOCHA,
-  files: ["e2e/release/arm64.test.ts"],
-  needs: [
-    ...LAB_NEEDS,
-    "mmdebstrap",
-    "xz",
-    "qemu-system-aarch64",
-    "aarch64-linux-gnu-gcc",
-    "rust-arm64",
-    "go",
-  ],
-};
-
-const NPM: Stage = {
-  name: "e2e: installing with npm 10, 11 and 12",
-  area: "npm",
-  root: true,
-  command: MOCHA,
-  files: ["e2e/release/npm.test.ts"],
-};
-
-const FRESH_MACHINE: Stage = {
-  name: "e2e: the README's commands on a fresh machine",
-  area: "fresh-machine",
-  root: true,
-  alone: true,
-  command: MOCHA,
-  files: ["e2e/release/fresh-machine.test.ts"],
-  needs: ["mmdebstrap"],
-};
-
 /** The stages of a tier, or of a part of it. */
 export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const isLong = tier === "long";
@@ -182,7 +145,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
     { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check") },
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
     { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
-    ...(isLong ? [ARM64, NPM, FRESH_MACHINE] : []),
+    ...(isLong ? releaseStages(testFiles(tier, "e2e/release", "**/*.test.ts")) : []),
     ...endToEndTests(tier, part).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
       "docker",
@@ -209,12 +172,9 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
 
 /** The stages that the arguments of tools/test.ts select. Exits if they are wrong. */
 export function stagesFor(args: string[]): Stage[] {
-  const words = args.filter(
-    (arg) =>
-      !["--unit", "--long", "--list", "--reverse", "--no-skip", "--main", "--rest", "--all"].includes(arg),
-  );
   try {
-    return selectStages(stagesOf(tierOf(args), partOf(args)), words);
+    minutesOf(args);
+    return selectStages(stagesOf(tierOf(args), partOf(args)), wordsOf(args));
   } catch (error) {
     console.error((error as Error).message);
     process.exit(2);

@@ -1,0 +1,63 @@
+// Reads and writes the committed results of the long tier.
+import { spawnSync } from "node:child_process";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../root.ts";
+import {
+  type Checkout,
+  formatHistory,
+  type History,
+  parseHistory,
+  type StageRecord,
+  whyNotRecorded,
+} from "./history.ts";
+import type { StageResult } from "./run.ts";
+import { stagesOf } from "./stages.ts";
+
+export const HISTORY_FILE = "tools/test-results.tsv";
+
+export const readHistory = (): History => parseHistory(readFileSync(join(root, HISTORY_FILE), "utf8"));
+
+/** Outside a git repository, it is not clean. */
+export function currentCheckout(): Checkout {
+  const git = (...args: string[]) =>
+    spawnSync("git", ["--no-optional-locks", ...args], { cwd: root, encoding: "utf8" });
+  const { status, stdout } = git("status", "--porcelain", "--", ".", `:!${HISTORY_FILE}`);
+  return {
+    commit: git("rev-parse", "HEAD").stdout?.slice(0, 8) ?? "",
+    isClean: status === 0 && stdout === "",
+  };
+}
+
+/** Setup links or copies the programs from cargo's folder. */
+function programsInUse(): StageRecord["programs"] {
+  const [used, optimized] = ["build/native", "target/release"].map(
+    (dir) => statSync(join(root, dir, "creel-engine"), { throwIfNoEntry: false })?.size,
+  );
+  return used !== undefined && used === optimized ? "optimized" : "unoptimized";
+}
+
+/** Records each stage as it ends, so that an interrupted run loses nothing. Create it before the first stage starts. */
+export class Recorder {
+  readonly #start: Checkout = currentCheckout();
+  readonly #stages = new Map(stagesOf("long").map((stage) => [stage.name, stage]));
+
+  /** Returns the reason if the run is not recorded. */
+  record(run: StageResult): string | undefined {
+    const { name } = run.stage;
+    const reason = whyNotRecorded(run, this.#stages.get(name), this.#start, currentCheckout());
+    if (reason) return reason;
+    const history = readHistory().set(name, {
+      stage: name,
+      result: run.failed === 0 ? "passed" : "failed",
+      time: new Date().toISOString().replace(/\.\d+/, ""),
+      seconds: run.seconds,
+      commit: this.#start.commit,
+      version: JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version,
+      programs: programsInUse(),
+    });
+    const current = [...history.values()].filter(({ stage }) => this.#stages.has(stage));
+    writeFileSync(join(root, HISTORY_FILE), formatHistory(current));
+    return undefined;
+  }
+}
