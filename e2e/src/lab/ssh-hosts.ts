@@ -1,9 +1,18 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
 import { unpacked } from "../../../tools/src/servers.ts";
 import { SshClient } from "../clients/ssh-client.ts";
 import { requireStatus } from "../wait.ts";
+
+/** As in tools/servers/sshd: OpenSSH 10 runs two further programs, and bans an address after failed logins. */
+function sshdOptions(): string {
+  const [session, auth] = ["sshd-session", "sshd-auth"].map((name) => unpacked(`/usr/lib/openssh/${name}`));
+  return existsSync(auth ?? "")
+    ? `-o SshdSessionPath=${session} -o SshdAuthPath=${auth} -o PerSourcePenalties=no`
+    : "";
+}
 
 /**
  * Gives each host of a lab a system of its own, in memory over this machine's, and a real sshd. The users root, `admin` (sudo
@@ -71,7 +80,7 @@ export class SshHosts extends SshClient {
       install -m 644 ${this.dir}/key.pub /etc/ssh/lab-keys
       id sshd >/dev/null 2>&1 || useradd --system --no-user-group sshd
       ${unpacked("/usr/sbin/sshd")} -f /dev/null -h ${this.dir}/host-key -o AuthorizedKeysFile=/etc/ssh/lab-keys \\
-        -o PasswordAuthentication=no -o KbdInteractiveAuthentication=no -E /run/sshd.log
+        -o PasswordAuthentication=no -o KbdInteractiveAuthentication=no ${sshdOptions()} -E /run/sshd.log
       until [ -s /run/sshd.pid ]; do sleep 0.05; done`,
     );
   }

@@ -21,6 +21,7 @@ export const LAB_NEEDS: PackageName[] = [
   "curl",
   "openssl",
   "tzdata",
+  "mkfs.ext4",
 ];
 
 /** Where long tests get further programs. */

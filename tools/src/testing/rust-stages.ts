@@ -10,6 +10,7 @@ const NEEDS: PackageName[] = [
   "faketime",
   "umoci",
   "btrfs",
+  "mkfs.ext4",
   "nft",
   "iptables",
   "ip",
