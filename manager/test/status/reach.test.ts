@@ -197,6 +197,41 @@ describe("partially reachable nodes", () => {
     ]);
   });
 
+  for (const [healthy, faulty] of [
+    ["m2", "m3"],
+    ["m3", "m2"],
+  ] as const)
+    it(`exclude ${healthy} after its restart, when the port of ${faulty} begins to flap`, () => {
+      const { SYMPTOM_OVERLAY, SYMPTOM_CLUSTER_PORT_IN } = SymptomKind;
+      // The restart is too quick for the node to be marked down, which would clear its history.
+      rounds(2, paths(SYMPTOM_CLUSTER_PORT_IN, ["m1", faulty], [healthy]));
+      rounds(1, paths(SYMPTOM_OVERLAY, ["m1"], [healthy]));
+      rounds(2);
+      const reported = new Set<string>();
+      // The port can close between the probes of two peers.
+      for (const peers of [["m1", healthy], [], ["m1", healthy], [], [healthy], [], ["m1", healthy], []]) {
+        rounds(1, [...paths(SYMPTOM_OVERLAY, peers, [faulty]), ...paths(SYMPTOM_OVERLAY, [faulty], peers)]);
+        for (const { Subject } of cluster.status().Problems) reported.add(Subject.Name);
+      }
+      assert.deepEqual([...reported], [`host-${faulty}`]);
+    });
+
+  it("do not change to the other end of a broken link when that end has one further failure", () => {
+    const link = paths(SymptomKind.SYMPTOM_OVERLAY, ["m2"], ["m3"]);
+    const problem = ["critical node-unreachable: host-m2 is only partly reachable"];
+    rounds(5, link);
+    assert.deepEqual(cluster.problems(), problem);
+    rounds(1, [...link, ...paths(SymptomKind.SYMPTOM_OVERLAY, ["w"], ["m3"])]);
+    rounds(3, link);
+    assert.deepEqual(cluster.problems(), problem);
+  });
+
+  it("include a node that fails with another peer in each round", () => {
+    for (const peer of [...MANAGERS, ...MANAGERS])
+      rounds(1, paths(SymptomKind.SYMPTOM_OVERLAY, ["w"], [peer]));
+    assert.deepEqual(cluster.problems(), ["critical node-unreachable: host-w is only partly reachable"]);
+  });
+
   it("include a node whose role change is stuck, and a flapping node", () => {
     rounds(5, [{ kind: SymptomKind.SYMPTOM_RAFT, nodeId: "m2" }]);
     assert.match(causes().join(), /^host-m2 was demoted, but is still a manager: the other managers/);

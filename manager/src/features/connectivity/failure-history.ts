@@ -2,7 +2,8 @@ import { type Millis, maxOf, minOf } from "@creel/shared";
 import { type NodeProblem, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { isOverlaySymptom, NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { isReady, isShuttingDown, type StoreView } from "../../state/store/mod.ts";
-import { attributeFailures, type ConnectivityFailure } from "./failures.ts";
+import { attributeFailures, type TimedFailure } from "./attribution.ts";
+import type { ConnectivityFailure } from "./failures.ts";
 
 /** A problem is confirmed after failures in this many rounds of the window, spanning at least `MIN_SPAN_MS`. */
 const BAD_ROUNDS = 3;
@@ -13,10 +14,6 @@ const RECOVERY_MS = 30_000;
 /** A node is flapping after this many outages within `FLAP_WINDOW_MS`, until it has had none for `WINDOW_MS`. */
 const FLAP_COUNT = 3;
 const FLAP_WINDOW_MS = 3 * 60_000;
-
-interface TimedFailure extends ConnectivityFailure {
-  at: Millis;
-}
 
 /** Tracks the last minute's probe failures, and decides which nodes have a persistent problem. */
 export class FailureHistory {
@@ -48,9 +45,7 @@ export class FailureHistory {
         (id) => isReady(view.node(id)) && !isShuttingDown(view.node(id)) && !hasLostAddress(id),
       );
     this.#failures = [...this.#failures, ...found.map((failure) => ({ ...failure, at }))].filter(counts);
-    const blamed = attributeFailures(this.#failures, (id) =>
-      stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0,
-    );
+    const blamed = attributeFailures(this.#failures, (id) => stored.get(id)?.confirmed === true, leaderId);
     for (const id of this.#downs.keys()) if (!view.node(id) || hasLostAddress(id)) this.#downs.delete(id);
     this.#noteUnconnected(blamed, at);
     const isNewLeader = at - this.#firstRoundAt < RECOVERY_MS;

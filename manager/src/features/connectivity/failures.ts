@@ -1,4 +1,4 @@
-// Derives failures from the nodes' probe reports, attributes them to nodes, and finds a better-connected leader.
+// Derives failures from the nodes' probe reports, and finds a better-connected leader.
 
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -22,12 +22,6 @@ export interface ConnectivityFailure {
 const MAX_CLOCK_OFFSET_MS = 30_000;
 /** Managers adapt to shorter stalls without reporting them. */
 const REPORTED_STALL_MS = 1_500;
-
-/** The same symptom as seen from the other end of the connection. */
-const REVERSED: Partial<Record<SymptomKind, SymptomKind>> = {
-  [SymptomKind.SYMPTOM_CLUSTER_PORT_IN]: SymptomKind.SYMPTOM_CLUSTER_PORT_OUT,
-  [SymptomKind.SYMPTOM_PROXY_PORT_IN]: SymptomKind.SYMPTOM_PROXY_PORT_OUT,
-};
 
 export function networkFailures(
   view: StoreView,
@@ -126,54 +120,6 @@ export function cutOffNodes(view: StoreView, { reports, silent }: ProbeRound): C
         .map((nodeId) => ({ kind: SymptomKind.SYMPTOM_CUT_OFF, nodeId, peerId })),
     ),
   ];
-}
-
-/**
- * Attributes each failure to one end of its connection, so that few nodes explain all failures. Greedily picks the node with
- * the most failing peers. Ties go to the higher `preference`, then to the node that was unreachable.
- */
-export function attributeFailures<F extends ConnectivityFailure>(
-  failures: F[],
-  preference: (nodeId: string) => number,
-): Map<string, F[]> {
-  const blamed = new Map<string, F[]>();
-  for (let rest = failures; rest.length > 0; ) {
-    const [culprit = ""] = suspects(rest, preference);
-    const isOwn = ({ nodeId, peerId }: ConnectivityFailure) => nodeId === culprit || peerId === culprit;
-    const fromCulpritSide = (failure: F): F =>
-      failure.nodeId === culprit
-        ? failure
-        : {
-            ...failure,
-            kind: REVERSED[failure.kind] ?? failure.kind,
-            nodeId: culprit,
-            peerId: failure.nodeId,
-            ...(failure.seconds && { seconds: -failure.seconds }),
-          };
-    blamed.set(culprit, rest.filter(isOwn).map(fromCulpritSide));
-    rest = rest.filter((failure) => !isOwn(failure));
-  }
-  return blamed;
-}
-
-function suspects(failures: ConnectivityFailure[], preference: (nodeId: string) => number): string[] {
-  const peers = new Map<string, Set<string>>();
-  const unreached = new Set<string>();
-  const add = (id: string, peerId: string) => peers.set(id, (peers.get(id) ?? new Set<string>()).add(peerId));
-  for (const { kind, nodeId, peerId } of failures) {
-    add(nodeId, peerId ?? nodeId);
-    if (peerId !== undefined) add(peerId, nodeId);
-    if (REVERSED[kind] !== undefined) unreached.add(nodeId);
-  }
-  return [...peers]
-    .sort(
-      ([a, ofA], [b, ofB]) =>
-        ofB.size - ofA.size ||
-        preference(b) - preference(a) ||
-        Number(unreached.has(b)) - Number(unreached.has(a)) ||
-        (a < b ? -1 : 1),
-    )
-    .map(([id]) => id);
 }
 
 /** The Raft id of a fully connected manager, if the leader has a broken connection to or from a running node. */
