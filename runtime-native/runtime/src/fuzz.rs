@@ -25,7 +25,7 @@ fn random_specs_do_not_panic() {
         creel_fuzz::json(rng, &mut value);
         if let Ok(spec) = serde_json::from_value::<Spec>(value) {
             let _ = is_planned(&spec);
-            let _ = crate::proc_mounts::check(&spec);
+            let _ = crate::mount_targets::check(&spec);
         }
     });
 }

@@ -12,10 +12,11 @@ use oci_spec::runtime::{LinuxResources, Process, Spec};
 use crate::cgroup::Cgroup;
 use crate::executor::{BLOCKED_SIGNALS_ANNOTATION, CommandExecutor, ERROR_MARK};
 use crate::libcontainer_errors::LibcontainerErrors;
+use crate::libcontainer_executor::LibcontainerExecutor;
 use crate::oci_runtime::{Bundle, ContainerState, OciRuntime, Stdio};
 use crate::privileges::CapabilitySets;
 use crate::user_namespace::{IdMap, as_root_of};
-use crate::{RuntimeError, block_io, cgroup_mounts, device_filter, proc_mounts, rootfs, seccomp};
+use crate::{RuntimeError, block_io, cgroup_mounts, device_filter, mount_targets, rootfs, seccomp};
 
 /// Creates containers with youki's libcontainer. Capabilities and seccomp are set by [`CommandExecutor`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +25,7 @@ pub struct LibcontainerRuntime;
 impl OciRuntime for LibcontainerRuntime {
     fn create(&self, bundle: &Bundle, stdio: Stdio) -> Result<i32, RuntimeError> {
         let (mut spec, executor) = load(bundle, &stdio)?;
-        proc_mounts::check(&spec)?;
+        mount_targets::check(&spec)?;
         let resources = spec.linux().as_ref().and_then(|linux| linux.resources().clone());
         if let Some(linux) = spec.linux_mut() {
             linux.set_resources(resources.clone().map(without_block_io));
@@ -34,7 +35,7 @@ impl OciRuntime for LibcontainerRuntime {
         Cgroup::new(&bundle.cgroup).enter_named()?;
         let trace = LibcontainerErrors::capture().ok();
         let container = with_stdio(builder(bundle)?, stdio)
-            .with_executor(executor)
+            .with_executor(LibcontainerExecutor(executor))
             .as_init(&own_bundle)
             .with_systemd(false)
             .as_sibling(true)
@@ -69,7 +70,7 @@ impl OciRuntime for LibcontainerRuntime {
         Cgroup::new(&bundle.cgroup).enter_named()?;
         let trace = LibcontainerErrors::capture().ok();
         let result = with_stdio(builder(bundle)?, stdio)
-            .with_executor(executor)
+            .with_executor(LibcontainerExecutor(executor))
             .as_tenant()
             .with_detach(true)
             .as_sibling(true)
