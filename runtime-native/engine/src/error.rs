@@ -157,7 +157,7 @@ pub fn storage_error(error: creel_storage::StorageError) -> EngineError {
 /// Messages are sent in a header of limited size.
 fn shortened(mut text: String) -> String {
     if text.len() > MAX_TEXT {
-        text.truncate(text.floor_char_boundary(MAX_TEXT));
+        text.truncate(creel_text::prefix(&text, MAX_TEXT).len());
         text.push_str("...");
     }
     text

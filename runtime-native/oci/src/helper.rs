@@ -28,7 +28,7 @@ pub fn in_child(work: impl FnOnce() -> Outcome<i32>) -> Outcome<i32> {
             drop(reader);
             let mut result = work();
             if let Err(text) = &mut result {
-                text.truncate(text.floor_char_boundary(PIPE / 8));
+                text.truncate(creel_text::prefix(text, PIPE / 8).len());
             }
             let text = serde_json::to_vec(&result).unwrap_or_default();
             let mut writer = writer;

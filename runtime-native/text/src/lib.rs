@@ -1,4 +1,4 @@
-//! Reads text files as editors save them.
+//! Reads text files as editors save them, and shortens text.
 
 use std::io;
 use std::path::Path;
@@ -28,6 +28,15 @@ pub fn read(path: &Path) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }
 
+/// The start of `text`, with as many whole characters as fit into `max_bytes`.
+pub fn prefix(text: &str, max_bytes: usize) -> &str {
+    let mut end = max_bytes.min(text.len());
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    &text[..end]
+}
+
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     const UNPAIRED: u16 = 0xd800;
     let mut text = String::new();
@@ -48,6 +57,12 @@ fn invalid(before: &[u8], problem: &str) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prefix_does_not_split_a_character() {
+        let prefixes: Vec<_> = (0..9).map(|max_bytes| prefix("aü🐟", max_bytes)).collect();
+        assert_eq!(prefixes, ["", "a", "a", "aü", "aü", "aü", "aü", "aü🐟", "aü🐟"]);
+    }
 
     #[test]
     fn encodings_are_read_or_refused_by_line() {

@@ -73,7 +73,7 @@ impl AccessLog {
 
     pub fn add(&self, line: &Line) {
         fn short(text: &str) -> &str {
-            &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
+            creel_text::prefix(text, MAX_TEXT_BYTES)
         }
         let written = Written {
             time: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,

@@ -62,8 +62,7 @@ impl InitChannel {
     }
 
     pub(super) fn fail(&self, text: &str) {
-        let end = text.floor_char_boundary(LIMIT);
-        let _ = self.send(&text.as_bytes()[..end]);
+        let _ = self.send(creel_text::prefix(text, LIMIT).as_bytes());
     }
 
     /// Reports that the namespaces exist, and waits for the hooks. Returns this process's id on the host.
