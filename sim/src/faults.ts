@@ -89,6 +89,7 @@ export class Faults {
 
   #begin(fault: Fault, ms: number): void {
     this.#world.trace.log("FAULT", `${fault.description}, for ${(ms / 1000).toFixed(1)} s`);
+    this.#world.coverage.record("faults");
     this.#active.add(fault);
     fault.begin();
     this.#world.time.after(ms, () => this.#end(fault));

@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { Coverage } from "./coverage.ts";
 import { type SimulationResult, simulate } from "./run.ts";
 
 const { values } = parseArgs({
@@ -29,17 +30,12 @@ const first = Number(values.seed);
 const minutes = Number(values.minutes);
 let failed = 0;
 let passed = 0;
-let failovers = 0;
-let lossless = 0;
+const workload = values.failover ? "failover" : values.releases ? "releases" : "commands";
+const coverage = new Coverage();
 const start = Date.now();
 for (let seed = first; seed < first + Number(values.seeds); seed++) {
-  const result = await simulate(
-    seed,
-    minutes,
-    values.failover ? "failover" : values.releases ? "releases" : "commands",
-  );
-  failovers += result.trace.filter((line) => line.includes("has failed over")).length;
-  lossless += result.trace.filter((line) => /has failed over.*without loss/.test(line)).length;
+  const result = await simulate(seed, minutes, workload);
+  coverage.add(result.coverage);
   const { failure, events, entries, acknowledged, digest } = result;
   if (failure === undefined) passed++;
   else {
@@ -52,7 +48,12 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     console.log(`trace ${digest}`);
   }
 }
-if (values.failover) console.log(`${failovers} failovers, ${lossless} without loss`);
+console.log(coverage.summary(workload));
+const missing = coverage.missing(workload);
+if (missing.length > 0) {
+  failed++;
+  console.log(`never reached: ${missing.join(", ")}. Use more --seeds or --minutes`);
+}
 const { user, system } = process.cpuUsage();
 const seconds = (ms: number) => `${Math.round(ms / 1000)} s`;
 const took = `${seconds(Date.now() - start)}, ${seconds((user + system) / 1000)} of processor time`;

@@ -3,6 +3,7 @@ import { whyNotConverged } from "./checks/convergence.ts";
 import { DataChecker } from "./checks/data-checker.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
 import { StopChecker } from "./checks/stop-checker.ts";
+import type { Coverage, Workload } from "./coverage.ts";
 import { failOverUnderFaults } from "./failover/run.ts";
 import { Faults } from "./faults.ts";
 import { deployReleases } from "./releases/run.ts";
@@ -23,10 +24,8 @@ export interface SimulationResult {
   events: number;
   entries: number;
   acknowledged: number;
+  coverage: Coverage;
 }
-
-/** What the users do: commands for services and nodes, deployments of a stack, or nothing while their databases fail over. */
-export type Workload = "commands" | "releases" | "failover";
 
 /** Simulates a cluster: `minutes` of a workload and faults, then a quiet period until it has reached its desired state. */
 export async function simulate(
@@ -61,6 +60,7 @@ export async function simulate(
     events: world.time.events,
     entries: world.logChecker.entryCount,
     acknowledged: acknowledged.count,
+    coverage: world.coverage,
   };
 }
 
@@ -87,6 +87,7 @@ async function runCommandsAndFaults(
   users.start();
   faults.start();
   await world.advance(minutes * 60_000);
+  world.coverage.record("commands acknowledged under faults", acknowledged.count);
   users.stop();
   faults.stop();
   world.trace.log("CHECK", "no more commands and faults; waiting for the desired state");

@@ -2,6 +2,7 @@ import type { Manager, NewCluster, StoreView } from "@creel/manager";
 import { newId, type Random, seededRandom } from "@creel/shared";
 import { Cluster, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { pino } from "pino";
+import { Coverage } from "./coverage.ts";
 import type { Environment } from "./environment.ts";
 import { LogChecker } from "./log-checker.ts";
 import { Machine } from "./machine.ts";
@@ -26,6 +27,7 @@ export interface Size {
 export class World {
   readonly time = new VirtualTime();
   readonly trace = new Trace(this.time);
+  readonly coverage = new Coverage();
   readonly random: Random;
   readonly network: Network;
   readonly rpc: RpcTransport;

@@ -1,5 +1,6 @@
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { whyNotConverged } from "../checks/convergence.ts";
 import type { Machine } from "../machine.ts";
@@ -108,9 +109,22 @@ export class Databases {
         first?.name === volume && first.toCreatedAt !== 0 && !this.#checked.has(id),
     );
     for (const { id } of restores) this.#checked.add(id);
+    if (isLossless) this.#world.coverage.record("failovers without loss");
+    if (restores.some((restore) => !restore.lastCopy && this.#isAutomatic(restore.id)))
+      this.#world.coverage.record("automatic failovers from a lost node");
     const isPromised =
       restores.length > 0 &&
       restores.every(({ lastCopy, volumes }) => lastCopy && !volumes[0]?.points?.shortfall);
     if (isPromised && !isLossless) this.#world.fail(`${volume} has lost writes in spite of a last copy`);
+  }
+
+  /** An operator's promotion belongs to no lease, and leaves no record to acknowledge. */
+  #isAutomatic(restoreId: string): boolean {
+    const view = this.#world.view();
+    if (!view) return false;
+    return (
+      view.of(FAILOVERS).get(restoreId) !== undefined ||
+      view.list(LEASES).some(({ operationId }) => operationId === restoreId)
+    );
   }
 }

@@ -59,7 +59,11 @@ class Releases {
       await world.advance(world.random.next() * MAX_PAUSE_MS);
       const number = ++this.#number;
       const release = world.chance(0.4) ? goodRelease(number) : badRelease(world, number);
-      await this.#deploy(release, Math.max(end - world.time.now, 0) + TIMEOUT_MS);
+      const deployment = await this.#deploy(release, Math.max(end - world.time.now, 0) + TIMEOUT_MS);
+      if (!deployment || world.time.now > end) break;
+      if (!isGood(release)) world.coverage.record("bad releases stopped under faults");
+      else if (deployment.state === "completed")
+        world.coverage.record("good releases completed under faults");
     }
     await this.#settle();
 

@@ -114,7 +114,8 @@ function splitMachines(stage: Stage): Stage[] {
 }
 
 function simulations(tier: Tier): Stage[] {
-  const [commands, releases] = tier === "long" ? ["200", "100"] : ["6", "3"];
+  // About one failover seed in seven loses a node for long enough. With 40, a change of the product hardly ever leaves none.
+  const [commands, releases, failovers] = tier === "long" ? ["200", "100", "100"] : ["6", "3", "40"];
   return [
     { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
     {
@@ -127,7 +128,7 @@ function simulations(tier: Tier): Stage[] {
       name: "simulation of failovers",
       area: "sim",
       rest: true,
-      command: node("sim/src/main.ts", "--failover", "--minutes=2", "--seeds", releases),
+      command: node("sim/src/main.ts", "--failover", "--minutes=2", "--seeds", failovers),
     },
   ];
 }
