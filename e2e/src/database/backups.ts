@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readdirSync, writeFileSync } from "node:fs";
+import { globSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel, docker } from "../clients/cli.ts";
@@ -42,6 +42,12 @@ export class FolderRepository {
   init(): Promise<string> {
     const never = ["--schedule", "off", "--verify-schedule", "off"];
     return creel(this.#lab).ok("backup", "init", this.path, "--password-file", this.passwordFile, ...never);
+  }
+
+  /** The total size of its pack files. */
+  storedBytes(): number {
+    const packs = globSync(join(this.path, "data/*/*"));
+    return packs.reduce((sum, pack) => sum + statSync(pack).size, 0);
   }
 
   /** Runs plain restic on it; returns the output. */

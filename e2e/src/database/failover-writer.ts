@@ -29,6 +29,16 @@ export async function failoverReady(lab: Lab, via: string): Promise<void> {
   await until("it is ready for a failover", isReady, WAIT_MS, 1_000);
 }
 
+/** Waits for a standby copy that was made after this call. */
+export async function standbyRefreshed(lab: Lab, via: string): Promise<void> {
+  const now = Date.now();
+  const isNewer = async (): Promise<boolean> => {
+    const volumes = await lab.rest(via).get<{ Standby?: { At: string } }[]>("/creel/volumes");
+    return volumes.some(({ Standby }) => Date.parse(Standby?.At ?? "") > now);
+  };
+  await until("a newer standby copy", isNewer, WAIT_MS, 500);
+}
+
 /** The seconds in the file on this node. */
 export function writesOn(lab: Lab, node: string): number[] {
   return readFileSync(join(lab.dir, node, "data/volumes/data/_data/log"), "utf8")

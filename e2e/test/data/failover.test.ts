@@ -5,7 +5,12 @@ import { serversOn, shutDown } from "../../acceptance/machines.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
-import { createWriter, failoverReady, writesOn } from "../../src/database/failover-writer.ts";
+import {
+  createWriter,
+  failoverReady,
+  standbyRefreshed,
+  writesOn,
+} from "../../src/database/failover-writer.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { killNow, nodeState, pidOf, runningTasks } from "../../src/faults/faults.ts";
 import { suspend } from "../../src/faults/partial-faults.ts";
@@ -78,7 +83,9 @@ describe("automatic failover", function () {
     assert.equal(await creel(lab, other).ok("failover", "ack"), "db");
   });
 
-  it("keeps the writer without creeld and with a hung engine, until its disk turns read-only", async () => {
+  it("keeps the writer without creeld and with a hung engine, until its disk turns read-only, and continues from the standby copy", async () => {
+    const copied = logOn(home);
+    await standbyRefreshed(lab, other);
     loseCreeld(lab, home);
     await delay(15_000);
     suspend(lab, home, "engine");
@@ -87,8 +94,23 @@ describe("automatic failover", function () {
     assert.match(await creel(lab, other).ok("failover", "ls"), /waiting.*still get traffic/s);
 
     lab.disk(home).turnReadOnly();
-    await until("the new writer", async () => writers().some((node) => node !== home), WAIT_MS, 500);
-    assert.ok(!writers().includes(home));
+    const next = await until(
+      "the new writer",
+      async () => writers().find((node) => node !== home),
+      WAIT_MS,
+      500,
+    );
+    assert.deepEqual(writers(), [next]);
+
+    const old = logOn(home);
+    const isNew = (second: number): boolean => second > (old.at(-1) ?? 0);
+    await until("new writes", async () => logOn(next).some(isNew));
+    const restored = logOn(next).filter((second) => !isNew(second));
+    assert.ok(
+      restored.length >= copied.length,
+      `${copied.length} writes were copied, but ${restored.length} restored`,
+    );
+    assert.deepEqual(restored, old.slice(0, restored.length));
   });
 
   it("runs one lease renewer across restarts of creeld, and none without a lease [long]", async () => {

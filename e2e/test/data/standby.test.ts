@@ -6,6 +6,7 @@ import { creel } from "../../src/clients/cli.ts";
 import { Project } from "../../src/clients/project.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
+import { standbyRefreshed } from "../../src/database/failover-writer.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState } from "../../src/faults/faults.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
@@ -36,15 +37,7 @@ describe("a standby copy", function () {
   const volumes = () => lab.rest("node1").get<ClusterVolume[]>("/creel/volumes");
   const generations = () => globSync(join(lab.dir, "node1/data/backups/standby/*/*"));
   const allowNode1 = () => creel(lab).ok("node", "update", "--label-rm=spare", "node1");
-  async function refreshed(): Promise<void> {
-    const now = Date.now();
-    await until(
-      "a newer copy",
-      async () => (await volumes()).some(({ Standby }) => Date.parse(Standby?.At ?? "") > now),
-      WAIT_MS,
-      500,
-    );
-  }
+  const refreshed = () => standbyRefreshed(lab, "node1");
 
   /** A service on node2 with a volume, a folder and a single file. */
   async function start(): Promise<Project> {

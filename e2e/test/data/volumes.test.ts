@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import {
   copyFileSync,
   existsSync,
@@ -193,6 +194,46 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     await ok("backup", "restore", "dumped", "--to", "again", "--node", "node2");
     assert.deepEqual(readdirSync(dataOf("node2", "again")), ["read"]);
     assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
+  });
+
+  it("a prune frees the backups beyond the retention of each volume, and those that it keeps restore", async () => {
+    const BYTES = 1 << 20;
+    const keep = (last: number, daily: number, weekly: number, monthly: number) =>
+      ok(
+        "backup",
+        "update",
+        ...Object.entries({ last, daily, weekly, monthly }).map(([name, count]) => `--keep-${name}=${count}`),
+      );
+    const backUp = async (volume: string) => {
+      const [, id = ""] = /backed up as (\w+)/.exec(await ok("backup", "run", volume)) ?? assert.fail(volume);
+      return { id, tree: treeOf(dataOf("node1", volume)) };
+    };
+    const rewriteAndBackUp = () => {
+      writeFileSync(join(dataOf("node1", "often"), "changing"), randomBytes(BYTES));
+      return backUp("often");
+    };
+    const listed = async (volume: string) => (await ok("backup", "ls", "-q", volume)).split("\n").sort();
+
+    await Promise.all([service("seldom", ["seldom"]), service("often", ["often"])]);
+    const only = await backUp("seldom");
+    // The unchanged `file` is stored once, with the backup that expires.
+    await rewriteAndBackUp();
+    const [older, newest] = [await rewriteAndBackUp(), await rewriteAndBackUp()];
+    const before = repository.storedBytes();
+    await keep(2, 0, 0, 0);
+    await ok("backup", "prune").finally(() => keep(5, 7, 4, 6));
+
+    assert.deepEqual(await listed("often"), [older.id, newest.id].sort());
+    assert.deepEqual(await listed("seldom"), [only.id]);
+    assert.ok(repository.storedBytes() < before - BYTES / 2, "the expired data is still in the repository");
+    for (const [volume, { id, tree }] of [
+      ["often", older],
+      ["often", newest],
+      ["seldom", only],
+    ] as const) {
+      await ok("backup", "restore", volume, "--snapshot", id, "--to", `from-${id}`, "--node", "node2");
+      assert.deepEqual(treeOf(dataOf("node2", `from-${id}`)), tree);
+    }
   });
 
   it("undo does not give a service an older copy that a restore has found on another node [long]", async () => {
