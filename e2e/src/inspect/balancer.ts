@@ -1,32 +1,22 @@
 import { existsSync } from "node:fs";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 
-const PROTOCOLS: Record<number, string> = { 6: "tcp", 17: "udp", 132: "sctp" };
+const PROTOCOLS: Record<string, string> = { 6: "tcp", 17: "udp", 132: "sctp" };
 
-/** The elements of a map in Creel's nftables table, as bytes; empty if the table does not exist. */
-function elements(
-  lab: Lab,
-  node: string,
-  prefix: string[],
-  table: string,
-  map: string,
-  sizes: [number, number],
-) {
+/** A key or value in nft's JSON. */
+type Data = string | { concat: (string | number)[] };
+
+const fieldsOf = (data: Data): string[] => (typeof data === "string" ? [data] : data.concat.map(String));
+
+/** The fields of the keys and values of a table's map `slots`; empty if the table does not exist. */
+function slots(lab: Lab, node: string, prefix: string[], table: string): [string[], string[]][] {
   if (!existsSync("/usr/sbin/nft")) throw new Error("the audit needs the program nft");
-  const { code, stdout } = lab.exec(node, [...prefix, "nft", "-j", "list", "map", "ip", table, map]);
+  const { code, stdout } = lab.exec(node, [...prefix, "nft", "-jn", "list", "map", "ip", table, "slots"]);
   if (code !== 0) return [];
-  const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: [unknown, unknown][] } }[] };
+  const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: [Data, Data][] } }[] };
   const elem = nftables.find((each) => each.map !== undefined)?.map?.elem ?? [];
-  return elem.map(([key, value]) => [bytes(key, sizes[0]), bytes(value, sizes[1])] as const);
+  return elem.map(([key, value]) => [fieldsOf(key), fieldsOf(value)]);
 }
-
-/** nft does not know the type, and prints the bytes as one number. */
-function bytes(value: unknown, size: number): Buffer {
-  const digits = /^0x([0-9a-f]+)/.exec(String(value))?.[1] ?? "";
-  return Buffer.from(digits.padStart(2 * size, "0"), "hex");
-}
-
-const address = (at: Buffer) => [...at.subarray(0, 4)].join(".");
 
 function gather(pairs: [string, string][]): Map<string, string[]> {
   const found = new Map<string, string[]>();
@@ -36,12 +26,10 @@ function gather(pairs: [string, string][]): Map<string, string[]> {
 
 /** The backends of published ports in a node's rules: `port/protocol` → `address:port`. */
 export function balancerOf(lab: Lab, node: string): Map<string, string[]> {
-  // (slot, protocol, port) → (address, port), each in four bytes
-  const found = elements(lab, node, [], "creel", "slots", [12, 8]);
   return gather(
-    found.map(([key, value]) => [
-      `${key.readUInt16BE(8)}/${PROTOCOLS[key[4]!]}`,
-      `${address(value)}:${value.readUInt16BE(4)}`,
+    slots(lab, node, [], "creel").map(([[, protocol, port], target]) => [
+      `${port}/${PROTOCOLS[protocol!]}`,
+      target.join(":"),
     ]),
   );
 }
@@ -56,11 +44,8 @@ export function virtualAddressesOf(
   const tables = networks.map((id) => [`${lab.execRoot(node)}/net/overlays/${id}`, "creel_balancer"]);
   const all = new Map<string, string[]>();
   for (const [namespace, table] of [...tables, [`/proc/${pid}/ns/net`, "creel"]]) {
-    // (slot, address) → address
-    const found = elements(lab, node, ["nsenter", `--net=${namespace}`], table!, "slots", [8, 4]);
-    for (const [vip, backends] of gather(
-      found.map(([key, value]) => [address(key.subarray(4)), address(value)]),
-    ))
+    const found = slots(lab, node, ["nsenter", `--net=${namespace}`], table!);
+    for (const [vip, backends] of gather(found.map(([[, vip], [backend]]) => [vip!, backend!])))
       all.set(vip, backends);
   }
   return all;

@@ -3,7 +3,6 @@
 use crate::controller::{Controller, veth_name};
 use crate::firewall::forwarding;
 use crate::ingress::routes::{self, HostIngress};
-use crate::kernel::nft::{BRIDGE, TABLE};
 use crate::networks::network::{Devices, Network};
 use crate::networks::spec::Spec;
 use crate::tables::host_table::FamilyRules;
@@ -84,7 +83,7 @@ impl Controller {
         })
     }
 
-    fn forbidden_link(&mut self) -> Option<u32> {
+    fn forbidden_link(&mut self) -> Option<String> {
         let address = self
             .underlay
             .filter(|_| self.networks.values().any(Network::is_overlay))?;
@@ -230,12 +229,11 @@ impl Controller {
             return Ok(());
         }
         self.firewall.invalidate();
-        if self.spoof_guard.is_active() && !self.table.nft().has_table(BRIDGE, TABLE)? {
-            self.spoof_guard.forget();
+        if self.spoof_guard.forget_if_replaced(self.table.nft())? {
             self.guard_bridges()?;
         }
         let families = self.family_rules()?;
-        if self.firewall.restricted != restricted(&families) || !self.table.exists()? {
+        if self.firewall.restricted != restricted(&families) || !self.table.is_intact()? {
             return self.rebuild_host_table();
         }
         self.firewall

@@ -1,7 +1,7 @@
 //! Redirects port 53 of 127.0.0.11 inside a sandbox to the DNS server's own ports, so that the container's programs
 //! can use port 53. Ports are rewritten without connection tracking.
 
-use crate::kernel::nft::{Batch, Expr, Hook, Nft, rules};
+use crate::kernel::nft::{Batch, Expr, Hook, Nft, PacketBytes, rules};
 use crate::types::address::Family;
 use crate::types::error::Result;
 use std::net::Ipv4Addr;
@@ -87,18 +87,12 @@ fn on_output(kind: &'static str, priority: i32) -> Hook {
 
 /// Matches the DNS server's address and this port.
 fn matching(load: Expr, offset: u32, port: u16) -> [Expr; 4] {
-    const TRANSPORT: u32 = 2;
     let is = |value: &[u8]| Expr::Compare {
         register: 0,
         equal: true,
         value: value.to_vec(),
     };
-    let load_port = Expr::Payload {
-        base: TRANSPORT,
-        offset,
-        length: 2,
-        into: 0,
-    };
+    let load_port = PacketBytes::transport(offset, 2).load(0);
     [load, is(&ADDRESS.octets()), load_port, is(&port.to_be_bytes())]
 }
 

@@ -1,7 +1,7 @@
 //! The sets and chains of the node's own namespace, the same for both versions of IP: published ports, isolation and masquerading.
 
 use crate::ingress::routes::HostIngress;
-use crate::kernel::nft::{Batch, Data, Element, Expr, Hook, Map, Verdict, ct, meta, rules};
+use crate::kernel::nft::{Batch, Data, Element, Expr, Field, Hook, Map, Verdict, ct, meta, rules};
 use crate::tables::ingress_rules;
 use crate::types::address::{Family, Prefix, octets};
 use crate::types::model::Protocol;
@@ -22,15 +22,20 @@ pub(crate) struct HostInterface {
 }
 
 pub(crate) fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
-    let address = batch.ip_family().bytes();
-    batch.set("bridges", 16, Map::Set);
-    batch.set("internal", 16, Map::Set);
-    batch.set("icc", 32, Map::Set);
-    batch.set("subnets", address, Map::Intervals);
-    batch.set("ports", 8, Map::Values(address + 4));
-    batch.set("ports_by_address", address + 8, Map::Values(address + 4));
-    batch.set("slots", 12, Map::Values(address + 4));
-    batch.set("ingress", 8, Map::Verdicts);
+    let address = Field::Address(batch.ip_family());
+    let target = Map::Values(&[address, Field::Port]);
+    batch.set("bridges", &[Field::Interface], Map::Set);
+    batch.set("internal", &[Field::Interface], Map::Set);
+    batch.set("icc", &[Field::Interface; 2], Map::Set);
+    batch.set("subnets", &[address], Map::Intervals);
+    batch.set("ports", &PORT_KEY, target);
+    batch.set(
+        "ports_by_address",
+        &[address, Field::Protocol, Field::Port],
+        target,
+    );
+    batch.set("slots", &[Field::Slot, Field::Protocol, Field::Port], target);
+    batch.set("ingress", &PORT_KEY, Map::Verdicts);
     let name_element = |interface: &HostInterface| Element {
         key: rules::interface_key(&interface.name),
         data: Data::None,
@@ -177,7 +182,7 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool, ingress: &[Ho
 /// br_netfilter they pass this chain too, with the same bridge as input and output.
 fn drop_foreign_forwarding(batch: &mut Batch) {
     let name = |key, into| Expr::Meta { key, into };
-    batch.set("same-bridge", 32, Map::Dynamic(None));
+    batch.set("same-bridge", &[Field::Interface; 2], Map::Dynamic(None));
     batch.chain("foreign-forward", None);
     // nf_tables cannot compare two registers, so the input name is added to a set as a pair, and the real pair is
     // looked up there.
@@ -208,6 +213,9 @@ fn drop_foreign_forwarding(batch: &mut Batch) {
     batch.rule("forward", from_others.into_iter().chain(to_others).chain([judge]));
 }
 
+/// The fields of a [`port_key`].
+pub(crate) const PORT_KEY: [Field; 2] = [Field::Protocol, Field::Port];
+
 pub(crate) fn port_key(protocol: Protocol, port: u16) -> Vec<u8> {
     let [high, low] = port.to_be_bytes();
     vec![protocol.number(), 0, 0, 0, high, low, 0, 0]
@@ -223,7 +231,7 @@ pub(crate) fn block_new_connections(batch: &mut Batch, addresses: &[IpAddr]) {
         return;
     }
     let family = batch.ip_family();
-    batch.set("blocked", family.bytes(), Map::Set);
+    batch.set("blocked", &[Field::Address(family)], Map::Set);
     let elements: Vec<_> = addresses.iter().map(|a| Element::member(octets(*a))).collect();
     batch.add("blocked", &elements);
     let hook = Hook {

@@ -54,6 +54,8 @@ pub(crate) struct HostTable {
     ingress: BTreeMap<Family, NftBalancer>,
     filter: IngressFilter,
     vxlan: VxlanFilter,
+    /// The kernel's handles of the tables that were written.
+    handles: Vec<Option<u64>>,
     stale: bool,
 }
 
@@ -64,6 +66,7 @@ impl HostTable {
             ingress: BTreeMap::new(),
             filter: IngressFilter::default(),
             vxlan: VxlanFilter::default(),
+            handles: Vec::new(),
             stale: true,
         }
     }
@@ -78,12 +81,10 @@ impl HostTable {
         vxlan: VxlanFilter,
     ) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        for family in self
-            .ingress
-            .keys()
-            .filter(|known| families.iter().all(|f| f.family != **known))
-        {
-            batch.select(*family).clear();
+        for family in Family::ALL {
+            if families.iter().all(|f| f.family != family) && self.nft.has_table(family.number(), TABLE)? {
+                batch.select(family).clear();
+            }
         }
         let mut ingress = BTreeMap::new();
         for wanted in families {
@@ -111,6 +112,7 @@ impl HostTable {
         self.filter = filter;
         self.vxlan = vxlan;
         self.stale = false;
+        self.handles = self.read_handles()?;
         Ok(())
     }
 
@@ -153,8 +155,8 @@ impl HostTable {
     }
 
     /// The interface by which VXLAN packets may not leave.
-    pub(crate) fn forbidden_link(&self) -> Option<u32> {
-        self.vxlan.forbidden_link
+    pub(crate) fn forbidden_link(&self) -> Option<String> {
+        self.vxlan.forbidden_link.clone()
     }
 
     /// The exceptions that the kernel's tables have.
@@ -167,14 +169,15 @@ impl HostTable {
         self.stale
     }
 
-    /// Whether the kernel has the tables: `nft flush ruleset` deletes them with all others.
-    pub(crate) fn exists(&mut self) -> Result<bool> {
-        for family in self.ingress.keys() {
-            if !self.nft.has_table(family.number(), TABLE)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+    /// Whether the kernel still has the tables that were written. `nft flush ruleset` deletes them with all others, and a saved
+    /// ruleset replaces them with outdated ones.
+    pub(crate) fn is_intact(&mut self) -> Result<bool> {
+        Ok(self.read_handles()? == self.handles)
+    }
+
+    fn read_handles(&mut self) -> Result<Vec<Option<u64>>> {
+        let handles = Family::ALL.map(|family| self.nft.table_handle(family.number(), TABLE));
+        handles.into_iter().collect()
     }
 
     /// The node's nftables.

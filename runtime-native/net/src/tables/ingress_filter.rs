@@ -2,8 +2,8 @@
 //! port is published on another address only.
 
 use crate::inspect::host_listeners::HostListener;
-use crate::kernel::nft::{Batch, Element, Expr, Map, Verdict, rules};
-use crate::tables::host_rules::{address_and_port_key, port_key};
+use crate::kernel::nft::{Batch, Element, Expr, Field, Map, Verdict, rules};
+use crate::tables::host_rules::{PORT_KEY, address_and_port_key, port_key};
 use crate::types::model::{IngressPort, Protocol};
 use std::collections::BTreeSet;
 
@@ -58,13 +58,19 @@ impl IngressFilter {
     /// Adds the sets, and rules that end the translation of such packets.
     pub(crate) fn write(&self, batch: &mut Batch, chain: &str) {
         let family = batch.ip_family();
-        for (set, length, keys) in [
-            ("kept", family.bytes() + 8, &self.kept),
-            ("bound", 8, &self.bound),
-            ("bound_addresses", family.bytes() + 8, &self.bound_addresses),
+        let with_address = [Field::Address(family), Field::Protocol, Field::Port];
+        for (set, fields, length, keys) in [
+            ("kept", &with_address[..], family.bytes() + 8, &self.kept),
+            ("bound", &PORT_KEY, 8, &self.bound),
+            (
+                "bound_addresses",
+                &with_address,
+                family.bytes() + 8,
+                &self.bound_addresses,
+            ),
         ] {
             let of_family = keys.iter().filter(|key| key.len() == length as usize);
-            batch.set(set, length, Map::Set);
+            batch.set(set, fields, Map::Set);
             batch.add(set, &of_family.cloned().map(Element::member).collect::<Vec<_>>());
         }
         let accept = || Expr::Verdict(Verdict::Accept);

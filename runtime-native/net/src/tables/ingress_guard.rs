@@ -1,7 +1,7 @@
 //! Keeps the tasks on the ingress network from each other's unpublished ports. The rules are in the sandbox that they protect.
 
-use crate::kernel::nft::{Batch, Element, Expr, Hook, Map, Nft, Verdict, ct, meta, rules};
-use crate::tables::host_rules::port_key;
+use crate::kernel::nft::{Batch, Element, Expr, Field, Hook, Map, Nft, Verdict, ct, meta, rules};
+use crate::tables::host_rules::{PORT_KEY, port_key};
 use crate::types::address::Family;
 use crate::types::error::Result;
 use crate::types::model::Protocol;
@@ -23,15 +23,14 @@ pub(crate) struct IngressGuard {
 
 impl IngressGuard {
     fn add_to(&self, batch: &mut Batch) {
-        const LINK_LAYER: u32 = 0;
         let nodes = self.nodes.iter().map(|node| node.octets().to_vec());
         let ports = self
             .ports
             .iter()
             .map(|(protocol, port)| port_key(*protocol, *port));
-        batch.set("nodes", 4, Map::Set);
+        batch.set("nodes", &[Field::Raw(rules::SENDER)], Map::Set);
         batch.add("nodes", &nodes.map(Element::member).collect::<Vec<_>>());
-        batch.set("ports", 8, Map::Set);
+        batch.set("ports", &PORT_KEY, Map::Set);
         batch.add("ports", &ports.map(Element::member).collect::<Vec<_>>());
         let hook = Hook {
             kind: "filter",
@@ -39,17 +38,11 @@ impl IngressGuard {
             priority: -140,
         };
         batch.chain(CHAIN, Some(hook));
-        // A hardware address ends with the IPv4 address, and the spoof guard lets no container use a node's.
-        let sender = Expr::Payload {
-            base: LINK_LAYER,
-            offset: 8,
-            length: 4,
-            into: 0,
-        };
         let here = rules::interface_is(meta::IIFNAME, &self.ifname);
         let mut accepted = vec![
             rules::any_of(ct::STATE, ct::ESTABLISHED | ct::RELATED).to_vec(),
-            [&here[..], &[sender, rules::is_in("nodes")]].concat(),
+            // The spoof guard lets no container use a node's hardware address.
+            [&here[..], &[rules::SENDER.load(0), rules::is_in("nodes")]].concat(),
             [&rules::protocol_and_port(0)[..], &[rules::is_in("ports")]].concat(),
         ];
         if batch.ip_family() == Family::V6 {

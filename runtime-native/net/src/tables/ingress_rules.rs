@@ -1,7 +1,7 @@
 //! The node's rules for its interface on the ingress network, where it has no address (see [`crate::ingress::routes`]).
 
 use crate::ingress::routes::{HostIngress, MARK, PROBE_ADDRESS};
-use crate::kernel::nft::{Batch, Expr, Hook, Map, Verdict, ct, meta, rules};
+use crate::kernel::nft::{Batch, Expr, Field, Hook, Map, Verdict, ct, meta, rules};
 use crate::types::address::{Family, octets};
 use std::net::IpAddr;
 
@@ -88,7 +88,7 @@ pub(crate) fn write(batch: &mut Batch, interfaces: &[HostIngress]) {
     }
     batch.set(
         "same-address",
-        2 * family.bytes(),
+        &[Field::Address(family); 2],
         Map::for_addresses_of(first.pool),
     );
     // nf_tables cannot compare two registers, so the destination is added to a set as a pair, and the real pair is looked up.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 const TABLE: &str = "creel_listeners";
-const CHAIN: &str = "redirect";
+const CHAIN: &str = "redirects";
 
 /// Connections to `from` may go to a socket that is bound to `to`.
 #[derive(PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(crate) fn write(nft: &mut Nft, old: &[Redirect], new: &[Redirect]) -> Result
 /// whatever the result.
 fn add_with_lookup(batch: &mut Batch, &Redirect { from, to, .. }: &Redirect) {
     let set_destination = |address| [load(address), Expr::SetDestination { from: 0 }];
-    let lookup = format!("{from}-{to}");
+    let lookup = format!("lookup-{from}-{to}").replace(':', "_");
     batch.chain(&lookup, None);
     batch.rule(&lookup, [Expr::HasSocket, Expr::Verdict(Verdict::Accept)]);
     batch.rule(&lookup, set_destination(to));

@@ -1,6 +1,6 @@
 //! The nf_tables of a sandbox: the virtual addresses that lead to itself, and return routes to the ingress nodes.
 
-use crate::kernel::nft::{Batch, Expr, Hook, Nft, TABLE, ct, meta, rules};
+use crate::kernel::nft::{Batch, Expr, Hook, Nft, PacketBytes, TABLE, ct, meta, rules};
 use crate::tables::ingress_guard::IngressGuard;
 use crate::tables::nft_balancer::NftBalancer;
 use crate::tables::vip_rules::{self, Vip};
@@ -86,7 +86,6 @@ impl SandboxTable {
 /// Marks connections with the address of the ingress node they come from: the last four bytes of the sender's
 /// hardware address (see [`crate::Mac::derived`]). A policy rule for the mark selects the return route.
 fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
-    const LINK_LAYER: u32 = 0;
     let family = batch.ip_family();
     let here = || rules::interface_is(meta::IIFNAME, &ingress.ifname).into_iter();
     // A client may use the same port for connections through two nodes, which are then the same to this sandbox. With a zone
@@ -100,12 +99,7 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
                 priority: -300,
             }),
         );
-        let node = Expr::Payload {
-            base: LINK_LAYER,
-            offset: 10,
-            length: 2,
-            into: 0,
-        };
+        let node = PacketBytes::link(10, 2).load(0);
         batch.rule(
             "ingress-zones",
             here().chain([node, Expr::SetOriginalZone { from: 0 }]),
@@ -119,16 +113,12 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
             priority: -150,
         }),
     );
-    let sender = Expr::Payload {
-        base: LINK_LAYER,
-        offset: 8,
-        length: 4,
-        into: 0,
-    };
     let fresh = rules::any_of(ct::STATE, ct::NEW);
     batch.rule(
         "mark-ingress",
-        here().chain(fresh).chain([sender, Expr::SetCtMark { from: 0 }]),
+        here()
+            .chain(fresh)
+            .chain([rules::SENDER.load(0), Expr::SetCtMark { from: 0 }]),
     );
     batch.rule(
         "mark-ingress",

@@ -6,7 +6,7 @@
 
 use crate::kernel::link::Links;
 use crate::kernel::netns::Netns;
-use crate::kernel::nft::{BRIDGE, Batch, Element, Expr, Hook, Map, Nft, Verdict, meta, rules};
+use crate::kernel::nft::{BRIDGE, Batch, Element, Expr, Field, Hook, Map, Nft, Verdict, meta, rules};
 use crate::kernel::sysctl;
 use crate::tables::nft_balancer::NftBalancer;
 use crate::tables::vip_rules::{self, Vip};
@@ -20,8 +20,10 @@ const TABLE: &str = "creel_balancer";
 /// The hardware address of the bridge itself, the same on all nodes.
 const ROUTER: Mac = Mac([2, 0x43, 0, 0, 0, 1]);
 /// The sets of the bridge's table, by family: the virtual addresses, and the ends of routed packets.
-const VIPS: [&str; 2] = ["vips", "vips6"];
-const ENDS: [&str; 2] = ["ends", "ends6"];
+const VIPS: [&str; 2] = ["virtual", "virtual6"];
+const ENDS: [&str; 2] = ["connected", "connected6"];
+/// Their names up to 0.6.0, where they have no type. The kernel does not change a set's type, nor would it for a downgrade.
+const UNTYPED: [(&str, &str); 2] = [("vips", "ends"), ("vips6", "ends6")];
 
 /// The content of the kernel's tables.
 pub(crate) struct SharedBalancer {
@@ -34,6 +36,7 @@ impl SharedBalancer {
     pub(crate) fn write(nft: &mut Nft, spec: &OverlaySpec, vips: &[Vip<IpAddr>]) -> Result<Self> {
         let mut batch = Batch::of(BRIDGE, TABLE);
         bridge_rules(&mut batch, spec);
+        let is_upgrade = !copy_untyped_ends(nft, &mut batch, spec)?.is_empty();
         let mut made = Self {
             balancers: BTreeMap::new(),
             vips: BTreeSet::new(),
@@ -43,6 +46,15 @@ impl SharedBalancer {
             vip_rules::chains(&mut batch, Hook::PREROUTING, Hook::FORWARD);
         }
         made.commit(nft, batch, vips)?;
+        if is_upgrade {
+            // Again, for the ends that the old rules collected until they were replaced.
+            let mut batch = Batch::of(BRIDGE, TABLE);
+            for (vips, ends) in copy_untyped_ends(nft, &mut batch, spec)? {
+                batch.delete_set(vips);
+                batch.delete_set(ends);
+            }
+            nft.commit(batch, "remove a network's sets of an earlier release")?;
+        }
         Ok(made)
     }
 
@@ -113,6 +125,23 @@ fn families(spec: &OverlaySpec) -> impl Iterator<Item = Family> {
     std::iter::once(Family::V4).chain(spec.ipv6.map(|_| Family::V6))
 }
 
+/// Takes over the ends of connections that were opened under an earlier release. Returns the sets of that release.
+fn copy_untyped_ends(
+    nft: &mut Nft,
+    batch: &mut Batch,
+    spec: &OverlaySpec,
+) -> Result<Vec<(&'static str, &'static str)>> {
+    let mut found = Vec::new();
+    for family in families(spec) {
+        let (vips, ends) = UNTYPED[family as usize];
+        if let Some(members) = nft.members(BRIDGE, TABLE, ends)? {
+            batch.merge(ENDS[family as usize], &members);
+            found.push((vips, ends));
+        }
+    }
+    Ok(found)
+}
+
 /// The table is not replaced like others, because open connections need the ends that it has collected.
 fn bridge_rules(batch: &mut Batch, spec: &OverlaySpec) {
     batch.ensure_table();
@@ -156,9 +185,13 @@ fn bridge_rules(batch: &mut Batch, spec: &OverlaySpec) {
     );
     for family in families(spec) {
         let (vips, ends) = (VIPS[family as usize], ENDS[family as usize]);
-        batch.set(vips, family.bytes(), Map::Set);
+        batch.set(vips, &[Field::Address(family)], Map::Set);
         batch.delete_elements(vips);
-        batch.set(ends, family.bytes(), Map::for_addresses_of(spec.subnet));
+        batch.set(
+            ends,
+            &[Field::Address(family)],
+            Map::for_addresses_of(spec.subnet),
+        );
         let (source, destination) = (rules::source(family, 0), rules::destination(family, 0));
         let mut rule = |chain, parts: &[&[Expr]]| {
             batch.rule(chain, rules::family_is(family).into_iter().chain(parts.concat()));

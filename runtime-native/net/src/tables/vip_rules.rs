@@ -1,6 +1,6 @@
 //! The rules that translate virtual addresses to their backends.
 
-use crate::kernel::nft::{Batch, Expr, Hook, Map, Verdict, ct, rules};
+use crate::kernel::nft::{Batch, Expr, Field, Hook, Map, Verdict, ct, rules};
 use crate::tables::nft_balancer::{BalancerSets, NftBalancer, Targets};
 use crate::types::address::{Family, octets};
 use std::collections::BTreeMap;
@@ -49,9 +49,10 @@ pub(crate) fn write(batch: &mut Batch, balancers: &mut BTreeMap<Family, NftBalan
 /// The sets and chains of the selected table. Packets are translated at one hook, and refused at another.
 pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
     let family = batch.ip_family();
-    batch.set("vips", family.bytes(), Map::Verdicts);
-    batch.set("known", family.bytes(), Map::Set);
-    batch.set("slots", 4 + family.bytes(), Map::Values(family.bytes()));
+    let address = Field::Address(family);
+    batch.set("vips", &[address], Map::Verdicts);
+    batch.set("known", &[address], Map::Set);
+    batch.set("slots", &[Field::Slot, address], Map::Values(&[address]));
     batch.chain(
         "translate",
         Some(Hook {

@@ -26,7 +26,7 @@ fn is_private(address: Ipv4Addr) -> bool {
 }
 
 /// The default route's interface, if it is public while the data path is private and belongs to another interface.
-pub(crate) fn forbidden_link(links: &mut Links, data_path: Ipv4Addr) -> Result<Option<u32>> {
+pub(crate) fn forbidden_link(links: &mut Links, data_path: Ipv4Addr) -> Result<Option<String>> {
     if !is_private(data_path) {
         return Ok(None);
     }
@@ -47,11 +47,11 @@ pub(crate) fn forbidden_link(links: &mut Links, data_path: Ipv4Addr) -> Result<O
             return Ok(None);
         }
     }
-    Ok(uplink)
+    uplink.map(|index| Ok(links.by_index(index)?.name)).transpose()
 }
 
 /// Drops the packets that match `is_overlay` and leave by `link` for a private address, unless IPsec will encrypt them.
-pub(crate) fn write(batch: &mut Batch, is_overlay: &[Expr], link: u32) {
+pub(crate) fn write(batch: &mut Batch, is_overlay: &[Expr], link: &str) {
     let equals = |value: &[u8]| Expr::Compare {
         register: 0,
         equal: true,
@@ -79,13 +79,7 @@ pub(crate) fn write(batch: &mut Batch, is_overlay: &[Expr], link: u32) {
         priority: 0,
     };
     batch.chain(OUTPUT, Some(hook));
-    let by_link = [
-        Expr::Meta {
-            key: meta::OIF,
-            into: 0,
-        },
-        equals(&link.to_ne_bytes()),
-    ];
+    let by_link = rules::interface_is(meta::OIFNAME, link);
     let judge = [Expr::Verdict(Verdict::Goto(PUBLIC.into()))];
     batch.rule(OUTPUT, [&by_link[..], is_overlay, &judge[..]].concat());
 }

@@ -142,6 +142,9 @@ impl Drop for Node {
         if self.host.is_none() {
             self.open();
         }
+        if !std::thread::panicking() {
+            crate::rulesets::assert_readable(self);
+        }
         let purged = self.host().purge();
         if !std::thread::panicking() {
             purged.unwrap();

@@ -134,10 +134,10 @@ fn only_containers_packets_are_forwarded_unless_others_want_more() {
     assert_eq!(ask(&web, BEHIND, 7000).unwrap(), "behind 192.168.78.1");
     assert!(is_closed(&client, BEHIND, 7000), "the node is no router");
 
+    let is_restricted = || shell(&node.netns, "nft list table ip creel").contains("chain foreign-forward");
+    assert!(is_restricted());
     shell(&node.netns, "echo 1 > /proc/sys/net/ipv4/ip_forward");
-    soon("the admin made it one", || {
-        !shell(&node.netns, "nft list table ip creel").contains("chain others")
-    });
+    soon("the admin made it one", || !is_restricted());
     assert_eq!(ask(&client, BEHIND, 7000).unwrap(), "behind 192.168.77.9");
     node.host().purge().unwrap();
     assert_eq!(forwarding(&node.netns), "1", "the admin's setting stays");

@@ -16,6 +16,7 @@ mod overlaps;
 mod overlay;
 mod paths;
 mod replacement;
+mod rulesets;
 mod sctp;
 mod spoofing;
 mod virtual_addresses;

@@ -1,8 +1,9 @@
 //! A batch of changes to one table, committed atomically.
 
 use super::expression::{Expr, Verdict};
+use super::set::{self, Field, Map};
 use crate::kernel::netlink::{Message, Socket};
-use crate::types::address::{Family, Subnet};
+use crate::types::address::Family;
 use crate::types::error::{Error, Result};
 
 pub(super) const SUBSYSTEM: u16 = 10;
@@ -18,6 +19,7 @@ const NEWCHAIN: u16 = 3;
 const NEWRULE: u16 = 6;
 const DELRULE: u16 = 8;
 const NEWSET: u16 = 9;
+const DELSET: u16 = 11;
 const NEWSETELEM: u16 = 12;
 const DELSETELEM: u16 = 14;
 /// An attribute's length has sixteen bits; this number of elements fits.
@@ -37,23 +39,6 @@ impl Hook {
     pub(crate) const FORWARD: u32 = 2;
     pub(crate) const OUTPUT: u32 = 3;
     pub(crate) const POSTROUTING: u32 = 4;
-}
-
-/// The values of a set or map.
-pub(crate) enum Map {
-    Set,
-    Intervals,
-    Values(u32),
-    Verdicts,
-    /// A set to which rules add elements, at most so many; none: 65,535.
-    Dynamic(Option<u32>),
-}
-
-impl Map {
-    /// A set to which rules add an element for each address of a subnet. The kernel allocates by a given size at once.
-    pub(crate) fn for_addresses_of(subnet: Subnet) -> Self {
-        Self::Dynamic((subnet.prefix < 16).then(|| 1 << (32 - subnet.prefix).min(20)))
-    }
 }
 
 /// The value of an element.
@@ -217,33 +202,22 @@ impl Batch {
         });
     }
 
-    /// Creates a set or map whose keys have `key` bytes.
-    pub(crate) fn set(&mut self, name: &str, key: u32, map: Map) {
-        const INTERVAL: u32 = 4;
-        const MAP: u32 = 8;
-        const DYNAMIC: u32 = 0x20;
+    /// Creates a set or map, unless the same one exists.
+    pub(crate) fn set(&mut self, name: &str, key: &[Field], map: Map) {
         self.sets += 1;
         let id = self.sets;
         let m = self.next(NEWSET, libc::NLM_F_CREATE);
-        let flags = match map {
-            Map::Set => 0,
-            Map::Intervals => INTERVAL,
-            Map::Values(_) | Map::Verdicts => MAP,
-            Map::Dynamic(_) => DYNAMIC,
-        };
-        m.string(2, name)
-            .be32(3, flags)
-            .be32(4, 0)
-            .be32(5, key)
-            .be32(10, id);
-        match map {
-            Map::Values(length) => m.be32(6, 0).be32(7, length),
-            Map::Verdicts => m.be32(6, 0xffff_ff00),
-            Map::Dynamic(Some(size)) => m.nested(9, |m| {
-                m.be32(1, size);
-            }),
-            Map::Set | Map::Intervals | Map::Dynamic(None) => m,
-        };
+        set::describe(m.string(2, name).be32(10, id), key, map);
+    }
+
+    /// Deletes a set that no rule uses.
+    pub(crate) fn delete_set(&mut self, name: &str) {
+        self.next(DELSET, 0).string(2, name);
+    }
+
+    /// Adds those elements that the set lacks.
+    pub(crate) fn merge(&mut self, set: &str, elements: &[Element]) {
+        self.elements(NEWSETELEM, libc::NLM_F_CREATE, set, elements);
     }
 
     pub(crate) fn add(&mut self, set: &str, elements: &[Element]) {

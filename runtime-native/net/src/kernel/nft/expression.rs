@@ -7,7 +7,6 @@ use crate::types::address::Family;
 pub(crate) mod meta {
     pub(crate) const PROTOCOL: u32 = 1;
     pub(crate) const MARK: u32 = 3;
-    pub(crate) const OIF: u32 = 5;
     pub(crate) const IIFNAME: u32 = 6;
     pub(crate) const OIFNAME: u32 = 7;
     pub(crate) const L4PROTO: u32 = 16;
@@ -56,6 +55,44 @@ impl Verdict {
     }
 }
 
+/// Some bytes of a packet, counted from the start of one of its headers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PacketBytes {
+    pub(super) base: u32,
+    pub(super) offset: u32,
+    pub(super) length: u32,
+}
+
+impl PacketBytes {
+    pub(crate) const fn link(offset: u32, length: u32) -> Self {
+        Self {
+            base: 0,
+            offset,
+            length,
+        }
+    }
+
+    pub(crate) const fn network(offset: u32, length: u32) -> Self {
+        Self {
+            base: 1,
+            offset,
+            length,
+        }
+    }
+
+    pub(crate) const fn transport(offset: u32, length: u32) -> Self {
+        Self {
+            base: 2,
+            offset,
+            length,
+        }
+    }
+
+    pub(crate) fn load(self, into: u32) -> Expr {
+        Expr::Payload { from: self, into }
+    }
+}
+
 /// One expression. Registers are the sixteen of 32 bits, by number.
 #[derive(Clone, Debug)]
 pub(crate) enum Expr {
@@ -77,9 +114,7 @@ pub(crate) enum Expr {
     /// Ends the rule unless a socket would receive the packet. Overwrites register 0.
     HasSocket,
     Payload {
-        base: u32,
-        offset: u32,
-        length: u32,
+        from: PacketBytes,
         into: u32,
     },
     /// Rewrites a field of the transport header and updates the checksum.
@@ -225,16 +260,11 @@ impl Expr {
                 m.be32(1, 0).be32(2, family.number().into());
                 m.be32(3, register(*address)).be32(4, register(*address));
             }
-            Self::Payload {
-                base,
-                offset,
-                length,
-                into,
-            } => {
+            Self::Payload { from, into } => {
                 m.be32(1, register(*into))
-                    .be32(2, *base)
-                    .be32(3, *offset)
-                    .be32(4, *length);
+                    .be32(2, from.base)
+                    .be32(3, from.offset)
+                    .be32(4, from.length);
             }
             Self::SetTransport {
                 from,

@@ -1,34 +1,63 @@
 //! Queries about all nf_tables, including those of other programs.
 
-use super::batch::{Hook, Nft, SUBSYSTEM, generic};
-use crate::kernel::netlink::{Attributes, Message};
+use super::batch::{Element, Hook, Nft, SUBSYSTEM, generic};
+use crate::kernel::netlink::{Attributes, Message, attributes};
 use crate::types::address::Family;
 use crate::types::error::{Error, Result};
 
 const GETTABLE: u16 = 1;
 const GETCHAIN: u16 = 4;
+const GETSETELEM: u16 = 13;
+
+fn request(kind: u16, family: u8, table: &str) -> Message {
+    let mut m = Message::new((SUBSYSTEM << 8) | kind, 0, &generic(family, 0));
+    m.string(1, table);
+    m
+}
 
 impl Nft {
     /// Whether there is a table with this name.
     pub(crate) fn has_table(&mut self, family: u8, table: &str) -> Result<bool> {
-        self.has(family, GETTABLE, &[table])
+        Ok(self.table_handle(family, table)?.is_some())
+    }
+
+    /// The number by which the kernel tells a table from earlier ones of the same name.
+    pub(crate) fn table_handle(&mut self, family: u8, table: &str) -> Result<Option<u64>> {
+        let found = self.find(request(GETTABLE, family, table), false, table)?;
+        let handle = |table: &[u8]| Attributes::parse(table).get(4)?.try_into().ok();
+        Ok(found.and_then(|tables| handle(tables.first()?).map(u64::from_be_bytes)))
     }
 
     /// Whether a table has a chain with this name.
     pub(crate) fn has_chain(&mut self, family: Family, table: &str, chain: &str) -> Result<bool> {
-        self.has(family.number(), GETCHAIN, &[table, chain])
+        let mut m = request(GETCHAIN, family.number(), table);
+        m.string(3, chain);
+        Ok(self.find(m, false, chain)?.is_some())
     }
 
-    fn has(&mut self, family: u8, kind: u16, names: &[&str]) -> Result<bool> {
-        let mut m = Message::new((SUBSYSTEM << 8) | kind, 0, &generic(family, 0));
-        // The table's name is attribute 1 of both requests, the chain's is attribute 3.
-        for (attribute, name) in [1, 3].into_iter().zip(names) {
-            m.string(attribute, name);
-        }
-        match self.0.query(m, false) {
-            Err(e) if e.raw_os_error() == Some(libc::ENOENT) => Ok(false),
-            Err(e) => Err(Error::system(format!("look up {}", names.join(" ")), e)),
-            Ok(_) => Ok(true),
+    /// The elements of a set; none if there is no such set.
+    pub(crate) fn members(&mut self, family: u8, table: &str, set: &str) -> Result<Option<Vec<Element>>> {
+        let mut m = request(GETSETELEM, family, table);
+        m.string(2, set);
+        let member = |(_, element): (u16, &[u8])| {
+            let key = Attributes::parse(Attributes::parse(element).get(1)?).get(1)?;
+            Some(Element::member(key.to_vec()))
+        };
+        Ok(self.find(m, true, set)?.map(|parts| {
+            let lists = parts.iter().filter_map(|part| Attributes::parse(part).get(3));
+            lists.flat_map(attributes).filter_map(member).collect()
+        }))
+    }
+
+    /// The attributes of each message of the reply; none if the object does not exist.
+    fn find(&mut self, request: Message, dump: bool, name: &str) -> Result<Option<Vec<Vec<u8>>>> {
+        match self.0.query(request, dump) {
+            Err(e) if e.raw_os_error() == Some(libc::ENOENT) => Ok(None),
+            Err(e) => Err(Error::system(format!("look up {name} in nftables"), e)),
+            Ok(found) => {
+                let attributes = |(_, payload): &(u16, Vec<u8>)| Some(payload.get(4..)?.to_vec());
+                Ok(Some(found.iter().filter_map(attributes).collect()))
+            }
         }
     }
 

@@ -1,24 +1,19 @@
 //! Common combinations of expressions.
 
-use super::expression::{Expr, meta};
+use super::expression::{Expr, PacketBytes, meta};
 use crate::types::address::{Family, Prefix};
 
-fn network(offset: u32, length: u32, into: u32) -> Expr {
-    Expr::Payload {
-        base: 1,
-        offset,
-        length,
-        into,
-    }
-}
-
 pub(crate) fn source(family: Family, into: u32) -> Expr {
-    network(if family == Family::V4 { 12 } else { 8 }, family.bytes(), into)
+    PacketBytes::network(if family == Family::V4 { 12 } else { 8 }, family.bytes()).load(into)
 }
 
 pub(crate) fn destination(family: Family, into: u32) -> Expr {
-    network(if family == Family::V4 { 16 } else { 24 }, family.bytes(), into)
+    PacketBytes::network(if family == Family::V4 { 16 } else { 24 }, family.bytes()).load(into)
 }
+
+/// The last four bytes of the sender's hardware address, which are its IPv4 address (see [`crate::Mac::derived`]).
+pub(crate) const SENDER: PacketBytes = PacketBytes::link(8, 4);
+pub(crate) const DESTINATION_PORT: PacketBytes = PacketBytes::transport(2, 2);
 
 /// The destination's address, the protocol and the port, from register 0 on.
 pub(crate) fn destination_and_port(family: Family) -> [Expr; 3] {
@@ -49,12 +44,7 @@ pub(crate) fn protocol_and_port(into: u32) -> [Expr; 2] {
             key: meta::L4PROTO,
             into,
         },
-        Expr::Payload {
-            base: 2,
-            offset: 2,
-            length: 2,
-            into: into + 1,
-        },
+        DESTINATION_PORT.load(into + 1),
     ]
 }
 
@@ -73,11 +63,13 @@ pub(crate) fn to_local_address() -> [Expr; 2] {
 
 /// Whether a bridged frame has a packet of this version of IP.
 pub(crate) fn family_is(family: Family) -> [Expr; 2] {
-    let protocol = if family == Family::V4 {
-        libc::ETH_P_IP
-    } else {
-        libc::ETH_P_IPV6
-    };
+    ether_type_is(match family {
+        Family::V4 => libc::ETH_P_IP,
+        Family::V6 => libc::ETH_P_IPV6,
+    })
+}
+
+pub(crate) fn ether_type_is(protocol: i32) -> [Expr; 2] {
     [
         Expr::Meta {
             key: meta::PROTOCOL,
@@ -110,14 +102,8 @@ pub(crate) const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
 
 /// Whether a bridged frame has an ICMPv6 message of this type.
 pub(crate) fn is_icmp6(kind: u8) -> Vec<Expr> {
-    const TRANSPORT: u32 = 2;
     let has_type = [
-        Expr::Payload {
-            base: TRANSPORT,
-            offset: 0,
-            length: 1,
-            into: 0,
-        },
+        PacketBytes::transport(0, 1).load(0),
         Expr::Compare {
             register: 0,
             equal: true,

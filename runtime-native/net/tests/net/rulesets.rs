@@ -1,0 +1,88 @@
+//! Other programs read all rules of a namespace, and operators save and load them.
+
+use crate::common::*;
+use crate::firewall::{shell, soon};
+use crate::overlay::balancer;
+use creel_net::netns::Netns;
+use creel_net::{Protocol, Update};
+use std::net::Ipv4Addr;
+
+/// Asserts that nft lists the rules of the node, its overlays and some sandboxes, and that it accepts its own listing. Every test
+/// ends with this. `CREEL_TEST_NFT` names another version of nft.
+pub fn assert_readable(node: &Node) {
+    let nft = std::env::var("CREEL_TEST_NFT").unwrap_or("nft".into());
+    let bound = ["overlays", "netns"].into_iter().flat_map(|folder| {
+        let entries = std::fs::read_dir(node.root().join(folder)).into_iter().flatten();
+        entries.take(3).map(|entry| Netns::open(&entry.unwrap().path()))
+    });
+    for netns in bound.flatten().chain([node.netns.clone()]) {
+        // Tests add tables of iptables, which nft cannot load.
+        let listing = shell(
+            &netns,
+            &format!("{nft} -j list ruleset >/dev/null; {nft} list ruleset"),
+        );
+        let tables = listing.split_inclusive("\n}\n");
+        let own: String = tables.filter(|table| table.contains(" creel")).collect();
+        assert!(!own.contains("invalid type") && !own.contains("unknown"), "{own}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, own + "\n").unwrap();
+        let empty = Netns::anonymous().unwrap();
+        shell(&empty, &format!("{nft} -f {}", file.path().display()));
+    }
+}
+
+#[test]
+fn outdated_rules_from_a_saved_ruleset_are_replaced() {
+    let world = World::new();
+    let client = world.machine(9);
+    let node = world.node(1);
+    node.host().create_bridge(bridge("net-a", 1)).unwrap();
+    let saved = node.root().join("saved.nft");
+    let saved = saved.display();
+    shell(
+        &node.netns,
+        &format!("(echo flush ruleset; nft list ruleset) > {saved}"),
+    );
+    let web = node.sandbox("web");
+    let mut wanted = endpoint("web", "net-a", "eth0", Ipv4Addr::new(172, 30, 1, 2));
+    wanted.published = vec![publish(8080, 80, Protocol::Tcp)];
+    node.host().connect(wanted).unwrap();
+    serve_tcp(&web, 80, "web");
+
+    shell(&node.netns, &format!("nft -f {saved}"));
+    for table in ["ip", "bridge"] {
+        soon("the container's address is back", || {
+            shell(&node.netns, &format!("nft list table {table} creel")).contains("172.30.1.2")
+        });
+    }
+    assert_eq!(ask(&client, node.address, 8080).unwrap(), "web 192.168.77.9");
+}
+
+#[test]
+fn an_upgrade_takes_over_the_ends_of_open_connections_and_deletes_the_old_sets() {
+    let world = World::new();
+    let mut node = world.node(1);
+    node.host().create_overlay(overlay("user", 4097)).unwrap();
+    let update = Update {
+        set: vec![balancer(Some(Ipv4Addr::new(10, 20, 0, 100)), &[], vec![])],
+        ..Update::default()
+    };
+    node.host().apply("user", update).unwrap();
+    node.host = None;
+    let netns = Netns::open(&node.root().join("overlays/user")).unwrap();
+    let old = "flush table bridge creel_balancer; table bridge creel_balancer {
+        set vips { type ipv4_addr; }
+        set ends { type ipv4_addr; flags dynamic; elements = { 10.20.0.2, 10.20.0.7 }; }
+        chain arriving { ip daddr @ends ip saddr @ends ip daddr @vips accept; }
+    }";
+    shell(&netns, &format!("nft '{old}'"));
+
+    node.open();
+    let table = shell(&netns, "nft list table bridge creel_balancer");
+    assert!(
+        !table.contains("set ends") && !table.contains("set vips"),
+        "{table}"
+    );
+    let ends = shell(&netns, "nft list set bridge creel_balancer connected");
+    assert!(ends.contains("10.20.0.2") && ends.contains("10.20.0.7"), "{ends}");
+}
