@@ -173,6 +173,15 @@ impl Cgroup {
         Ok(())
     }
 
+    /// Creates the cgroup and moves this process into it. It leaves out cpuset on v1, which takes no process until it has CPUs.
+    pub fn enter_without_limits(&self) -> io::Result<()> {
+        for HierarchyDir { path, .. } in self.directories.iter().filter(|place| !place.has("cpuset")) {
+            fs::create_dir_all(path)?;
+            fs::write(path.join("cgroup.procs"), "0")?;
+        }
+        Ok(())
+    }
+
     /// Sends a signal to all processes. They are frozen meanwhile, so that none escapes by forking.
     pub fn signal_all(&self, signal: i32) -> io::Result<()> {
         if signal == libc::SIGKILL && self.kill_all() {

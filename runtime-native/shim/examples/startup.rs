@@ -122,6 +122,7 @@ fn prepare(base: &Path, number: usize, probe: &Path) -> CreateRequest {
         .expect("config.json");
     CreateRequest {
         lease: None,
+        stop: Default::default(),
         protocol: PROTOCOL,
         bundle: Bundle {
             id,

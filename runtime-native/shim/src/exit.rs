@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use creel_runtime::RUNTIME_FILES;
 use creel_runtime::cgroup::Cgroup;
 
+use crate::guard;
 use crate::lock;
 use crate::protocol::{EXIT_NAME, ExitStatus, SOCKET_NAME};
 
@@ -29,11 +30,12 @@ pub fn read_exit(state_dir: &Path) -> Option<ExitStatus> {
     serde_json::from_slice(&fs::read(state_dir.join(EXIT_NAME)).ok()?).ok()
 }
 
-/// Kills and removes what a container may have left when its shim was killed: processes, cgroup, socket and the runtime's
+/// Kills and removes what a container may have left when its shim was killed: processes, cgroup, guard, socket and the runtime's
 /// files. The exit record stays. Can be called at any time and repeatedly. A shim that still runs, or is being created,
 /// ends with its container; if it does not within 30 seconds, that is an error.
 pub fn cleanup(state_dir: &Path, cgroup: &str) -> io::Result<()> {
     let _lock = end_shim(state_dir, cgroup)?;
+    guard::cgroup_of(cgroup).kill_and_remove()?;
     for directory in ["bundle", "libcontainer", "exec"] {
         ignore_missing(creel_runtime::remove_state_dir(&state_dir.join(directory)))?;
     }

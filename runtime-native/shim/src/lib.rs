@@ -3,6 +3,7 @@
 
 #[cfg(feature = "client")]
 pub mod client;
+pub mod guard;
 pub mod log;
 pub mod protocol;
 

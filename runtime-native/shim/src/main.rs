@@ -26,16 +26,21 @@ unsafe impl GlobalAlloc for ZeroingAllocator {
     }
 }
 
+fn exit_code(result: std::io::Result<()>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(err) => {
+            eprintln!("creel-shim: {err}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
 fn main() -> ExitCode {
     let mut args = std::env::args().skip(1);
     match (args.next().as_deref(), args.next()) {
-        (Some("zygote"), None) => match creel_shim::run_zygote() {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(err) => {
-                eprintln!("creel-shim: {err}");
-                ExitCode::FAILURE
-            }
-        },
+        (Some("zygote"), None) => exit_code(creel_shim::run_zygote()),
+        (Some("guard"), None) => exit_code(creel_shim::guard::run()),
         (Some("--version"), None) => {
             println!("creel-shim {}", env!("CARGO_PKG_VERSION"));
             ExitCode::SUCCESS

@@ -42,6 +42,27 @@ pub struct CreateRequest {
     /// Until when it may run.
     #[serde(default)]
     pub lease: Option<Lease>,
+    /// How it is stopped when its shim gets SIGTERM.
+    #[serde(default)]
+    pub stop: Stop,
+}
+
+/// How a container is stopped.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Stop {
+    /// The signal's number.
+    pub signal: i32,
+    /// The time until SIGKILL; none: no limit.
+    pub grace_seconds: Option<u64>,
+}
+
+impl Default for Stop {
+    fn default() -> Self {
+        Self {
+            signal: libc::SIGTERM,
+            grace_seconds: Some(10),
+        }
+    }
 }
 
 /// Until when a container may run, in the times of [`Lease::now`].
@@ -266,6 +287,9 @@ pub struct ExitStatus {
     /// Whether the shim stopped it because its lease had expired.
     #[serde(default)]
     pub lease_expired: bool,
+    /// Whether the shim stopped it because the shim got SIGTERM.
+    #[serde(default)]
+    pub terminated: bool,
     /// Time of the exit in RFC 3339 with nanoseconds.
     pub finished_at: String,
 }

@@ -2,6 +2,7 @@ mod console;
 mod lease;
 mod lifecycle;
 mod requests;
+mod terminate;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -50,6 +51,7 @@ struct Server {
     ended: Option<Instant>,
     failed: bool,
     lease_expired: bool,
+    termination: Option<terminate::Termination>,
 }
 
 /// What to do with a helper's result, and whom to send it to.
@@ -108,6 +110,7 @@ impl Server {
             let mut set: libc::sigset_t = std::mem::zeroed();
             libc::sigemptyset(&mut set);
             libc::sigaddset(&mut set, libc::SIGCHLD);
+            libc::sigaddset(&mut set, libc::SIGTERM);
             check(libc::sigprocmask(libc::SIG_BLOCK, &set, std::ptr::null_mut()))?;
             OwnedFd::from_raw_fd(check(libc::signalfd(
                 -1,
@@ -145,6 +148,7 @@ impl Server {
             ended: None,
             failed: false,
             lease_expired: false,
+            termination: None,
         })
     }
 
@@ -179,7 +183,8 @@ impl Server {
                 events: *events,
                 revents: 0,
             }));
-            let timeout = if self.ended.is_some() || self.waiting() || self.request.lease.is_some() {
+            let has_deadline = self.request.lease.is_some() || self.termination.is_some();
+            let timeout = if self.ended.is_some() || self.waiting() || has_deadline {
                 500
             } else {
                 -1
@@ -190,6 +195,7 @@ impl Server {
             }
             self.reap(&mut buffer);
             self.enforce_lease();
+            self.enforce_termination();
             for ready in polled[streams..]
                 .iter()
                 .filter(|poll| poll.revents & (libc::POLLHUP | libc::POLLERR) != 0)

@@ -16,6 +16,7 @@ mod networks;
 mod policies;
 mod recovery;
 mod requests;
+mod shim_signals;
 mod streams;
 mod test_engine;
 mod transfers;

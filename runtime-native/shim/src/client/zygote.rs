@@ -91,6 +91,11 @@ impl Zygote {
         }
     }
 
+    /// The program `creel-shim`.
+    pub fn program(&self) -> &Path {
+        &self.shim_exe
+    }
+
     /// Restarts the zygote whenever it dies, as long as this future is polled.
     pub async fn keep(&self) {
         loop {

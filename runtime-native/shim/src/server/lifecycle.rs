@@ -129,7 +129,12 @@ impl Server {
     /// which process was created. A helper that has sent its result takes a while to exit, and nobody waits for that.
     pub(super) fn reap(&mut self, buffer: &mut [u8]) {
         let mut record = [0u8; size_of::<libc::signalfd_siginfo>()];
-        while let Ok(Some(_)) = crate::socket::read(&self.signals, &mut record) {}
+        while let Ok(Some(_)) = crate::socket::read(&self.signals, &mut record) {
+            // A record begins with the signal's number.
+            if record.starts_with(&libc::SIGTERM.to_ne_bytes()) {
+                self.terminate();
+            }
+        }
         let answered = |(helper, _): &mut (Helper, HelperTask)| helper.finished(Duration::ZERO);
         let mut finished: Vec<_> = self.helpers.extract_if(.., answered).collect();
         self.answered_helpers
@@ -250,6 +255,7 @@ impl Server {
         }
         let exit = ExitStatus {
             lease_expired: self.lease_expired,
+            terminated: self.termination.is_some(),
             ..exit_status(status, cgroup.oom_kills() > 0)
         };
         self.init.streams.finish(buffer);
@@ -339,6 +345,7 @@ fn exit_status(status: i32, oom_killed: bool) -> ExitStatus {
         signal,
         oom_killed,
         lease_expired: false,
+        terminated: false,
         finished_at: clock::now(),
     }
 }

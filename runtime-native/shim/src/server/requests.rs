@@ -133,7 +133,7 @@ impl Server {
         Ok(())
     }
 
-    fn resume(&mut self) -> Result<(), Failure> {
+    pub(super) fn resume(&mut self) -> Result<(), Failure> {
         if self.status != ContainerState::Paused {
             return Err(conflict("the container is not paused"));
         }

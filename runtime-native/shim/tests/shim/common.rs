@@ -107,6 +107,7 @@ impl Fixture {
         let log = base.join(format!("{id}-json.log"));
         let request = CreateRequest {
             lease: None,
+            stop: Default::default(),
             protocol: options.protocol.unwrap_or(PROTOCOL),
             bundle: Bundle {
                 id,

@@ -98,7 +98,7 @@ impl Containers {
                 state.interrupted = Some(true);
                 state.error = "its failover lease expired: its node could not reach the leader".into();
             }
-            state.interrupted.get_or_insert(false);
+            state.interrupted = Some(exit.terminated || state.interrupted == Some(true));
             state.finished_nanos = finished;
         });
         if let Err(error) = saved {
@@ -239,6 +239,7 @@ pub(crate) fn unknown_exit(code: i32) -> ExitStatus {
         signal: None,
         oom_killed: false,
         lease_expired: false,
+        terminated: false,
         finished_at: rfc3339_nano(now_nanos()),
     }
 }

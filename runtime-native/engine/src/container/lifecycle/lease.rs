@@ -3,6 +3,8 @@
 use creel_shim::client::ShimError;
 use creel_shim::protocol::{FailureKind, Lease};
 
+use crate::blocking::blocking;
+use crate::container::handle::LastLease;
 use crate::container::{Container, Containers};
 use crate::error::{EngineError, Result};
 use crate::proto::SetLeaseRequest;
@@ -30,7 +32,11 @@ impl Containers {
             };
         };
         match shim.set_lease(lease).await {
-            Ok(()) | Err(ShimError::Gone(Some(_))) => Ok(()),
+            Ok(()) => {
+                self.guard_lease(&container, &current).await;
+                Ok(())
+            }
+            Err(ShimError::Gone(Some(_))) => Ok(()),
             Err(ShimError::Failed(failure)) if failure.kind == FailureKind::Invalid => match lease {
                 None => Ok(()),
                 Some(_) => Err(EngineError::conflict(
@@ -40,9 +46,29 @@ impl Containers {
             Err(error) => Err(EngineError::conflict(error.to_string())),
         }
     }
+
+    /// Starts the process that kills a leased container when its shim dies. After a failure, the next renewal tries again.
+    /// The lock on the lease prevents a second guard.
+    pub(super) async fn guard_lease(&self, container: &Container, locked: &LastLease) {
+        if locked.lease.is_none() {
+            return;
+        }
+        let (program, paths) = (self.zygote.program().to_owned(), self.runtime_paths(container));
+        let started = blocking(move || {
+            creel_shim::guard::ensure(&program, &paths.state_dir, &paths.cgroup)
+                .map_err(|e| EngineError::io("start the lease guard", e))
+        });
+        if let Err(error) = started.await {
+            tracing::warn!(container = container.id, %error, "the container would outlive a killed shim until an engine runs");
+        }
+    }
 }
 
 impl Container {
+    pub(super) async fn is_leased(&self) -> bool {
+        self.lease.lock().await.lease.is_some()
+    }
+
     /// The lease for a new process; an error if it has expired.
     pub(super) async fn lease_for_start(&self) -> Result<Option<Lease>> {
         match self.lease.lock().await.lease {

@@ -7,13 +7,14 @@ use creel_failure::OrWarn;
 use creel_net::DnsConfig;
 use creel_runtime::spec::NamespaceMode;
 use creel_shim::client::{Shim, ShimError};
-use creel_shim::protocol::{CreateRequest, FailureKind, PROTOCOL};
+use creel_shim::protocol::{CreateRequest, FailureKind, PROTOCOL, Stop};
 
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::lifecycle::restart::wants_restart;
+use crate::container::lifecycle::stop::grace_seconds;
 use crate::container::mounts::etc_files::{self, EtcFiles, Resolver};
 use crate::container::record::{Definition, State, Status};
 use crate::container::rootfs::setup::RootfsAndNetwork;
@@ -143,8 +144,9 @@ impl Containers {
             true => None,
             false => self.connect_log(container).await?,
         };
-        // Clients that wait for output are attached before the command runs.
-        let made = self.create_process(container, !container.is_awaited()).await?;
+        // The lease guard, and clients that wait for output, are in place before the command runs.
+        let begin = !container.is_awaited() && !container.is_leased().await;
+        let made = self.create_process(container, begin).await?;
         let CreatedProcess {
             shim,
             pid,
@@ -152,6 +154,7 @@ impl Containers {
             attachment,
         } = made;
         container.set_shim(Some(shim.clone()));
+        self.guard_lease(container, &*container.lease.lock().await).await;
         if !begun {
             self.join_pending(container, &shim).await;
             if let Err(error) = shim.start_or_delete().await {
@@ -284,6 +287,10 @@ impl Containers {
                 .limit_log(definition.spec.log.as_ref(), options::read(&definition)?),
             start: begin,
             lease,
+            stop: Stop {
+                signal: definition.merged.stop_signal,
+                grace_seconds: grace_seconds(&definition).try_into().ok(),
+            },
             runtime: runtime.map(Into::into),
         };
         self.zygote.create(&request).await.map_err(create_error)

@@ -272,7 +272,7 @@ impl Containers {
 }
 
 /// The seconds between a container's stop signal and SIGKILL; negative: no limit.
-fn grace_seconds(definition: &Definition) -> i32 {
+pub(super) fn grace_seconds(definition: &Definition) -> i32 {
     definition.spec.stop_timeout_seconds.unwrap_or(10)
 }
 
