@@ -77,9 +77,15 @@ export async function forwardingProblem(): Promise<string | undefined> {
   const packet = { port: 0, isForwarded: true, uplink: undefined, interfaces: [] };
   for (const chain of chainsAt("forward", await outputOf("nft", "-j", "list", "chains"))) {
     const { family, table, name } = chain;
-    // The engine adds its own forwarding rules to iptables and firewalld.
-    if (table === "creel" || table === "firewalld" || (family === "ip" && name === "FORWARD")) continue;
+    // The engine adds its own forwarding rules to iptables.
+    if (table === "creel" || (family === "ip" && name === "FORWARD")) continue;
     const listing = await outputOf("nft", "-j", "--terse", "list", "table", family, table);
+    if (table === "firewalld") {
+      // It adds its interfaces to firewalld too, but only while that runs.
+      if (listing.includes('"creel') || (await outputOf("firewall-cmd", "--state")).trim() === "running")
+        continue;
+      return "firewalld is not running, and the rules that it has left block containers' outgoing connections: run `systemctl restart firewalld` on the node";
+    }
     if (nftablesAccess(listing, chain, packet) !== "closed") continue;
     const rules = ["iifname", "oifname"].flatMap((side) =>
       ["creel*", "cr-*", "ci*"].map(
