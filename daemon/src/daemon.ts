@@ -49,7 +49,7 @@ import { serveMetrics } from "./metrics/server.ts";
 import { measureOwnFiles } from "./own-files.ts";
 import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
-import { isSystemService, mountOrder } from "./systemd.ts";
+import { adoptLeftovers, isSystemService, launcherOf, mountOrder, notifyReady } from "./systemd.ts";
 import { UserPort } from "./users/port.ts";
 import { hangLimitMs, runWatchdog } from "./watchdog.ts";
 
@@ -85,6 +85,8 @@ export async function startDaemon(
     checkHosts(config);
     checkDataFormat(config.dataRoot);
     cleanups.push(writePidfile(config.pidfile));
+    await adoptLeftovers(config.engineBinary, logger);
+    const launcher = launcherOf(config.engineBinary);
     let holdsLease = (): boolean => false;
     const limitMs = (): number => hangLimitMs(holdsLease());
     const watching = new AbortController();
@@ -117,6 +119,7 @@ export async function startDaemon(
       ...config,
       hangLimitMs: limitMs,
       beforeLaunch,
+      launcher,
       binary: config.engineBinary,
       socket: config.engineSocket,
     };
@@ -125,7 +128,7 @@ export async function startDaemon(
     const registry = () => registryOptions;
     const onProposed = (ms: number) => metrics.proposed(ms);
     const { promise: fatal, resolve: onFatal } = Promise.withResolvers<CreelError>();
-    const proxy = new ProxySupervisor(config, engine, clock, logger);
+    const proxy = new ProxySupervisor({ ...config, launcher }, engine, clock, logger);
     const taskApi = new TaskApi(join(config.execRoot, "tasks.sock"));
     const auditLog = new AuditLog(join(config.dataRoot, "audit"), logger);
     cleanups.push(() => auditLog.close());
@@ -149,7 +152,7 @@ export async function startDaemon(
       dockerSocket: config.dockerSocket,
       hostPaths: hostPaths(config),
       imageSocketDir: join(config.execRoot, "images"),
-      renewerPidfile: renewerPidfile(config.execRoot),
+      renewer: { pidfile: renewerPidfile(config.execRoot), launcher },
       volumes: {
         ...volumeFolders(config),
         engineBinary: resolve(config.engineBinary),
@@ -252,6 +255,7 @@ export async function startDaemon(
       { hosts: config.hosts, dataRoot: config.dataRoot, version: facts.version },
       "creeld is ready",
     );
+    void notifyReady(logger);
     const reload = async (changed: Reloadable) => {
       registryOptions = changed.registry;
       containerDefaults = changed.containerDefaults;

@@ -11,6 +11,7 @@ import { compareDisks, type Disk, diskOf } from "@creel/worker";
 import type { DaemonConfig } from "./config.ts";
 import { storedEngineId } from "./installation.ts";
 import { listenAll } from "./listen.ts";
+import { notifyReady } from "./systemd.ts";
 
 const POLL_MS = 1_000;
 
@@ -76,6 +77,8 @@ export async function requireDataRoot(
       response.end(JSON.stringify({ message }));
     });
   const removeSockets = await listenAll({ server }, config, logger);
+  // The boot does not wait for the disk.
+  void notifyReady(logger, message);
   while (!signal.aborted && (await dataRootProblem(config.dataRoot)))
     await sleep(systemClock, POLL_MS, signal);
   removeSockets();

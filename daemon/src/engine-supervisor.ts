@@ -26,7 +26,8 @@ import { livePid } from "./pidfile.ts";
 import { holdStartReserve, releaseStartReserve } from "./start-reserve.ts";
 
 const PROGRAM = /creel-engine/;
-const START_TIMEOUT_MS = 30_000;
+/** Generous, since a timeout on a busy machine is a failed start of creeld. */
+const START_TIMEOUT_MS = 120_000;
 /** How often an adopted process is checked: only a child's exit is signalled. */
 const PROCESS_CHECK_MS = 250;
 /** Health check interval. The engine counts as unresponsive once a check times out. */
@@ -41,6 +42,8 @@ const MAX_RESTART_MS = 10_000;
 /** How creel-engine is started. */
 export interface EngineOptions {
   binary: string;
+  /** Precedes the command. */
+  launcher?: string[];
   socket: string;
   dataRoot: string;
   execRoot: string;
@@ -227,7 +230,7 @@ export class EngineSupervisor {
 
   /** Starts creel-engine; resolves when it responds. */
   async #launch(): Promise<void> {
-    const { binary, socket, dataRoot, execRoot } = this.#options;
+    const { binary, launcher = [], socket, dataRoot, execRoot } = this.#options;
     if (!existsSync(binary)) {
       throw new CreelError("internal", {
         message: `creel-engine not found at ${binary}: install Creel again (in a checkout: npm run build), or set --engine-binary`,
@@ -241,7 +244,8 @@ export class EngineSupervisor {
     const logFile = join(dataRoot, "engine.log");
     const log = openSync(logFile, "a", 0o640);
     const logOffset = fstatSync(log).size;
-    const child = spawn(binary, this.#arguments(), { detached: true, stdio: ["ignore", log, log], cwd: "/" });
+    const [program, ...args] = [...launcher, binary, ...this.#arguments()];
+    const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log], cwd: "/" });
     closeSync(log);
     child.unref();
     let exitStatus: string | undefined;

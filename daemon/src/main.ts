@@ -1,6 +1,6 @@
 import { writeSync } from "node:fs";
 import { flushCompileCache } from "node:module";
-import { createLogger, messageOf, messageWithHint, setLogLevel } from "@creel/shared";
+import { createLogger, isCreelError, messageOf, messageWithHint, setLogLevel } from "@creel/shared";
 import { type DaemonConfig, Exit, readConfig } from "./config.ts";
 import type { Daemon } from "./daemon.ts";
 import { creelVersion } from "./installation.ts";
@@ -8,6 +8,8 @@ import { isMachineShuttingDown } from "./machine-shutdown.ts";
 
 /** After this time the process exits even if it has not stopped cleanly. */
 const STOP_TIMEOUT_MS = 20_000;
+/** The exit code for a data root whose disk has appeared or is still missing. The systemd unit does not count it as a failure. */
+const EX_TEMPFAIL = 75;
 
 function parse(): DaemonConfig {
   try {
@@ -23,7 +25,7 @@ function parse(): DaemonConfig {
 
 function fail(error: unknown): never {
   writeSync(2, `creeld: ${messageWithHint(error)}\n`);
-  process.exit(1);
+  process.exit(isCreelError(error, "place_unavailable") ? EX_TEMPFAIL : 1);
 }
 
 // set by the launcher for this process alone

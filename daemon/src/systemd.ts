@@ -1,13 +1,47 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { promisify } from "node:util";
 import { type Logger, messageOf } from "@creel/shared";
 
 const TIMEOUT_MS = 60_000;
+/** Holds the processes that outlive creeld: the engine, the shims, the proxy and the lease renewer. */
+const CONTAINERS_UNIT = "creel-containers.service";
+
+/** Taken out of the environment, so that no other program can report for creeld. */
+const { NOTIFY_SOCKET } = process.env;
+delete process.env.NOTIFY_SOCKET;
 
 /** Whether this is the machine's creeld.service. Other daemons, such as those of labs, must not change the machine. */
 export function isSystemService(): boolean {
   return /\/creeld\.service$/m.test(readFileSync("/proc/self/cgroup", "utf8"));
+}
+
+/** Tells systemd that the start has succeeded. `status` appears in `systemctl status`. */
+export async function notifyReady(logger: Logger, status = ""): Promise<void> {
+  if (!NOTIFY_SOCKET) return;
+  // Node has no UNIX datagram sockets.
+  const args = ["--ready", `--status=${status}`];
+  const options = { env: { ...process.env, NOTIFY_SOCKET }, timeout: TIMEOUT_MS };
+  await promisify(execFile)("systemd-notify", args, options).catch((error: unknown) =>
+    logger.error({ error: messageOf(error) }, "cannot tell systemd that creeld is ready"),
+  );
+}
+
+/** What precedes the command of a process that outlives creeld, so that it runs outside creeld's unit. Empty without systemd. */
+export function launcherOf(engineBinary: string): string[] {
+  return isSystemService() ? [resolve(engineBinary), "unit-exec", CONTAINERS_UNIT] : [];
+}
+
+/** Moves such processes out of creeld's unit, where releases up to 0.6.0 start them. Call it before creeld starts any. */
+export async function adoptLeftovers(engineBinary: string, logger: Logger): Promise<void> {
+  if (!isSystemService()) return;
+  await run(engineBinary, "unit-adopt", CONTAINERS_UNIT).catch((error: unknown) =>
+    logger.warn(
+      { error: messageOf(error) },
+      `cannot move the engine and the shims to ${CONTAINERS_UNIT}, so systemctl kill creeld would kill the containers`,
+    ),
+  );
 }
 
 /**
@@ -39,8 +73,8 @@ async function addUnitFor(mountPoint: string): Promise<void> {
     `--description=Creel's use of ${mountPoint}`,
     // systemd-run removes one level of backslashes
     `--property=After=${name.replaceAll("\\", "\\\\")}.mount`,
-    "--property=Before=creel-containers.service",
-    "--property=PartOf=creel-containers.service",
+    `--property=Before=${CONTAINERS_UNIT}`,
+    `--property=PartOf=${CONTAINERS_UNIT}`,
     "--remain-after-exit",
     "--collect",
     "true",

@@ -61,7 +61,8 @@ export async function install(
     rm -f ${DIGEST_FILE}
     ${INSTALL[pack.kind](facts.root)}
     # A system may forbid packages to start services.
-    [ "$(running)" != "$before" ] || systemctl restart creeld.service
+    [ "$(running)" = "$before" ] && verb=restart || verb=start
+    systemctl $verb creeld.service || { journalctl -q -u creeld -o cat -n 200 | grep '^creeld: ' | tail -n 1; exit 1; }
     mkdir -p "$(dirname ${DIGEST_FILE})"; echo ${pack.digest} > ${DIGEST_FILE}`;
   await machine.run("install Creel", script, {
     input: pack.data,

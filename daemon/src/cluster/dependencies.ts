@@ -29,8 +29,8 @@ export interface NodeDependencies {
   dockerSocket: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
-  /** The pidfile of the process that renews failover leases without creeld. */
-  renewerPidfile: string;
+  /** For the process that renews failover leases without creeld. */
+  renewer: { pidfile: string; launcher: string[] };
   /** Directories for backups, restores and moves. `recovered` resolves once a previous creeld's leftovers are cleaned up. */
   volumes: { dir: string; runDir: string; engineBinary: string; recovered(): Promise<void> };
   clock: Clock;

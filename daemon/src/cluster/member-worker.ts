@@ -76,7 +76,7 @@ export function startMemberWorker(
     {
       engineSocket: engine.socket,
       engineBinary: dependencies.volumes.engineBinary,
-      pidfile: dependencies.renewerPidfile,
+      ...dependencies.renewer,
     },
     logger,
   );

@@ -27,6 +27,8 @@ const CALL_TIMEOUT_MS = 30_000;
 /** Where the proxy and its files are. */
 export interface ProxyPaths {
   binary: string;
+  /** Precedes the command. */
+  launcher: string[];
   /** For control sockets, pidfiles and the key. */
   runDir: string;
   /** The only directory visible to the proxy; contains the access log. */
@@ -107,18 +109,19 @@ export class ProxyProcess {
     predecessor: ProxyProcess | undefined,
     clock: Clock,
   ): Promise<ProxyProcess> {
-    const { binary, rootDir, logFile } = paths;
+    const { binary, launcher, rootDir, logFile } = paths;
     const fail = (why: string) =>
       new CreelError("internal", { message: `creel-proxy did not start: ${why}` });
     if (!existsSync(binary)) throw fail(`${binary} is missing: install Creel again`);
     mkdirSync(rootDir, { recursive: true, mode: 0o700 });
-    const args = [
-      ...["--root", rootDir, "--control", `${base}.sock`],
+    const [program, ...args] = [
+      ...launcher,
+      ...[binary, "--root", rootDir, "--control", `${base}.sock`],
       ...(predecessor ? ["--succeed", `${predecessor.base}.sock`] : []),
       ...Object.entries(ports).flatMap(([role, port]) => (port === 0 ? [] : [`--${role}`, String(port)])),
     ];
     const log = openSync(logFile, "a", 0o640);
-    const child = spawn(binary, args, { detached: true, stdio: ["ignore", log, log], cwd: "/", env: {} });
+    const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log], cwd: "/", env: {} });
     closeSync(log);
     child.unref();
     let exitStatus = "";

@@ -30,12 +30,14 @@ type ValueOf<Case> = Extract<Entry, { $case: Case }>["value"];
 
 interface Roots {
   engineBinary: string;
+  launcher?: string[];
   dataRoot: string;
   execRoot: string;
 }
 
-function pathsOf({ engineBinary, dataRoot, execRoot }: Roots): ProxyPaths {
+function pathsOf({ engineBinary, launcher = [], dataRoot, execRoot }: Roots): ProxyPaths {
   return {
+    launcher,
     binary: join(dirname(engineBinary), "creel-proxy"),
     runDir: join(execRoot, "proxy"),
     rootDir: join(dataRoot, "proxy"),

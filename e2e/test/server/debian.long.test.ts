@@ -129,7 +129,7 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
         `sed '/memfd/d; ${edit}' /etc/needrestart/needrestart.conf > /run/older.conf; needrestart -c /run/older.conf -b -r l -l`,
       );
     assert.doesNotMatch(await listWith(""), /creel/);
-    assert.match(await listWith("s/conf[.]d/none/"), /creeld\.service/);
+    assert.match(await listWith("s/conf[.]d/none/"), /creel-containers\.service/);
   });
 
   it("shuts its database down in order at a reboot, and comes back with all data", async () => {

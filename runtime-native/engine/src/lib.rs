@@ -45,6 +45,7 @@ mod shutdown;
 mod spawn;
 mod start_limiter;
 mod stream_socket;
+pub mod systemd_unit;
 mod user_namespaces;
 mod volume;
 mod write_file;

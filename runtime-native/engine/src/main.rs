@@ -1,5 +1,6 @@
 //! The program creel-engine.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use creel_engine::config::{self, Command};
@@ -7,13 +8,20 @@ use creel_engine::lease_command;
 use creel_engine::log_level;
 use creel_engine::relay::{self, Side};
 use creel_engine::server;
+use creel_engine::systemd_unit;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     match arguments.next().as_deref() {
         Some("tunnel") => return run_tunnel(&arguments.collect::<Vec<_>>()),
         Some("relay") => return run_relay(arguments.next().as_deref(), arguments.next().as_deref()),
-        Some("lease") => return run_lease(&arguments.collect::<Vec<_>>()),
+        Some(name @ "lease") => return exit_code(name, lease_command::run(&arguments.collect::<Vec<_>>())),
+        Some(name @ "unit-exec") => {
+            return exit_code(name, systemd_unit::exec(&arguments.collect::<Vec<_>>()));
+        }
+        Some(name @ "unit-adopt") => {
+            return exit_code(name, systemd_unit::adopt(&arguments.collect::<Vec<_>>()));
+        }
         _ => {}
     }
     let config = match config::parse(lexopt::Parser::from_env()) {
@@ -110,11 +118,11 @@ fn run_tunnel(arguments: &[String]) -> ExitCode {
     }
 }
 
-fn run_lease(arguments: &[String]) -> ExitCode {
-    match lease_command::run(arguments) {
+fn exit_code(command: &str, result: Result<(), impl Display>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("creel-engine lease: {error}");
+            eprintln!("creel-engine {command}: {error}");
             ExitCode::FAILURE
         }
     }

@@ -5,6 +5,7 @@ mod block_io;
 pub mod cgroup;
 mod cgroup_mounts;
 pub mod clock;
+pub mod dbus;
 mod device_filter;
 mod error;
 mod executor;

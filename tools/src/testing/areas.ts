@@ -120,6 +120,7 @@ export const AREAS: Record<string, Area> = {
     needs: [...SSH, ...BACKUPS, "sudo", "iptables"],
     longNeeds: ["ufw", "dbus-daemon", "python-firewall", "python-nftables"],
   },
+  systemd: { paths: ["systemd"], needs: ["ssh", "mmdebstrap"], longNeeds: ["postgres"] },
   install: {
     paths: ["cloud-machine", "lab-servers", "machines", "package", "purge"],
     needs: [...SSH, ...BACKUPS, "sudo", "xz", "mmdebstrap"],

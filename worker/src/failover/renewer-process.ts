@@ -17,6 +17,8 @@ export interface RenewerPaths {
   engineSocket: string;
   engineBinary: string;
   pidfile: string;
+  /** Precedes the command. */
+  launcher: string[];
 }
 
 /** It does little work, so these trade speed for memory. */
@@ -41,12 +43,13 @@ export class RenewerProcess {
   }
 
   #start(): ChildProcess | undefined {
-    const { engineSocket, engineBinary, pidfile } = this.#paths;
+    const { engineSocket, engineBinary, pidfile, launcher } = this.#paths;
     const main = fileURLToPath(entryPoint("renewer-main", import.meta.url));
     const warn = (error: unknown): undefined =>
       void this.#logger.warn({ error: messageOf(error) }, "cannot start the lease renewer; retrying");
     try {
-      const child = spawn(process.execPath, [...NODE_FLAGS, main, engineSocket, engineBinary, pidfile], {
+      const [program, ...args] = [...launcher, process.execPath, ...NODE_FLAGS, main];
+      const child = spawn(program, [...args, engineSocket, engineBinary, pidfile], {
         stdio: ["pipe", "ignore", "inherit"],
         env: { ...process.env, MALLOC_ARENA_MAX: "1" },
         detached: true,

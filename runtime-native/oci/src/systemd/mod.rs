@@ -1,8 +1,6 @@
 //! Containers as systemd units (`--systemd-cgroup`): each is a transient scope in a slice, with a delegated cgroup.
 //! Limits are written to the cgroup directly, and then reported to systemd, so that it does not set others.
 
-mod dbus;
-mod message;
 mod properties;
 
 use std::collections::HashMap;
@@ -10,10 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use creel_runtime::cgroup::Cgroup;
+use creel_runtime::dbus::{Body, Connection, SYSTEM_SOCKET, Value};
 
 use crate::Outcome;
-use dbus::Connection;
-use message::{Body, Value};
 
 const BOOTED: &str = "/run/systemd/system";
 const SYSTEM_SLICE: &str = "system.slice";
@@ -139,7 +136,7 @@ fn connect() -> Outcome<Connection> {
     // SAFETY: a plain call.
     let socket = match (unsafe { libc::geteuid() }, std::env::var_os("XDG_RUNTIME_DIR")) {
         (1.., Some(directory)) => PathBuf::from(directory).join("systemd/private"),
-        _ => PathBuf::from("/run/systemd/private"),
+        _ => PathBuf::from(SYSTEM_SOCKET),
     };
     Connection::open(&socket).map_err(|err| format!("systemd: connect to {}: {err}", socket.display()))
 }

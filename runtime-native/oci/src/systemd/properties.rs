@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use creel_runtime::cgroup::Cgroup;
 
-use super::message::Value;
 use crate::Outcome;
+use creel_runtime::dbus::Value;
 
 const PREFIX: &str = "org.systemd.property.";
 const MICROSECONDS: u64 = 1_000_000;

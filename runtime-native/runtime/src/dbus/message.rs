@@ -59,6 +59,12 @@ impl Body {
         self
     }
 
+    pub fn numbers(mut self, all: &[u32]) -> Self {
+        self.signature.push_str("au");
+        put_numbers(&mut self.bytes, all);
+        self
+    }
+
     /// Adds properties, `a(sv)`.
     pub fn properties(mut self, properties: &[(String, Value)]) -> Self {
         self.signature.push_str("a(sv)");
@@ -204,6 +210,12 @@ fn put_array(bytes: &mut Vec<u8>, alignment: usize, elements: impl FnOnce(&mut V
     bytes[length..length + 4].copy_from_slice(&size.to_le_bytes());
 }
 
+fn put_numbers(bytes: &mut Vec<u8>, all: &[u32]) {
+    put_array(bytes, 4, |bytes| {
+        all.iter().for_each(|number| put_u32(bytes, *number))
+    });
+}
+
 fn put_variant(bytes: &mut Vec<u8>, value: &Value) {
     match value {
         Value::Text(text) => {
@@ -236,9 +248,7 @@ fn put_variant(bytes: &mut Vec<u8>, value: &Value) {
         }
         Value::U32s(all) => {
             put_signature(bytes, "au");
-            put_array(bytes, 4, |bytes| {
-                all.iter().for_each(|number| put_u32(bytes, *number))
-            });
+            put_numbers(bytes, all);
         }
         Value::Pairs(all) => {
             put_signature(bytes, "a(ss)");

@@ -1,12 +1,17 @@
 //! Calls methods of systemd's manager over its private socket, and waits for jobs.
 
+mod message;
+
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use super::message::{Body, FAILURE, Message, REPLY, Reader, SIGNAL, malformed};
+pub use message::{Body, Value};
+use message::{FAILURE, Message, REPLY, Reader, SIGNAL, malformed};
 
+/// The socket of the machine's systemd.
+pub const SYSTEM_SOCKET: &str = "/run/systemd/private";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A direct connection to systemd, without a message bus.
@@ -98,7 +103,7 @@ mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixListener;
 
-    use super::super::message::tests::message;
+    use super::message::tests::message;
     use super::*;
 
     /// A manager that reads a call and sends a given answer, for each answer. Like systemd, it does not look at data
