@@ -32,7 +32,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   "git-install": { files: ["install"], needs: [...LAB_NEEDS, ...quickNeeds("install")], alone: true },
   upgrades: {
     files: [
-      ...["upgrade", "applications", "deployers", "moves", "environments", "too-old"],
+      ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old"],
       ...["image-repair", "policy", "ports", "identity", "migration", "failover"],
     ],
     needs: [
@@ -40,6 +40,8 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
       ...LONG_NEEDS,
       ...quickNeeds("data", "databases", "docker", "routes", "trees"),
       "containerd",
+      "ssh",
+      "mmdebstrap",
     ],
     alone: true,
   },

@@ -295,7 +295,8 @@ function serveTls(root: string, certificates: string): void {
     .concat("--tlskey", `${CERTIFICATES_AT}/server-key.pem`);
   const command = ["/usr/bin/creeld", "-H", "fd://", "-H", `tcp://0.0.0.0:${API_PORT}`, ...tls].join(" ");
   writeFiles(root, 0o644, {
-    "etc/systemd/system/creeld.service.d/tcp.conf": `[Service]\nExecStart=\nExecStart=${command}\n`,
+    // The timeout is the one that switchOn gives all units without their own.
+    "etc/systemd/system/creeld.service.d/tcp.conf": `[Service]\nExecStart=\nExecStart=${command}\nTimeoutStartSec=900\n`,
   });
   const to = join(root, CERTIFICATES_AT);
   mkdirSync(to, { recursive: true, mode: 0o700 });
