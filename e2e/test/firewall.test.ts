@@ -8,11 +8,10 @@ import { whoamiImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
 import { cliFor, docker } from "../src/clients/cli.ts";
 import { loadTestImages } from "../src/images/images.ts";
-import { Firewalld } from "../src/lab/firewalld.ts";
-import { useLab } from "../src/lab/fixture.ts";
-import { setUpUfw } from "../src/lab/ufw.ts";
+import { type Fixture, useLab } from "../src/lab/fixture.ts";
+import { useServers } from "../src/lab/servers.ts";
 import { withGoal } from "../src/timings.ts";
-import { eventually, requireStatus, until } from "../src/wait.ts";
+import { eventually, until } from "../src/wait.ts";
 
 const CONTAINER = 8081;
 const SERVICE = 8080;
@@ -21,17 +20,12 @@ const REPAIR_MS = 5000;
 /** `iptables -F; iptables -X` in one step: a repair between the two would make the second fail. */
 const FLUSH = "printf '*filter\\n-F\\n-X\\nCOMMIT\\n' | iptables-restore --noflush";
 
-describe("a host with a firewall", () => {
-  const fixture = useLab({ nodes: 2, managers: 1 });
+/** Registers hooks that start containers and services on two nodes, whose firewalls drop forwarded packets before each test. */
+function useContainers(fixture: Fixture) {
   const outside = createServer((_, response) => response.end("outside"));
   let url = "";
 
-  /** Runs a script on a host; what it printed. */
-  function on(node: string, script: string): string {
-    const { code, stdout, stderr } = fixture.lab.exec(node, ["sh", "-ec", script]);
-    requireStatus(code, 0, `${script}: ${stderr}`);
-    return stdout.trim();
-  }
+  const on = (node: string, script: string): string => fixture.lab.sh(node, script);
   const address = (node: string) => fixture.lab.node(node).address;
   const forward = (node: string) => on(node, "iptables -S FORWARD");
 
@@ -79,6 +73,12 @@ describe("a host with a firewall", () => {
       on(node, `iptables -P INPUT ACCEPT; ${FLUSH}; iptables -P FORWARD DROP`);
     await Promise.all(["node1", "node2"].map(repaired));
   });
+  return { on, address, forward, allWorks, repaired, outsideUrl: (): string => url };
+}
+
+describe("a server with a firewall", () => {
+  const fixture = useServers({ count: 2, managers: 1, installation: root, join: true });
+  const { on, address, forward, allWorks, repaired, outsideUrl } = useContainers(fixture);
 
   it("containers have network access although forwarding is dropped, also after the firewall is reloaded", async () => {
     await allWorks();
@@ -111,33 +111,33 @@ describe("a host with a firewall", () => {
   });
 
   it("containers have network access with ufw, also after ufw reload [long]", async () => {
-    const ufw = setUpUfw(join(fixture.lab.dir, "ufw"));
+    await fixture.lab.addPackages("node1", ["ufw"]);
     // ufw denies what comes in; docs/networking/firewall.md says which ports nodes need.
-    on("node1", `${ufw} allow 2377/tcp; ${ufw} allow 4789/udp; ${ufw} --force enable`);
+    on("node1", "ufw allow 2377/tcp; ufw allow 4789/udp; ufw --force enable");
     await repaired("node1");
     await allWorks();
-    on("node1", `${ufw} reload`);
+    on("node1", "ufw reload");
     await repaired("node1");
     await allWorks();
     assert.match(forward("node1"), /-P FORWARD DROP[\s\S]*ufw-before-forward/);
-    on("node1", `${ufw} disable`);
+    on("node1", "ufw disable");
   });
 
   it("containers have network access with firewalld, also after its reload and restart [long]", async () => {
     const cli = docker(fixture.lab);
-    const firewalld = new Firewalld(fixture.lab, "node1");
-    const trusted = () => firewalld.command("--zone trusted --list-interfaces");
+    const firewallCmd = (words: string): string => on("node1", `firewall-cmd ${words}`);
+    const trusted = () => firewallCmd("--zone trusted --list-interfaces");
     const works = () => eventually("all works", allWorks);
-    await firewalld.start();
+    await fixture.lab.addPackages("node1", ["firewalld"]);
     try {
-      firewalld.command("--permanent --add-port 2377/tcp --add-port 4789-4790/udp");
-      firewalld.command("--permanent --zone block --add-interface blocked0");
-      firewalld.command("--reload");
+      firewallCmd("--permanent --add-port 2377/tcp --add-port 4789-4790/udp");
+      firewallCmd("--permanent --zone block --add-interface blocked0");
+      firewallCmd("--reload");
       await works();
 
       const request = async (bridge: string) => {
         await cli.ok("network", "create", "-o", `com.docker.network.bridge.name=${bridge}`, bridge);
-        const wget = ["busybox", "timeout", "3", "wget", "-qO-", url];
+        const wget = ["busybox", "timeout", "3", "wget", "-qO-", outsideUrl()];
         return (await cli.run(["run", "--rm", "--network", bridge, "busybox", ...wget])).stdout;
       };
       assert.equal(await request("later0"), "outside");
@@ -146,16 +146,42 @@ describe("a host with a firewall", () => {
       await cli.ok("network", "rm", "later0", "blocked0");
       assert.doesNotMatch(trusted(), /later0/);
 
-      await firewalld.stop();
-      await firewalld.start();
+      on("node1", "systemctl restart firewalld");
       await works();
-      assert.equal(firewalld.command("--permanent --zone trusted --list-interfaces"), "");
+      assert.equal(firewallCmd("--permanent --zone trusted --list-interfaces"), "");
     } finally {
-      await firewalld.stop();
+      on("node1", "systemctl stop firewalld");
     }
   });
 
-  it("containers of dockerd and Creel work on the same host [long]", async () => {
+  it("a host that only runs containers does not forward other packets", async () => {
+    // A network behind node2, on which nobody has enabled forwarding.
+    on(
+      "node2",
+      `iptables -P FORWARD ACCEPT
+      unshare --net sleep 1000 > /dev/null 2>&1 < /dev/null & pid=$!
+      until [ "$(readlink /proc/$pid/ns/net)" != "$(readlink /proc/self/ns/net)" ]; do sleep 0.01; done
+      ip link add behind0 type veth peer name eth0 netns $pid
+      ip addr add 198.51.100.1/24 dev behind0
+      ip link set behind0 up
+      nsenter --net --target $pid sh -ec 'ip addr add 198.51.100.2/24 dev eth0; ip link set eth0 up
+        ip route add default via 198.51.100.1'`,
+    );
+    on("node1", `ip route add 198.51.100.0/24 via ${address("node2")}`);
+    const ping = (node: string) =>
+      fixture.lab.exec(node, ["busybox", "ping", "-c", "1", "-W", "1", "198.51.100.2"]).code === 0;
+    assert.ok(ping("node2"), "the host itself gets there");
+    assert.ok(!ping("node1"), "nobody gets there by way of it");
+    on("node2", "echo 1 > /proc/sys/net/ipv4/ip_forward");
+    await until("the admin has made it a router", async () => ping("node1"));
+  });
+});
+
+describe("a host with a firewall and dockerd [long]", () => {
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  const { on, address, allWorks } = useContainers(fixture);
+
+  it("containers of dockerd and Creel work on the same host", async () => {
     const dir = join(fixture.lab.dir, "dockerd");
     const socket = join(dir, "d.sock");
     const theirs = cliFor("docker", socket, {});
@@ -191,28 +217,6 @@ describe("a host with a firewall", () => {
     await eventually("both work after dockerd was started again", both);
     await theirs.ok("rm", "-f", await theirs.ok("ps", "-q"));
     await stop(daemon);
-  });
-
-  it("a host that only runs containers does not forward other packets", async () => {
-    // A network behind node2, on which nobody has enabled forwarding.
-    on(
-      "node2",
-      `iptables -P FORWARD ACCEPT
-      unshare --net sleep 1000 > /dev/null 2>&1 < /dev/null & pid=$!
-      until [ "$(readlink /proc/$pid/ns/net)" != "$(readlink /proc/self/ns/net)" ]; do sleep 0.01; done
-      ip link add behind0 type veth peer name eth0 netns $pid
-      ip addr add 198.51.100.1/24 dev behind0
-      ip link set behind0 up
-      nsenter --net --target $pid sh -ec 'ip addr add 198.51.100.2/24 dev eth0; ip link set eth0 up
-        ip route add default via 198.51.100.1'`,
-    );
-    on("node1", `ip route add 198.51.100.0/24 via ${address("node2")}`);
-    const ping = (node: string) =>
-      fixture.lab.exec(node, ["busybox", "ping", "-c", "1", "-W", "1", "198.51.100.2"]).code === 0;
-    assert.ok(ping("node2"), "the host itself gets there");
-    assert.ok(!ping("node1"), "nobody gets there by way of it");
-    on("node2", "echo 1 > /proc/sys/net/ipv4/ip_forward");
-    await until("the admin has made it a router", async () => ping("node1"));
   });
 });
 

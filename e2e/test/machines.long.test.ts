@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createReadStream, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, createReadStream, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
@@ -12,24 +12,32 @@ import { publicKeyOf, sign, writeInstaller } from "../../tools/src/release/signi
 import { root } from "../../tools/src/root.ts";
 import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/apps/storefront.ts";
 import { cliWith, program } from "../src/clients/cli.ts";
+import type { SshClient } from "../src/clients/ssh-client.ts";
 import { Terminal } from "../src/clients/terminal.ts";
 import { busyboxImage } from "../src/images/images.ts";
-import { makeBare } from "../src/lab/bare-hosts.ts";
-import { useLab } from "../src/lab/fixture.ts";
-import { SshHosts } from "../src/lab/ssh-hosts.ts";
+import { useServers } from "../src/lab/servers.ts";
 import { ReleaseServer } from "../src/servers/release-server.ts";
 import { ask } from "../src/sites/sites.ts";
 import { eventually, requireStatus, until } from "../src/wait.ts";
 
 /** As on minimal RHEL. Debian's dnf has no repository, so a script stands in for it. */
 const WITHOUT_TAR = `mv /usr/bin/tar /run; echo '[ "$*" = "-qy install tar" ] && mv /run/tar /usr/bin' > /usr/bin/dnf; chmod +x /usr/bin/dnf`;
+/** While /run/hold exists, creeld does not finish starting. */
+const HOLD_START = `touch /run/hold; mkdir -p /run/systemd/system/creeld.service.d
+  cat > /run/systemd/system/creeld.service.d/hold.conf <<'END'
+[Service]
+TimeoutStartSec=infinity
+ExecStartPre=/bin/sh -c 'while [ -e /run/hold ]; do touch /run/held; sleep 0.1; done'
+END`;
+/** Ends the SSH sessions, as a lost connection does. */
+const DROP_SESSIONS = "kill -9 $(pgrep -f '^sshd[^ ]*: [a-z]')";
 
 describe("machines that become a cluster over SSH", function () {
   this.timeout(900_000);
   // node1 to node3 are the cluster, node4 comes and goes, and node5 stays bare.
-  const fixture = useLab({ nodes: 5, join: false, installation: root });
+  const fixture = useServers({ count: 5, debian: [13, 12] });
   const MACHINES = ["root@node1", "admin@node2", "root@node3"];
-  let hosts: SshHosts;
+  let laptop: SshClient;
   let deb: string;
   let tree: string;
   /** What the interrupted and the complete run of `cluster create` have printed. */
@@ -40,8 +48,9 @@ describe("machines that become a cluster over SSH", function () {
 
   let server: ReleaseServer;
 
+  const sh = (node: string, script: string): string => fixture.lab.sh(node, script);
   const run = (...args: string[]) =>
-    cliWith("creel", { ...hosts.env, ...settings }).run(args, { timeout: 800_000 });
+    cliWith("creel", { ...laptop.env, ...settings }).run(args, { timeout: 800_000 });
   const creel = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
     requireStatus(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
@@ -53,7 +62,7 @@ describe("machines that become a cluster over SSH", function () {
     assert.equal(code, 1, stderr);
     assert.equal(stderr.trimEnd().split(/\n(?! {2}\S)/).length, 1, stderr);
     assert.equal(
-      hosts.sh("node5", "ls -d /usr/lib/creel /opt/creel /var/tmp/creel-package.* 2>/dev/null || true"),
+      sh("node5", "ls -d /usr/lib/creel /opt/creel /var/tmp/creel-package.* 2>/dev/null || true"),
       "",
     );
     return stderr;
@@ -64,12 +73,12 @@ describe("machines that become a cluster over SSH", function () {
   /** A package that differs from all others by its file `build`. */
   const build = (name: string, pack: typeof packDebian = packDebian, level = 0) => {
     writeFileSync(join(tree, "build/name"), name);
-    mkdirSync(join(hosts.dir, name));
-    return pack(tree, join(hosts.dir, name), level);
+    mkdirSync(join(laptop.dir, name));
+    return pack(tree, join(laptop.dir, name), level);
   };
   /** Makes the served release one with these files by their names, and lets creel use it. Returns its folder. */
   const publish = (files: Record<string, string>): string => {
-    const [dir, key] = [join(hosts.dir, "release"), join(hosts.dir, "key")];
+    const [dir, key] = [join(laptop.dir, "release"), join(laptop.dir, "key")];
     rmSync(dir, { recursive: true, force: true });
     mkdirSync(dir);
     for (const [name, file] of Object.entries(files)) linkSync(file, join(dir, name));
@@ -81,8 +90,8 @@ describe("machines that become a cluster over SSH", function () {
   };
   /** Changes a host for the time of `work`. */
   const meanwhile = async (node: string, change: string, undo: string, work: () => Promise<void>) => {
-    hosts.sh(node, change);
-    await work().finally(() => hosts.sh(node, undo));
+    sh(node, change);
+    await work().finally(() => sh(node, undo));
   };
   const withUname = (node: string, option: string, answer: string, work: () => Promise<void>) => {
     const script = `#!/bin/sh\n[ "$1" = ${option} ] && echo ${answer} || /bin/uname "$@"`;
@@ -95,34 +104,29 @@ describe("machines that become a cluster over SSH", function () {
   };
 
   before("creel cluster create, whose first run loses a connection during the installation", async () => {
-    hosts = new SshHosts(fixture.lab);
-    makeBare(fixture.lab, hosts);
-    server = await ReleaseServer.start(join(hosts.dir, "release"));
-    tree = join(hosts.dir, "tree");
+    laptop = fixture.laptop;
+    server = await ReleaseServer.start(join(laptop.dir, "release"));
+    tree = join(laptop.dir, "tree");
     writeTree(tree);
     deb = build("first");
     // A network of its own, such as a cloud's floating address has, and a bridge that all machines have.
-    hosts.sh("node3", "ip address add 10.0.0.3/32 dev lo");
-    for (const node of ["node1", "node2", "node3"]) hosts.sh(node, "ip address add 10.0.1.1/32 dev lo");
-    hosts.sh("node3", "touch /run/hold");
+    sh("node3", "ip address add 10.0.0.3/32 dev lo");
+    for (const node of ["node1", "node2", "node3"]) sh(node, "ip address add 10.0.1.1/32 dev lo");
+    sh("node3", HOLD_START);
     publish({ [basename(deb)]: deb });
     const first = run("cluster", "create", "prod", ...MACHINES);
     let ended = false;
     void first.then(() => (ended = true));
-    await until(
-      "dpkg starts creeld",
-      async () => ended || hosts.sh("node3", "ls /run").includes("held"),
-      600_000,
-    );
+    await until("dpkg starts creeld", async () => ended || sh("node3", "ls /run").includes("held"), 600_000);
     if (ended) assert.fail(JSON.stringify(await first));
     assert.deepEqual(server.asked, ["SHA256SUMS", "SHA256SUMS.sig", basename(deb)]);
     settings = {};
-    hosts.dropSessions("node3");
+    sh("node3", DROP_SESSIONS);
     cut = (await first).stderr;
-    hosts.sh("node3", "rm /run/hold");
+    sh("node3", "rm /run/hold");
     created = await creel("cluster", "create", "prod", ...MACHINES, "--package", deb);
     for (const image of [await whoamiImage(), await busyboxImage()])
-      assert.equal((await hosts.creel.run(["load"], { input: image })).code, 0);
+      assert.equal((await laptop.creel.run(["load"], { input: image })).code, 0);
   });
 
   afterEach(() => {
@@ -133,15 +137,13 @@ describe("machines that become a cluster over SSH", function () {
   it("goes on where it was, and makes three managers at addresses that they reach", async () => {
     assert.match(cut, /^creel: the SSH connection to root@node3 was lost .*: run the command again/);
     assert.doesNotMatch(created, /uploading the package/);
-    const logs = ["node1", "node2"].map((node) =>
-      readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8"),
-    );
-    assert.doesNotMatch([created, ...hosts.calls(), ...logs].join(), /SWMTKN/);
+    const logs = ["node1", "node2"].map((node) => sh(node, "journalctl"));
+    assert.doesNotMatch([created, ...laptop.calls(), ...logs].join(), /SWMTKN/);
     for (const [i, machine] of MACHINES.entries())
       assert.ok(created.includes(`${machine}: manager at ${fixture.lab.nodes[i]!.address}\n`), created);
     assert.equal(await nodes(), THREE);
     assert.equal(
-      hosts.sh("node3", "dpkg-query -W -f '${Status}' creel; ls /var/tmp | grep creel-package || true"),
+      sh("node3", "dpkg-query -W -f '${Status}' creel; ls /var/tmp | grep creel-package || true"),
       "install ok installed",
     );
   });
@@ -150,19 +152,19 @@ describe("machines that become a cluster over SSH", function () {
     const versions = () =>
       creel("node", "inspect", "-f", "{{.ID}} {{json .Spec}}", "node1", "node2", "node3");
     const before = await versions();
-    hosts.calls();
+    laptop.calls();
     await creel("cluster", "create", "prod", ...MACHINES);
-    assert.equal(hosts.calls().filter((call) => !call.startsWith("-G")).length, 3);
+    assert.equal(laptop.calls().filter((call) => !call.startsWith("-G")).length, 3);
     assert.equal(await versions(), before);
   });
 
   it("saves a context with all managers, which creel uses at once and docker on request", async () => {
     assert.equal(await creel("context", "show"), "prod");
-    assert.equal(await hosts.docker.ok("context", "show"), "default");
+    assert.equal(await laptop.docker.ok("context", "show"), "default");
     const listed = await creel("context", "inspect", "-f", '{{index .Metadata "creel.hosts"}}', "prod");
     assert.deepEqual(listed.split(",").sort(), MACHINES.map((machine) => `ssh://${machine}`).sort());
-    assert.match(await hosts.docker.ok("-c", "prod", "node", "ls"), /node3/);
-    assert.equal(await hosts.docker.ok("-H", "ssh://admin@node2", "info", "-f", "{{.Name}}"), "node2");
+    assert.match(await laptop.docker.ok("-c", "prod", "node", "ls"), /node3/);
+    assert.equal(await laptop.docker.ok("-H", "ssh://admin@node2", "info", "-f", "{{.Name}}"), "node2");
   });
 
   it("checks all machines before it changes one", async () => {
@@ -192,10 +194,10 @@ describe("machines that become a cluster over SSH", function () {
     await withUname("node5", "-m", "s390x", async () =>
       assert.match(await create("root@node5"), /root@node5 is an s390x machine, .*: add a package for s390x/),
     );
-    hosts.trust("other-key");
-    const changed = await create("root@node5").finally(() => hosts.trust("host-key"));
+    laptop.trust("other-key");
+    const changed = await create("root@node5").finally(() => laptop.trust("host-key"));
     assert.match(changed, /the host key of root@node5 has changed/);
-    const half = join(hosts.dir, "half.deb");
+    const half = join(laptop.dir, "half.deb");
     writeFileSync(half, readFileSync(deb).subarray(0, 1 << 20));
     assert.match(
       await refusal("node", "add", "root@node5", "--package", half),
@@ -206,7 +208,7 @@ describe("machines that become a cluster over SSH", function () {
   it("takes from a release only what its publisher has signed for the machine's architecture", async () => {
     const add = (): Promise<string> => refusal("node", "add", "root@node5");
     const [amd64, arm64] = [`creel_${version}_amd64.deb`, `creel_${version}_arm64.deb`];
-    const small = join(hosts.dir, "key.pub");
+    const small = join(laptop.dir, "key.pub");
     publish({ [amd64]: small, [arm64]: small });
     for (const [machine, name] of [
       ["x86_64", amd64],
@@ -230,7 +232,7 @@ describe("machines that become a cluster over SSH", function () {
     assert.match(await add(), /cannot read the release's signature .*: the server returned HTTP 404/);
     publish({ "creel_0.3.0_amd64.deb": small });
     assert.match(await add(), /the release at .* is 0\.3\.0, older than this client/);
-    settings.CREEL_RELEASE_KEY = publicKeyOf(join(hosts.dir, "other-key"));
+    settings.CREEL_RELEASE_KEY = publicKeyOf(join(laptop.dir, "other-key"));
     assert.match(await add(), /the signature of .*SHA256SUMS is invalid/);
     settings.CREEL_RELEASE_KEY = "";
     assert.match(await add(), /this client has no key to verify the release/);
@@ -250,9 +252,9 @@ describe("machines that become a cluster over SSH", function () {
     const inTurn = output.match(/^(\S+): uploading the package\n(?:\1: .*\n)+?\1: runs \S+$/gm);
     assert.equal(inTurn?.length, upgraded.length, output);
     for (const node of upgraded) {
-      assert.equal(hosts.sh(node, "cat /usr/lib/creel/build/name"), "second");
+      assert.equal(sh(node, "cat /usr/lib/creel/build/name"), "second");
       assert.equal(
-        hosts.sh(node, "readlink /proc/$(cat /run/creeld.pid)/exe"),
+        sh(node, "readlink /proc/$(systemctl show --property MainPID --value creeld)/exe"),
         "/usr/lib/creel/build/native/node",
       );
     }
@@ -276,7 +278,7 @@ describe("machines that become a cluster over SSH", function () {
           assert.equal(status, wanted.includes(name) ? 503 : 200, name);
         }
       });
-    const installed = () => hosts.sh("node3", "cat /usr/lib/creel/build/name");
+    const installed = () => sh("node3", "cat /usr/lib/creel/build/name");
     await refusing();
     const options = ["--package", build("balanced"), "--balancer-wait", "10s"];
     const upgraded = creel("cluster", "upgrade", ...options, "root@node3");
@@ -307,7 +309,7 @@ describe("machines that become a cluster over SSH", function () {
       async () => (await creel("service", "ls", "-f", "name=quorum", "--format", "{{.Replicas}}")) === "3/4",
     );
     const upgrade = ["cluster", "upgrade", "--package", build("members"), "root@node3"];
-    const installed = () => hosts.sh("node3", "cat /usr/lib/creel/build/name");
+    const installed = () => sh("node3", "cat /usr/lib/creel/build/name");
     assert.match(
       await refusal(...upgrade, "--timeout", "3s"),
       /stopped before root@node3, because it has a member of quorum, and quorum-4 is missing/,
@@ -362,10 +364,10 @@ describe("machines that become a cluster over SSH", function () {
   });
 
   it("runs a compose project with creel up, without further settings", async () => {
-    const cwd = join(hosts.dir, "shop");
+    const cwd = join(laptop.dir, "shop");
     copyStorefront(cwd);
-    assert.equal((await hosts.creel.run(["load"], { input: await storefrontBase() })).code, 0);
-    const inProject = (...args: string[]) => program(join(root, "bin/creel"), args, { cwd, env: hosts.env });
+    assert.equal((await laptop.creel.run(["load"], { input: await storefrontBase() })).code, 0);
+    const inProject = (...args: string[]) => program(join(root, "bin/creel"), args, { cwd, env: laptop.env });
     const { code, stdout, stderr } = inProject("up");
     assert.equal(code, 0, stdout + stderr);
     for (const { address } of fixture.lab.nodes.slice(0, 3))
@@ -374,7 +376,7 @@ describe("machines that become a cluster over SSH", function () {
   });
 
   it("shows one live line for a machine on a terminal, and goes on after Ctrl-C", async () => {
-    const terminal = new Terminal(80, { ...hosts.env, PATH: `${join(root, "bin")}:${hosts.env.PATH}` });
+    const terminal = new Terminal(80, { ...laptop.env, PATH: `${join(root, "bin")}:${laptop.env.PATH}` });
     try {
       const command = `clear; creel node add root@node4 --package ${deb}`;
       terminal.type(command);
@@ -453,7 +455,7 @@ describe("machines that become a cluster over SSH", function () {
       assert.fail(stopped);
     const names = ["node1", "node2", "node3"];
     assert.deepEqual(
-      names.filter((name) => hosts.sh(name, "cat /usr/lib/creel/build/name") === "broken"),
+      names.filter((name) => sh(name, "cat /usr/lib/creel/build/name") === "broken"),
       [node],
     );
     await creel("cluster", "upgrade", "--package", build("mended"));
@@ -466,22 +468,22 @@ describe("machines that become a cluster over SSH", function () {
       const file = kind === "deb" ? deb : build("script", packNpm, 1);
       const dir = publish({ [basename(deb).replace(/deb$/, kind)]: file });
       const withoutApt = kind === "tgz" ? `mv /usr/bin/apt-get /run; ${WITHOUT_TAR}` : "";
+      cpSync(dir, fixture.lab.path("node5", `/srv/${kind}`), { recursive: true });
       try {
-        const output = hosts.sh(
+        const output = sh(
           "node5",
           `${withoutApt}
-          busybox httpd -f -p 127.0.0.1:8000 -h ${dir} & trap "kill $!" EXIT
+          busybox httpd -f -p 127.0.0.1:8000 -h /srv/${kind} & trap "kill $!" EXIT
           export CREEL_RELEASE_URL=http://127.0.0.1:8000
           curl -fsS --retry 9 --retry-connrefused $CREEL_RELEASE_URL/install.sh | sh -s -- --node`,
         );
         assert.match(output, /Creel is installed/);
         assert.equal(await creel("-H", "ssh://root@node5", "info", "-f", "{{.ServerVersion}}"), version);
       } finally {
-        hosts.sh(
+        sh(
           "node5",
           `[ ! -e /run/apt-get ] || mv /run/apt-get /usr/bin
-          [ -e /run/creeld.pid ] || exit 0
-          rm -f /run/creeld.started; kill $(cat /run/creeld.pid); rm /run/creeld.pid
+          [ -e /usr/lib/creel -o -e /opt/creel ] || exit 0
           ${kind === "deb" ? "dpkg --remove creel" : "/opt/creel/bin/creeld-setup uninstall; rm -r /opt/creel"}`,
         );
       }
@@ -498,27 +500,25 @@ describe("machines that become a cluster over SSH", function () {
     const lone = (...args: string[]) => creel("-c", "lone", ...args);
     try {
       await creel("cluster", "create", "lone", "admin@node5", "--package", url);
-      assert.equal(await hosts.docker.ok("-c", "lone", "node", "ls", "--format", "{{.Hostname}}"), "node5");
+      assert.equal(await laptop.docker.ok("-c", "lone", "node", "ls", "--format", "{{.Hostname}}"), "node5");
       assert.match(
         (await run("cluster", "upgrade", "--package", deb)).stderr,
         /was installed from a \.tgz file/,
       );
       await lone("swarm", "update", "--autolock");
       // Without --package, an installed client sends its own files.
-      const env = `PATH=${hosts.dir}/bin:$PATH DOCKER_CONFIG=${hosts.dir}/docker`;
-      hosts.sh("node1", `${env} creel -c lone cluster upgrade`);
-      assert.equal(
-        hosts.sh("node5", "cat /opt/creel/build/name"),
-        hosts.sh("node1", "cat /usr/lib/creel/build/name"),
-      );
+      for (const name of ["bin", "config", "key", "known", "docker"])
+        cpSync(join(laptop.dir, name), fixture.lab.path("node1", join(laptop.dir, name)), {
+          recursive: true,
+        });
+      const env = `PATH=${laptop.dir}/bin:$PATH DOCKER_CONFIG=${laptop.dir}/docker`;
+      sh("node1", `${env} creel -c lone cluster upgrade`);
+      assert.equal(sh("node5", "cat /opt/creel/build/name"), sh("node1", "cat /usr/lib/creel/build/name"));
       assert.equal(await lone("node", "ls", "--format", "{{.Status}}"), "Ready");
     } finally {
       server.close();
       await run("-c", "lone", "swarm", "leave", "--force");
-      hosts.sh(
-        "node5",
-        "/opt/creel/bin/creeld-setup uninstall; rm -rf /run/creeld.started /opt/creel; kill $(cat /run/creeld.pid); rm /run/creeld.pid",
-      );
+      sh("node5", "/opt/creel/bin/creeld-setup uninstall; rm -r /opt/creel");
       await creel("context", "use", "prod");
     }
   });

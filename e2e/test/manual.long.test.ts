@@ -9,7 +9,6 @@ import { type Block, commandsOf } from "../src/clients/manual.ts";
 import { busyboxImage } from "../src/images/images.ts";
 import { createCluster, leaveCluster } from "../src/lab/cluster-setup.ts";
 import { useLab } from "../src/lab/fixture.ts";
-import { writeSystemctl } from "../src/lab/systemctl.ts";
 import { TestRegistry } from "../src/servers/registry.ts";
 import { until } from "../src/wait.ts";
 
@@ -89,10 +88,9 @@ describe("the manual", () => {
   function type(block: Block, node = block.node, home = dir): string {
     const folder = join(home, node);
     mkdirSync(folder, { recursive: true });
-    writeSystemctl(fixture.lab, node, configFile, folder);
     const env = [
       `DOCKER_CONFIG=${folder}/.docker`,
-      `PATH=${folder}:${root}/bin:${process.env.PATH}`,
+      `PATH=${root}/bin:${process.env.PATH}`,
       "DOCKER_CLI_HINTS=false",
     ];
     const script = `cd ${folder} && ${"set -eo pipefail\n"}${here({ ...block, node })}`;

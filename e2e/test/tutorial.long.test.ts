@@ -3,15 +3,11 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Lab } from "../../tools/src/lab/lab.ts";
-import { packDebian } from "../../tools/src/package/debian.ts";
-import { writeTree } from "../../tools/src/package/tree.ts";
-import { root } from "../../tools/src/root.ts";
+import { debianPackage } from "../../tools/src/lab/servers/package.ts";
 import { Reader, stepsOf, tutorialImages } from "../src/clients/tutorial.ts";
-import { makeBare } from "../src/lab/bare-hosts.ts";
-import { setResolvConf, startDnsServer } from "../src/lab/dns.ts";
-import { useLab } from "../src/lab/fixture.ts";
+import { startDnsServer } from "../src/lab/dns.ts";
 import { takeOffline } from "../src/lab/offline.ts";
-import { SshHosts } from "../src/lab/ssh-hosts.ts";
+import { useServers } from "../src/lab/servers.ts";
 import { Webhooks } from "../src/servers/webhooks.ts";
 import { startPebble } from "../src/sites/pebble.ts";
 
@@ -71,30 +67,25 @@ describe("the tutorial", () => {
 
   describe("on a server", () => {
     // node1 is the server, without Creel; node2 has the DNS and the authority for certificates
-    const fixture = useLab({ nodes: 2, join: false, installation: root });
+    const fixture = useServers({ count: 2 });
     let webhooks: Webhooks;
     before(async () => (webhooks = await Webhooks.start(fixture.lab)));
     after(() => webhooks.stop());
 
     it("works with a package, an authority and a webhook", async () => {
-      const { lab } = fixture;
+      const { lab, laptop } = fixture;
       const [server, outside] = [lab.node("node1").address, lab.node("node2").address];
-      takeOffline(lab);
-      const hosts = new SshHosts(lab);
-      hosts.configure(`Host votes.example.org\n  HostName ${server}`);
-      makeBare(lab, hosts);
+      laptop.configure(`Host votes.example.org\n  HostName ${server}`);
       startDnsServer(lab, "node2", outside, server);
-      setResolvConf(lab, "node1", `nameserver ${outside}\n`);
+      lab.sh("node1", `echo nameserver ${outside} > /etc/resolv.conf`);
       const pebble = await startPebble(lab);
       writeFileSync(join(dir, "root.pem"), pebble.root);
       writeFileSync(join(home, ".curlrc"), `cacert = ${dir}/root.pem\nconnect-to = "::${server}:"\n`);
-      writeTree(join(dir, "tree"));
-      const deb = packDebian(join(dir, "tree"), dir, 0);
 
-      const reader = newReader(hosts.env.PATH);
+      const reader = newReader(laptop.env.PATH);
       reader.replacements
         .set("votes.example.com", "votes.example.org")
-        .set("cluster create demo", `cluster create --package ${deb} demo`)
+        .set("cluster create demo", `cluster create --package ${debianPackage()} demo`)
         .set("--acme-email", `${pebble.options.join(" ")} --acme-email`)
         .set("https://hooks.slack.com/services/T000/B000/XXXX", webhooks.url("/chat"));
       for (const [i, step] of stepsOf("server").entries()) {
@@ -104,7 +95,7 @@ describe("the tutorial", () => {
         if (i === 0) assert.equal((await reader.type(await loading(dir))).code, 0);
       }
       assertCleanedUp();
-      assert.equal(hosts.sh("node1", "ls -d /usr/lib/creel 2>/dev/null || true"), "");
+      assert.equal(lab.sh("node1", "ls -d /usr/lib/creel 2>/dev/null || true"), "");
     });
   });
 });

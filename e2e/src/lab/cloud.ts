@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
 import { type Cli, cliOf, program } from "../clients/cli.ts";
+import type { SshClient } from "../clients/ssh-client.ts";
 import { loadTestImages } from "../images/images.ts";
 import { recordNamespace } from "../inspect/wire.ts";
 import { requireStatus } from "../wait.ts";
@@ -26,26 +27,25 @@ export const publicAddress = (node: string): string => `203.0.113.${node.slice(4
 /** Hosts with Creel and sshd, which have no network until they get one of the layouts. */
 export class Cloud {
   readonly lab: Lab;
-  readonly hosts: SshHosts;
+  readonly laptop: SshClient;
   /** `creel` on the user's computer. */
   readonly creel: Cli;
   readonly #router: string;
 
-  constructor(lab: Lab, router: ChildProcess) {
+  constructor(lab: Lab, laptop: SshClient, router: ChildProcess) {
     this.lab = lab;
     this.#router = String(router.pid);
-    this.hosts = new SshHosts(lab);
-    const client = join(this.hosts.dir, "creel");
+    this.laptop = laptop;
+    const client = join(laptop.dir, "creel");
     writeFileSync(client, `#!/bin/sh\nexec nsenter -t ${router.pid} -n ${root}/bin/creel "$@"\n`, {
       mode: 0o755,
     });
-    this.creel = cliOf(client, { ...this.hosts.env, https_proxy: "", HTTPS_PROXY: "" });
+    this.creel = cliOf(client, { ...laptop.env, https_proxy: "", HTTPS_PROXY: "" });
     this.outside(`ip link set lo up; ip address add ${USER}/32 dev lo; echo 1 > /proc/sys/net/ipv4/ip_forward
       iptables -N provider; iptables -A FORWARD -j provider; iptables -A OUTPUT -j provider`);
     for (const { name, address } of lab.nodes) {
-      this.hosts.installCheckout(name);
-      this.hosts.sh(name, "ip address flush dev eth0; ip link set eth0 down");
-      this.hosts.configure(`Host ${name}\n  HostName ${publicAddress(name)}\n  HostKeyAlias ${address}`);
+      this.lab.sh(name, "ip address flush dev eth0; ip link set eth0 down");
+      laptop.configure(`Host ${name}\n  HostName ${publicAddress(name)}\n  HostKeyAlias ${address}`);
     }
   }
 
@@ -91,25 +91,36 @@ export class Cloud {
     const options = `mtu ${mtu} gso_max_segs 1`;
     this.outside(`ip link add ${link} ${options} type veth peer ${name} ${options} netns ${this.lab.node(node).pid}
       ip address add ${gateway}/32 dev ${link}; ip link set ${link} up; ip route add ${address.split("/")[0]} dev ${link}`);
-    this.hosts.sh(
+    this.lab.sh(
       node,
       `ip address add ${address} dev ${name}; ip link set ${name} up; ip route add ${route} via ${gateway} dev ${name} onlink`,
     );
   }
 }
 
-/** Creates a cloud for the tests of one `describe`. */
+/** Creates a cloud for the tests of one `describe`, with the lab's plain hosts. */
 export function useCloud(nodes: number): () => Cloud {
+  const fixture = useLab({ nodes, managers: 1, join: false });
+  return useCloudOf(() => {
+    const { lab } = fixture;
+    const laptop = new SshHosts(lab);
+    for (const { name } of lab.nodes) laptop.installCheckout(name);
+    return { lab, laptop };
+  });
+}
+
+/** The same with the hosts of an earlier hook, such as servers. */
+export function useCloudOf(hosts: () => { lab: Lab; laptop: SshClient }): () => Cloud {
   let router: ChildProcess | undefined;
   let cloud: Cloud;
   after(() => void router?.kill());
-  const fixture = useLab({ nodes, managers: 1, join: false });
   before(async () => {
     const started = spawn("unshare", ["--net", process.execPath, "-e", SERVE]);
     router = started;
     await once(started.stdout, "data");
-    await loadTestImages(fixture.lab);
-    cloud = new Cloud(fixture.lab, started);
+    const { lab, laptop } = hosts();
+    await loadTestImages(lab);
+    cloud = new Cloud(lab, laptop, started);
   });
   return () => cloud;
 }

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
+import { program } from "../clients/cli.ts";
 
 /** Writes a host's /etc/resolv.conf, which is this machine's file before. Nothing outside the lab is asked from then on. */
 export function setResolvConf(lab: Lab, node: string, text: string): void {
@@ -21,11 +22,12 @@ export function startDnsServer(
   netns?: string,
 ): void {
   const enter = netns === undefined ? [] : ["nsenter", `--net=${netns}`];
-  const { code, stderr } = lab.exec(node, [
+  const [runner = "", ...args] = lab.commandBeside(node, [
     ...enter,
     ...["dnsmasq", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--user=root"],
     ...["--bind-interfaces", `--listen-address=${address}`, `--address=/example.org/${answer}`],
     `--pid-file=${join(lab.dir, node, `dnsmasq-${address}.pid`)}`,
   ]);
+  const { code, stderr } = program(runner, args);
   assert.equal(code, 0, stderr);
 }

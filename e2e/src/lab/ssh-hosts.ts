@@ -4,7 +4,6 @@ import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
 import { unpacked } from "../../../tools/src/servers.ts";
 import { SshClient } from "../clients/ssh-client.ts";
-import { requireStatus } from "../wait.ts";
 
 /** As in tools/servers/sshd: OpenSSH 10 runs two further programs, and bans an address after failed logins. */
 function sshdOptions(): string {
@@ -32,9 +31,7 @@ export class SshHosts extends SshClient {
 
   /** Runs a script on a host as root, and returns its output. */
   sh(node: string, script: string): string {
-    const { code, stdout, stderr } = this.#lab.exec(node, ["sh", "-ec", script]);
-    requireStatus(code, 0, `${node}: ${script}: ${stdout}${stderr}`);
-    return stdout.trim();
+    return this.#lab.sh(node, script);
   }
 
   /** Makes a host look like a machine with systemd on which this checkout is installed. */

@@ -67,7 +67,7 @@ export async function startPebble(lab: Lab, more: object = {}): Promise<Pebble> 
   writeFileSync(config!, JSON.stringify({ pebble }));
   const settings = ["PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=20", "PEBBLE_AUTHZREUSE=0"];
   const command = [join(folder, "pebble"), "-strict", "-config", config!, "-dnsserver", `${address}:53`];
-  const [runner, ...args] = lab.command(name, ["env", ...settings, ...command]);
+  const [runner, ...args] = lab.commandBeside(name, ["env", ...settings, ...command]);
   let log = "";
   spawn(runner!, args, { stdio: ["ignore", "pipe", "ignore"] }).stdout.on("data", (chunk) => (log += chunk));
   const manage = (path: string, ...more: string[]) => {

@@ -1,17 +1,14 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
-import { root } from "../../../tools/src/root.ts";
 import { dataRoot, shutDown } from "../../acceptance/machines.ts";
 import { docker } from "../../src/clients/cli.ts";
-import { nodeState, nodesBy, processIds, runningTasks, Traffic } from "../../src/faults/faults.ts";
+import { nodeState, nodesBy, processIds, Traffic } from "../../src/faults/faults.ts";
 import { loadTestImages } from "../../src/images/images.ts";
 import { removeServices } from "../../src/lab/cleanup.ts";
 import { useLab } from "../../src/lab/fixture.ts";
-import { SshHosts } from "../../src/lab/ssh-hosts.ts";
-import { LabDns } from "../../src/sites/lab-dns.ts";
 import { ask, everywhere } from "../../src/sites/sites.ts";
 import { DEADLINE_MS, until } from "../../src/wait.ts";
 
@@ -86,58 +83,5 @@ describe("reboots", function () {
     }
     await until("the database is back", async () => (await servicesOn("node2")).join() === "db,web");
     await everywhere(lab, SITE, 200);
-  });
-
-  it("by creel cluster reboot take one node at a time, and stop at one that fails [long]", async () => {
-    const { lab } = fixture;
-    const hosts = new SshHosts(lab);
-    const request = join(lab.dir, "reboot");
-    // Hosts cannot run systemd: the test does its part.
-    const install = (node: string) =>
-      hosts.sh(
-        node,
-        `mkdir /run/creel; ln -s ${lab.socket(node)} /run/creel/creel.sock; ln -s ${root}/bin/creeld /usr/bin/creeld
-        printf '#!/bin/sh\\n[ $1 = reboot ] && touch ${request}-${node}' > /usr/local/bin/systemctl; chmod +x /usr/local/bin/systemctl`,
-      );
-    for (const { name } of lab.nodes) install(name);
-    await create("web", "--replicas=2");
-    const command = ["cluster", "reboot", "root@node1", "root@node2"];
-    assert.match(await hosts.creel.ok(...command, "--if-required"), /Rebooted 0 nodes/);
-    assert.match(
-      (await hosts.creel.fails(...command, "--timeout=3s")).stderr,
-      /stopped at root@node2.*it has not shut down/,
-    );
-    rmSync(`${request}-node2`);
-    const isAnnounced = async () =>
-      (await nodesBy(lab, "node1")).get("node2")?.Status.Message === "orderly shutdown";
-    assert.ok(await isAnnounced());
-    await until("node2 returns to normal", async () => !(await isAnnounced()), 2 * DEADLINE_MS);
-
-    await using dns = await new LabDns(lab).start();
-    await dns.publish(["web.internal"]);
-    const result = hosts.creel.run(command, { timeout: 800_000 });
-    for (const node of ["node2", "node1"]) {
-      await until(`${node} is to reboot`, async () => {
-        // keeps a visitor's cache filled
-        await dns.resolve("web.internal");
-        return existsSync(`${request}-${node}`);
-      });
-      assert.ok(!(await dns.resolve("web.internal")).includes(lab.node(node).address));
-      rmSync(`${request}-${node}`);
-      await shutDown(lab, node);
-      assert.ok(!existsSync(`${request}-node1`));
-      await lab.restart(node);
-      hosts.prepare(node);
-      install(node);
-    }
-    const { code, stdout, stderr } = await result;
-    assert.equal(code, 0, stderr);
-    assert.match(stdout, /Rebooted 2 nodes/);
-    await until(
-      "all are in DNS",
-      async () => (await dns.records("web.internal")).length === lab.nodes.length,
-    );
-    await lab.rest("node1").delete("/creel/routes/records/web.internal");
-    assert.equal((await runningTasks(lab, "node1", "web")).length, 2);
   });
 });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { root } from "../../../tools/src/root.ts";
 import { creel } from "../../src/clients/cli.ts";
-import { type Cloud, DATABASE, publicAddress, useCloud } from "../../src/lab/cloud.ts";
-import { Firewalld } from "../../src/lab/firewalld.ts";
-import { setUpUfw } from "../../src/lab/ufw.ts";
+import { type Cloud, DATABASE, publicAddress, useCloud, useCloudOf } from "../../src/lab/cloud.ts";
+import { useServers } from "../../src/lab/servers.ts";
 import { eventually, requireStatus } from "../../src/wait.ts";
 
 const COMPOSE = `services:
@@ -20,7 +20,7 @@ const OPEN = "iptables -P INPUT ACCEPT; iptables -F INPUT";
 
 /** Deploys a site, and returns the warnings. */
 async function up(cloud: Cloud): Promise<string> {
-  const file = join(cloud.hosts.dir, "compose.yaml");
+  const file = join(cloud.laptop.dir, "compose.yaml");
   writeFileSync(file, COMPOSE);
   const { code, stderr } = await cloud.creel.run(["up", "--pull", "never", "-f", file, "--project", "shop"]);
   requireStatus(code, 0, stderr);
@@ -41,19 +41,20 @@ const statusShows = (cloud: Cloud, pattern: RegExp): Promise<void> =>
 
 describe("a server in a VPC", function () {
   this.timeout(600_000);
-  const cloud = useCloud(1);
-  const sh = (script: string): string => cloud().hosts.sh("node1", script);
+  const servers = useServers({ installation: root });
+  const cloud = useCloudOf(() => servers);
+  const sh = (script: string): string => cloud().lab.sh("node1", script);
   const local = (line: string): Promise<string> => creel(cloud().lab).ok(...line.split(" "));
   let created: string;
 
   /** Expects `up` to name the firewall, and its advice to make the site reachable. */
-  async function followAdvice(firewall: string, runOnNode = sh): Promise<void> {
+  async function followAdvice(firewall: string): Promise<void> {
     assert.throws(() => visit(cloud()));
     const warning = await up(cloud());
     const [, command = ""] =
       new RegExp(`: ${firewall} closes ports 80 and 443 of node1: run \`(.*)\``).exec(warning) ??
       assert.fail(warning);
-    runOnNode(command);
+    sh(command);
     await eventually("the site answers", async () => visit(cloud()));
     assert.equal(await up(cloud()), "");
   }
@@ -103,14 +104,14 @@ describe("a server in a VPC", function () {
   it("says so if the node cannot check its rules", async () => {
     const nft = "$(command -v nft)";
     sh(
-      `printf '#!/bin/sh\\nkill -9 $$' > /run/killed; chmod +x /run/killed; mount --bind /run/killed ${nft}`,
+      `printf '#!/bin/sh\\nkill -9 $$' > /srv/killed; chmod +x /srv/killed; mount --bind /srv/killed ${nft}`,
     );
     const warning = await up(cloud()).finally(() => sh(`umount -l ${nft}`));
     assert.match(warning, /the firewall of node1 could not be checked/);
   });
 
   it("publishes a port whose program has just exited [long]", async () => {
-    const file = join(cloud().hosts.dir, "port.yaml");
+    const file = join(cloud().laptop.dir, "port.yaml");
     writeFileSync(file, 'services: {web: {image: whoami, ports: ["8200:8080"]}}');
     const options = `--pull never -f ${file} --project port`;
     await local("run -d --name holder --network host busybox nc -ll -p 8200 -e cat");
@@ -128,12 +129,10 @@ describe("a server in a VPC", function () {
   });
 
   it("names ufw, also in status [long]", async () => {
-    const ufw = setUpUfw(join(cloud().lab.dir, "ufw"));
-    sh(`${ufw} allow 22/tcp; ${ufw} allow from 10.0.0.0/16; ${ufw} --force enable`);
+    await servers.lab.addPackages("node1", ["ufw"]);
+    sh("ufw allow 22/tcp; ufw allow from 10.0.0.0/16; ufw --force enable");
     await statusShows(cloud(), /a firewall blocks visitors from your sites\n.*ufw allow 80,443\/tcp/);
-    await followAdvice("ufw", (command) => sh(command.replace("ufw", ufw))).finally(() =>
-      sh(`${ufw} disable`),
-    );
+    await followAdvice("ufw").finally(() => sh("ufw disable"));
     await statusShows(cloud(), /All is well/);
   });
 
@@ -169,10 +168,8 @@ describe("a server in a VPC", function () {
   });
 
   it("names firewalld [long]", async () => {
-    sh("mkdir -p /run/dbus");
-    const firewalld = new Firewalld(cloud().lab, "node1");
-    await firewalld.start();
-    await followAdvice("firewalld").finally(() => firewalld.stop());
+    await servers.lab.addPackages("node1", ["firewalld"]);
+    await followAdvice("firewalld").finally(() => sh("systemctl stop firewalld"));
   });
 });
 
@@ -202,41 +199,36 @@ describe("two servers behind a provider's firewall [long]", function () {
 
 describe("servers whose firewalls admit only SSH [long]", function () {
   this.timeout(900_000);
-  const cloud = useCloud(4);
+  const servers = useServers({ count: 4, debian: [13, 12], installation: root });
+  const cloud = useCloudOf(() => servers);
 
   it("become a cluster by the commands that cluster create and node add print", async () => {
-    const { hosts, lab } = cloud();
+    const { lab } = servers;
     for (const { name } of lab.nodes) cloud().addPublic(name);
-    const ufw = setUpUfw(join(lab.dir, "ufw"));
-    hosts.sh("node1", ONLY_SSH);
-    hosts.sh("node2", `${ufw} allow 22/tcp; ${ufw} --force enable`);
+    lab.sh("node1", ONLY_SSH);
+    await lab.addPackages("node2", ["ufw"]);
+    lab.sh("node2", "ufw allow 22/tcp; ufw --force enable");
     const rules = "ct state established accept; iif lo accept; tcp dport 22 accept";
-    hosts.sh(
+    lab.sh(
       "node3",
       `echo 'table inet own { chain input { type filter hook input priority 0; policy drop; ${rules}; }; }' | nft -f -`,
     );
-    hosts.sh("node4", "mkdir -p /run/dbus");
-    const firewalld = new Firewalld(lab, "node4");
-    await firewalld.start();
+    await lab.addPackages("node4", ["firewalld"]);
 
     async function follow(line: string, firewalls: string[]): Promise<void> {
       const run = () => cloud().creel.run(line.split(" "), { timeout: 400_000 });
       const { stderr } = await run();
       const advice = [...stderr.matchAll(/^ {2}root@(\w+) has (\w+): run `(.*)`/gm)];
       assert.deepEqual(advice.map(([, , name]) => name).sort(), firewalls, stderr);
-      for (const [, node = "", , command = ""] of advice) hosts.sh(node, command.replaceAll("ufw", ufw));
+      for (const [, node = "", , command = ""] of advice) lab.sh(node, command);
       const second = await run();
       requireStatus(second.code, 0, second.stderr);
     }
 
-    try {
-      await follow("cluster create prod root@node1 root@node2", ["iptables", "ufw"]);
-      await follow("node add root@node3 root@node4", ["firewalld", "iptables", "nftables", "ufw"]);
-      await eventually("doctor passes", async () =>
-        assert.match(await creel(lab).ok("doctor", "--cluster"), /all checks passed/),
-      );
-    } finally {
-      await firewalld.stop();
-    }
+    await follow("cluster create prod root@node1 root@node2", ["iptables", "ufw"]);
+    await follow("node add root@node3 root@node4", ["firewalld", "iptables", "nftables", "ufw"]);
+    await eventually("doctor passes", async () =>
+      assert.match(await creel(lab).ok("doctor", "--cluster"), /all checks passed/),
+    );
   });
 });

@@ -30,7 +30,7 @@ async function deploy(cloud: Cloud): Promise<void> {
 /** The ways from node1 to that server on which the provider can read the response. All must carry large ones. */
 async function readableWays(cloud: Cloud): Promise<string[]> {
   const curl = async (args: string): Promise<string> =>
-    cloud.hosts.sh("node1", `curl -fsS --noproxy '*' -m 20 ${args}`);
+    cloud.lab.sh("node1", `curl -fsS --noproxy '*' -m 20 ${args}`);
   const ways: Record<string, (path: string) => Promise<string>> = {
     network: (path) => onNode1(cloud, `exec client busybox timeout 20 wget -qO- http://web:8080${path}`),
     port: (path) => curl(`http://127.0.0.1:8080${path}`),
@@ -61,7 +61,7 @@ describe("servers with only public addresses", function () {
 
   it("encrypt networks, published ports and routes, and warn of a shared host name", async () => {
     for (const node of NODES) cloud().addPublic(node);
-    cloud().hosts.sh("node2", "hostname node1");
+    cloud().lab.sh("node2", "hostname node1");
     await run(cloud(), "cluster create prod root@node1");
     const added = await run(cloud(), "node add root@node2");
     assert.match(added, /Warning: 2 nodes have the host name node1/);
@@ -90,7 +90,7 @@ describe("servers with a public /32 and a private network [long]", function () {
     }
     assert.match(await run(cloud(), "cluster create prod root@node1"), /manager at 10\.0\.0\.11/);
     assert.match(await run(cloud(), "node add root@node2"), /worker at 10\.0\.0\.12/);
-    const file = join(cloud().hosts.dir, "ci.context");
+    const file = join(cloud().laptop.dir, "ci.context");
     await run(cloud(), `user add ci --role viewer --output ${file}`);
     await run(cloud(), `context import ci ${file}`);
     assert.match(await run(cloud(), "context inspect ci"), /"Host": "tcp:..203\.0\.113\.1:2378/);
@@ -127,7 +127,7 @@ describe("an unencrypted cluster that loses its private network [long]", functio
     const start = "run -d --network shop --name";
     await creel(cloud().lab, "node2").ok(...`${start} server busybox sleep 10000`.split(" "));
     await onNode1(cloud(), `${start} client busybox sleep 10000`);
-    const sh = (script: string): string => cloud().hosts.sh("node1", script);
+    const sh = (script: string): string => cloud().lab.sh("node1", script);
     const isReadable = async (): Promise<boolean> => {
       const ping = "exec client busybox ping -c 2 -W 1 -p 51 server".split(" ");
       const wire = await cloud().record(async () =>
@@ -178,7 +178,7 @@ describe("a server beside Swarm's ports, and a second one outside its private ne
     for (const node of NODES) cloud().addPublic(node);
     cloud().addPrivate("node1");
     const listen = `dgram.createSocket("udp4").bind(7946, () => net.createServer((each) => each.destroy()).listen(2377))`;
-    cloud().hosts.sh(
+    cloud().lab.sh(
       "node1",
       `ip link add swarm type vxlan id 4096 dstport 4789; ip link set swarm up
       setsid ${process.execPath} -e '${listen}' >/dev/null 2>&1 &

@@ -28,6 +28,8 @@ export const LAB_NEEDS: PackageName[] = [
 export const LONG_NEEDS: PackageName[] = ["micromamba", "debian-archive"];
 
 const SSH: PackageName[] = ["ssh", "sshd"];
+/** For `useServers()`, whose default is Debian 13. */
+const SERVERS: PackageName[] = ["ssh", "debian-13-server"];
 const DATABASE: PackageName[] = ["postgres", "nginx"];
 const BACKUPS: PackageName[] = ["restic", "rsync"];
 const DOCKERD: PackageName[] = ["dockerd", "containerd", "runc", "iptables"];
@@ -39,7 +41,7 @@ export const AREAS: Record<string, Area> = {
   acceptance: {
     paths: ["acceptance"],
     needs: [...DJANGO, "chromium"],
-    longNeeds: [...SSH, ...BACKUPS, "strace"],
+    longNeeds: [...SSH, ...BACKUPS, ...SERVERS, "strace"],
   },
   docker: {
     paths: ["docker"],
@@ -111,20 +113,35 @@ export const AREAS: Record<string, Area> = {
     longNeeds: [...DATABASE, ...BACKUPS, ...SSH, "conntrack", "strace", "sudo"],
   },
   network: {
-    paths: ["addresses", "clouds", "firewall", "ipv6", "overlay"],
+    paths: ["addresses", "clouds", "ipv6", "overlay"],
     needs: ["iptables"],
-    longNeeds: [...DOCKERD, "ufw", "dbus-daemon", "python-firewall", "python-nftables"],
+    longNeeds: DOCKERD,
+  },
+  firewalls: {
+    paths: ["firewall", "providers/firewalls"],
+    needs: [...SERVERS, "iptables"],
+    longNeeds: [...DOCKERD, ...BACKUPS, "sshd", "sudo", "debian-12-server"],
   },
   providers: {
     paths: ["providers"],
     needs: [...SSH, ...BACKUPS, "sudo", "iptables"],
-    longNeeds: ["ufw", "dbus-daemon", "python-firewall", "python-nftables"],
   },
   systemd: { paths: ["systemd"], needs: ["ssh", "mmdebstrap"], longNeeds: ["postgres"] },
   install: {
-    paths: ["cloud-machine", "lab-servers", "machines", "package", "purge"],
-    needs: [...SSH, ...BACKUPS, "sudo", "xz", "mmdebstrap"],
-    longNeeds: ["tmux", "redis-cli", "dnsmasq", "zstd", "go"],
+    paths: ["cloud-machine", "faults/cluster-reboot", "lab-servers", "machines", "package", "purge"],
+    needs: SERVERS,
+    longNeeds: [
+      ...SSH,
+      ...BACKUPS,
+      "debian-12-server",
+      "sudo",
+      "xz",
+      "tmux",
+      "redis-cli",
+      "dnsmasq",
+      "zstd",
+      "go",
+    ],
   },
   clients: {
     paths: ["bad-input", "cli", "clients", "docker-options", "newest-docker", "ssh", "tls", "wrong-values"],
@@ -133,7 +150,7 @@ export const AREAS: Record<string, Area> = {
   },
   manual: {
     paths: ["demonstration", "lab", "manual", "tutorial", "wait"],
-    longNeeds: [...SSH, ...DJANGO, ...REGISTRY, ...BACKUPS, "nginx", "sudo", "dnsmasq", "go"],
+    longNeeds: [...SSH, ...DJANGO, ...REGISTRY, ...BACKUPS, ...SERVERS, "nginx", "sudo", "dnsmasq", "go"],
   },
   oci: { paths: ["oci"], needs: ["runc", "tmux"], longNeeds: [...DOCKERD, "podman", "go"] },
   "build-suites": {

@@ -11,7 +11,6 @@ export const SERVERS = {
   caddy: ["caddy"],
   rsyslogd: ["rsyslog", "rsyslog-openssl"],
   nats: ["nats-server"],
-  ufw: ["ufw"],
   // VERSION is the one of the machine's release.
   postgres: ["postgresql-VERSION", "postgresql-client-VERSION"],
 };
@@ -52,10 +51,6 @@ export const TOOLS = {
   skopeo: ["skopeo"],
   buildah: ["buildah"],
   openssl: ["openssl"],
-  "dbus-daemon": ["dbus-daemon"],
-  // Only firewalld's libraries: its own package would start a firewall on this machine.
-  "python-firewall": ["python3-firewall"],
-  "python-nftables": ["python3-nftables"],
   faketime: ["faketime"],
   xz: ["xz-utils"],
   bzip2: ["bzip2"],
@@ -84,19 +79,23 @@ export const FILES: Record<string, string> = {
   sshd: "/usr/sbin/sshd",
   nginx: "/usr/sbin/nginx",
   nats: "nats-server",
-  ufw: "/usr/lib/python3/dist-packages/ufw",
   postgres: "/usr/bin/pg_createcluster",
   tzdata: "/usr/share/zoneinfo/UTC",
   python3: "/usr/bin/python3",
   "python-venv": "/usr/share/doc/python3-venv",
   "python-seccomp": "/usr/share/doc/python3-seccomp",
-  "python-firewall": "/usr/lib/python3/dist-packages/firewall",
-  "python-nftables": "/usr/lib/python3/dist-packages/nftables",
   apparmor: "/sbin/apparmor_parser",
 };
 
 /** What does not come from one of the machine's packages. Each has an entry in providers.ts. */
-export type ProvidedName = "debian-archive" | "docker" | "micromamba" | "actionlint" | "rust-arm64";
+export type ProvidedName =
+  | "debian-archive"
+  | "docker"
+  | "debian-12-server"
+  | "debian-13-server"
+  | "micromamba"
+  | "actionlint"
+  | "rust-arm64";
 
 export type PackageName = keyof typeof SERVERS | keyof typeof TOOLS | ProvidedName;
 

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { debianMirror, unpackPackages, unpackWithLibraries } from "../debian-packages.ts";
+import { buildTree, type DebianRelease, treePath } from "../lab/servers/tree.ts";
 import { targetOf } from "../package/native-build.ts";
 import { LINTERS, UNPACKED, WRAPPERS } from "../servers.ts";
 import { rootPath } from "../setup/sudo.mjs";
@@ -68,10 +69,18 @@ function hasRustTarget(target: string): boolean {
   return existsSync(stdout?.trim() ?? "");
 }
 
+const serverTree = (release: DebianRelease): Provider => ({
+  uses: ["debian-archive", "mmdebstrap"],
+  isAvailable: () => existsSync(treePath(release)),
+  get: () => buildTree(release),
+});
+
 export const PROVIDERS: Record<ProvidedName, Provider> = {
   // For tests that unpack or bootstrap a Debian release, whatever the machine's own is.
   "debian-archive": { isAvailable: hasDebianMirror, get: debianMirror },
   docker: { isAvailable: () => existsSync(DOCKER_LINK), get: linkDocker },
+  "debian-12-server": serverTree(12),
+  "debian-13-server": serverTree(13),
   micromamba: {
     isAvailable: () => findPrograms("micromamba").length > 0,
     get() {

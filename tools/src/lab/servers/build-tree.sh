@@ -1,21 +1,25 @@
 #!/bin/bash
-# build-tree.sh SUITE FOLDER: creates the file system of a Debian server with systemd and sshd, unless the folder exists.
+# build-tree.sh SUITE MIRROR FOLDER: creates the file system of a Debian server with systemd and sshd, unless the folder exists.
 set -euo pipefail
-suite=$1 tree=$2.new
-[ ! -e "$2" ] || exit 0
+umask 022
+suite=$1 mirror=$2 folder=$3 tree=$3.new
+mkdir -p "$(dirname "$folder")"
+exec 9>"$folder.lock"
+flock 9
+[ ! -e "$folder" ] || exit 0
 rm -rf --one-file-system "$tree"
 
 packages=(systemd-sysv libpam-systemd dbus openssh-server sudo iproute2 procps nftables iptables rsync restic libatomic1
   ca-certificates curl busybox)
 # Only downloaded, with their dependencies, since a server has no mirror.
-download='for name in firewalld ufw strace; do
+download='for name in firewalld ufw; do
   mkdir -p "$1/srv/packages/$name/partial"
   APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq --download-only -oDir::Cache::archives="$1/srv/packages/$name" install $name || exit
 done'
 unshare --mount mmdebstrap --quiet --variant=apt --format=directory --include="${packages[*]}" \
   --keyring=/usr/share/keyrings/debian-archive-keyring.gpg --aptopt='Acquire::Languages "none"' \
   --dpkgopt='path-exclude=/usr/share/'{doc,man,locale}'/*' --dpkgopt=force-unsafe-io --customize-hook="$download" \
-  "$suite" "$tree" http://deb.debian.org/debian
+  "$suite" "$tree" "$mirror"
 cd "$tree"
 
 # These would change the kernel that the server shares with this machine, or have no purpose on it.
@@ -39,4 +43,4 @@ printf '%s\n' 'HostKey /etc/ssh/lab-host-key' 'AuthorizedKeysFile /etc/ssh/lab-k
 rm -f var/lib/dbus/machine-id etc/ssh/ssh_host_* etc/resolv.conf
 : >etc/machine-id
 : >etc/apt/sources.list
-mv "$tree" "$2"
+mv "$tree" "$folder"

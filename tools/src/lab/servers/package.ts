@@ -17,8 +17,8 @@ const INPUTS = [
 ];
 /** Runs in the checkout, so that each release is packed by its own code. */
 const PACK = `
+  import { execFileSync } from "node:child_process";
   import { existsSync, mkdirSync, renameSync } from "node:fs";
-  import { removeTreeSync } from "./shared/src/host/remove-tree.ts";
   import { packDebian } from "./tools/src/package/debian.ts";
   import { writeTree } from "./tools/src/package/tree.ts";
   const dir = process.argv[1], work = dir + ".new";
@@ -26,7 +26,7 @@ const PACK = `
     mkdirSync(work, { recursive: true });
     writeTree(work + "/tree");
     packDebian(work + "/tree", work, 0);
-    removeTreeSync(work + "/tree");
+    execFileSync("rm", ["-r", work + "/tree"]);
     renameSync(work, dir);
   }`;
 
