@@ -5,7 +5,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, globSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { processesInCgroup, unifiedHierarchy } from "../../tools/src/lab/cgroups.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
+import { Servers } from "../../tools/src/lab/servers/servers.ts";
 import { isUp, startTimeOf } from "../../tools/src/lab/state.ts";
 import { root } from "../../tools/src/root.ts";
 import { cliOf } from "../src/clients/cli.ts";
@@ -22,12 +24,16 @@ function daemonPid(lab: Lab, node: string): number {
   return found?.pid ?? assert.fail(`creeld is not running on ${node}`);
 }
 
-/** Powers a node off as systemd does with Creel's units: first creeld, then the containers. SIGPWR tells creeld why, in place of systemd. */
+/**
+ * Powers a node off in order. On a host without systemd, it does what Creel's units would: it stops creeld, which learns the reason from
+ * SIGPWR, and then the containers.
+ */
 export async function shutDown(
   lab: Lab,
   node: string,
   signal: "SIGPWR" | "SIGTERM" = "SIGPWR",
 ): Promise<void> {
+  if (lab instanceof Servers) return await lab.powerOff(node);
   const daemon = daemonPid(lab, node);
   // The host's init would restart creeld.
   process.kill(lab.node(node).pid, "SIGSTOP");
@@ -54,9 +60,9 @@ const frozenUntil = new Map<string, number>();
 export function setFrozen(lab: Lab, node: string, isFrozen: boolean): void {
   const cgroup = join(lab.cgroup, node);
   frozenUntil.set(cgroup, isFrozen ? Infinity : Date.now() + THAW_MS);
-  if (existsSync("/sys/fs/cgroup/freezer"))
+  if (existsSync(join("/sys/fs/cgroup/freezer", cgroup)))
     writeFileSync(join("/sys/fs/cgroup/freezer", cgroup, "freezer.state"), isFrozen ? "FROZEN" : "THAWED");
-  else writeFileSync(join("/sys/fs/cgroup", cgroup, "cgroup.freeze"), isFrozen ? "1" : "0");
+  else writeFileSync(join(unifiedHierarchy()!, cgroup, "cgroup.freeze"), isFrozen ? "1" : "0");
   for (const { pid } of hostProcesses(lab, node)) {
     try {
       process.kill(pid, isFrozen ? "SIGSTOP" : "SIGCONT");
@@ -99,19 +105,31 @@ function readIfThere(path: string): string {
   }
 }
 
-/** One node name for each container that mounts the volume and runs a matching process. */
-export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
+/** The processes of all containers, found by their cgroups. */
+function containerProcesses(lab: Lab): { pid: number | string; node: string }[] {
+  const CONTAINER = /[\da-f]{64}/;
+  if (lab instanceof Servers)
+    return lab.nodes.flatMap(({ name: node }) =>
+      processesInCgroup(join(lab.cgroup, node))
+        .filter((pid) => CONTAINER.test(/^0::.*/m.exec(procFile(pid, "cgroup"))?.[0] ?? ""))
+        .map((pid) => ({ pid, node })),
+    );
   // cgroup v1 has a folder for each controller.
   const cwd = join(existsSync("/sys/fs/cgroup/pids") ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup", lab.cgroup);
-  const found = globSync("*/*", { cwd })
-    .filter((cgroup) => /\/[\da-f]{64}/.test(cgroup))
-    .filter((cgroup) => Date.now() > (frozenUntil.get(join(lab.cgroup, dirname(cgroup))) ?? 0))
+  return globSync("*/*", { cwd })
+    .filter((cgroup) => CONTAINER.test(cgroup))
     .flatMap((cgroup) =>
       (readIfThere(join(cwd, cgroup, "cgroup.procs")).match(/\d+/g) ?? []).map((pid) => ({
         pid,
         node: dirname(cgroup),
       })),
-    )
+    );
+}
+
+/** One node name for each container that mounts the volume and runs a matching process. */
+export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
+  const found = containerProcesses(lab)
+    .filter(({ node }) => Date.now() > (frozenUntil.get(join(lab.cgroup, node)) ?? 0))
     .filter(({ pid }) => command.test(procFile(pid, "cmdline").replaceAll("\0", " ").trim()))
     .filter(({ pid }) => procFile(pid, "mountinfo").includes(`/volumes/${volume}/_data`));
   // In a second pass, so that a server and its successor are not both counted.

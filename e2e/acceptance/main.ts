@@ -7,7 +7,7 @@ import { drawSteps, eventsFor, parseSteps } from "./events/table.ts";
 import { type RunOptions, runAcceptance } from "./run.ts";
 
 const USAGE =
-  "npm run acceptance -- [--seed N] [--minutes M] [--app NAME] [--nodes 1|3] [--events A,B+C] [--probation TIME] [--keep-going]";
+  "npm run acceptance -- [--seed N] [--minutes M] [--app NAME] [--nodes 1|3] [--debian 12|13] [--events A,B+C] [--probation TIME] [--keep-going]";
 
 // The labs' fixture shortens the probation for other tests. This suite must see what users get.
 delete process.env.CREEL_PROBATION;
@@ -20,6 +20,7 @@ function plan(): RunOptions[] {
       minutes: text,
       app: text,
       nodes: text,
+      debian: text,
       events: text,
       probation: text,
       help: { type: "boolean" },
@@ -41,11 +42,13 @@ function plan(): RunOptions[] {
   if (apps.length === 0)
     throw new Error(`--app must be one of ${APPLICATIONS.map(({ name }) => name).join(", ")}`);
   if (sizes.length === 0) throw new Error("--nodes must be 1 or 3");
+  const debian = ([12, 13] as const).find((release) => String(release) === values.debian);
+  if (values.debian !== undefined && !debian) throw new Error("--debian must be 12 or 13");
   if (values.events === undefined) console.log(`seed ${seed}`);
   return apps.flatMap((app) =>
     sizes.map((nodes) => {
-      const events = eventsFor(app, nodes);
-      const run = { app, nodes, probation: values.probation, keepGoing: values["keep-going"] };
+      const events = eventsFor(app, nodes, debian !== undefined);
+      const run = { app, nodes, debian, probation: values.probation, keepGoing: values["keep-going"] };
       if (values.events !== undefined) return { ...run, steps: parseSteps(events, values.events) };
       // Each combination has its own sequence, which --app and --nodes do not change.
       const steps = drawSteps(events, seed * 100 + APPLICATIONS.indexOf(app) * 4 + nodes);

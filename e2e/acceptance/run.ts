@@ -1,8 +1,13 @@
-import { appendFileSync, cpSync, globSync } from "node:fs";
+import { appendFileSync, cpSync, globSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { thawCgroups } from "../../tools/src/lab/cgroups.ts";
+import type { DebianRelease } from "../../tools/src/lab/servers/tree.ts";
 import { weighContainers } from "../../tools/src/lab/shares.ts";
+import { isUp } from "../../tools/src/lab/state.ts";
+import { root } from "../../tools/src/root.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../release/releases.ts";
 import { FolderRepository } from "../src/database/backups.ts";
+import { startServers } from "../src/lab/servers.ts";
 import { startLab } from "../src/lab/temporary-lab.ts";
 import { StorageServer } from "../src/servers/storage-servers.ts";
 import { Webhooks } from "../src/servers/webhooks.ts";
@@ -22,6 +27,8 @@ const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
 
 export interface RunOptions extends Settings {
   nodes: number;
+  /** The nodes are servers with this release, on which the package is installed. */
+  debian?: DebianRelease | undefined;
   steps: Iterable<Step>;
   /** Sets up no repository, for steps that need none. */
   withoutBackups?: boolean;
@@ -97,7 +104,7 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
       });
       appendFileSync(join(timeline.dir, "services.log"), stdout + stderr);
       timeline.print(
-        `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes} --events ${played.join() || "release"}${options.probation ? ` --probation ${options.probation}` : ""}`,
+        `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes}${options.debian ? ` --debian ${options.debian}` : ""} --events ${played.join() || "release"}${options.probation ? ` --probation ${options.probation}` : ""}`,
       );
       timeline.print(`logs: ${timeline.dir}`);
     }
@@ -115,21 +122,26 @@ export async function createWorld(
   cleanup: AsyncDisposableStack,
   installation?: string,
 ): Promise<{ world: World; monitor: Monitor }> {
-  const { app, nodes } = options;
+  const { app, nodes, debian } = options;
   const images = await app.images();
   options.signal?.throwIfAborted();
-  const { lab, remove } = await startLab({
-    nodes,
-    installation,
-    diskMegabytes: 20_000,
-    flags: [NO_REGISTRIES],
-  });
+  const diskMegabytes = 20_000;
+  const { lab, remove } = await (debian
+    ? startServers({ count: nodes, debian, installation: installation ?? root, diskMegabytes, join: true })
+    : startLab({ nodes, installation, diskMegabytes, flags: [NO_REGISTRIES] }));
   cleanup.defer(remove);
   const { dir } = lab;
   weighContainers(lab, TYPICAL_CONTAINERS);
   cleanup.defer(() => {
     for (const log of globSync("node*/{.,run,data,data/proxy}/*.log", { cwd: dir }))
       cpSync(join(dir, log), join(timeline.dir, basename(dir), log));
+    // A frozen server runs no command.
+    thawCgroups(lab.cgroup);
+    for (const { name } of debian ? lab.nodes.filter(isUp) : [])
+      writeFileSync(
+        join(timeline.dir, basename(dir), name, "journal.log"),
+        lab.exec(name, ["journalctl"]).stdout,
+      );
   });
   const repository = options.withoutBackups
     ? undefined

@@ -5,6 +5,8 @@ import { existsSync, readdirSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { debianPackage } from "../../../tools/src/lab/servers/package.ts";
+import { Servers } from "../../../tools/src/lab/servers/servers.ts";
 import { root } from "../../../tools/src/root.ts";
 import { install } from "../../release/releases.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
@@ -151,7 +153,10 @@ export async function upgrade(world: World): Promise<void> {
   const last = await leaderOf(world);
   for (const node of [...world.lab.nodes.map(({ name }) => name).filter((name) => name !== last), last]) {
     world.timeline.print(`  install this checkout on ${node}`);
-    await install(world.lab, node, root, "creeld");
+    if (world.lab instanceof Servers) {
+      await world.lab.installPackage(node, debianPackage());
+      await nodeState(world.lab, node, node, "ready", world.deadlineMs);
+    } else await install(world.lab, node, root, "creeld");
     await world.served();
   }
 }

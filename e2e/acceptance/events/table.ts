@@ -84,7 +84,16 @@ const WITHOUT_STACK: Event[] = [
   { name: "upgrade", run: upgrade, breaks: true, weight: 0 },
 ];
 
-export function eventsFor(app: Application, nodes: number): Event[] {
+/** Servers have no memory controller and no loop devices, and systemd configures their addresses. */
+const NOT_ON_SERVERS = [
+  "hungry-build",
+  "late-data-disk",
+  "late-data-root",
+  "late-address",
+  "power-cut-after-up",
+];
+
+export function eventsFor(app: Application, nodes: number, onServers = false): Event[] {
   if (app.withoutStack) return WITHOUT_STACK;
   const several = nodes > 1;
   const table: Event[] = [
@@ -172,7 +181,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       weight: 0,
     },
   ];
-  return table.filter(({ applies = true }) => applies);
+  return table.filter(({ name, applies = true }) => applies && !(onServers && NOT_ON_SERVERS.includes(name)));
 }
 
 function badReleases(app: Application): Event[] {
