@@ -1,7 +1,7 @@
 // The rolling restart that `cluster upgrade` and `cluster reboot` share: the checks and waits around each node's restart.
 import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
-import { invalid } from "@creel/shared/errors";
+import { invalid, isCreelError } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
@@ -142,7 +142,11 @@ async function restartNode(
 ): Promise<void> {
   const before = await servicesOf(cluster);
   const { UnlockKey } = await cluster.call("GET /swarm/unlockkey");
-  await restart();
+  const describeStop = (problem: string): string =>
+    `the ${verb} stopped at ${machine.name}; the remaining nodes are unchanged: ${problem}`;
+  await restart().catch((error: unknown) => {
+    throw isCreelError(error) ? invalid(describeStop(error.message), error) : error;
+  });
   report("waiting for the node and its services");
   const findProblem = async (): Promise<string | undefined> => {
     const { ServerVersion, Swarm } = await machine.client.call("GET /info");
@@ -157,6 +161,6 @@ async function restartNode(
     cluster,
     timeoutOf(options),
     async () => (await findProblem()) ?? (await delay(SETTLE_MS).then(findProblem)),
-    (problem) => `the ${verb} stopped at ${machine.name}; the remaining nodes are unchanged: ${problem}`,
+    describeStop,
   );
 }

@@ -54,9 +54,11 @@ describe("PostgreSQL with automatic failover under systemd", function () {
   it("stops with its shim when all of Creel is killed, so that there is never a second primary", async () => {
     const { lab } = servers;
     const [home = ""] = primaries();
-    const kill =
-      "systemctl kill --signal=KILL creeld creel-containers || true; pkill -KILL -f 'cree[l]' || true";
-    lab.exec(home, ["sh"], `systemctl stop creeld.socket; ${kill}; systemctl stop creeld`);
+    // A graceful stop of creeld would extend the lease. The script is the input, since pkill would find it in an argument.
+    const script = `mkdir /run/systemd/system/creeld.service.d
+      printf '[Service]\nRestart=no' > /run/systemd/system/creeld.service.d/test.conf; systemctl daemon-reload
+      systemctl kill --signal=KILL creeld creel-containers; pkill -KILL -f creel; systemctl stop creeld.socket`;
+    lab.exec(home, ["sh"], script);
     await until("it has stopped", async () => postmaster(home) === "", 10_000);
     const next = await until("another primary", async () => primaries()[0], WAIT_MS, 500);
     assert.notEqual(next, home);

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use creel_runtime::cgroup::Cgroup;
+use creel_runtime::cgroup::{Cgroup, is_v2_only};
 use creel_runtime::dbus::{Body, Connection, SYSTEM_SOCKET};
 
 /// Processes may fork while they are moved.
@@ -52,11 +52,11 @@ pub fn adopt(arguments: &[String]) -> io::Result<()> {
 /// The cgroup by which systemd tracks this process.
 fn own_cgroup() -> io::Result<Cgroup> {
     let all = fs::read_to_string("/proc/self/cgroup")?;
-    let path = |prefix| all.lines().find_map(|line| Some(line.split_once(prefix)?.1));
-    let found = path(":name=systemd:").or_else(|| path("0::"));
-    found
-        .map(Cgroup::new)
-        .ok_or_else(|| io::Error::other("this process is in no cgroup of systemd"))
+    // The file also lists v1 hierarchies that only a container has mounted.
+    let hierarchy = if is_v2_only() { "0::" } else { ":name=systemd:" };
+    let found = all.lines().find_map(|line| line.split_once(hierarchy));
+    let (_, path) = found.ok_or_else(|| io::Error::other("this process is in no cgroup of systemd"))?;
+    Ok(Cgroup::new(path))
 }
 
 fn connect() -> io::Result<Connection> {

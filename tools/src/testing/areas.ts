@@ -126,7 +126,7 @@ export const AREAS: Record<string, Area> = {
     paths: ["providers"],
     needs: [...SSH, ...BACKUPS, "sudo", "iptables"],
   },
-  systemd: { paths: ["systemd"], needs: ["ssh", "mmdebstrap"], longNeeds: ["postgres"] },
+  systemd: { paths: ["systemd"], needs: SERVERS, longNeeds: ["postgres", "debian-12-server"] },
   install: {
     paths: ["cloud-machine", "faults/cluster-reboot", "lab-servers", "machines", "package", "purge"],
     needs: SERVERS,

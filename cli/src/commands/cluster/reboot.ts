@@ -121,6 +121,6 @@ async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void>
     machine.client,
     timeoutMs,
     () => problem().catch((error: Error) => error.message),
-    (text) => `the reboot stopped at ${machine.name}; the remaining nodes are unchanged: ${text}`,
+    (text) => text,
   );
 }

@@ -1,7 +1,6 @@
 //! Bridge networks: published ports from everywhere, isolation, and nothing left behind.
 
 use crate::common::*;
-use crate::firewall::shell;
 use creel_net::link::Links;
 use creel_net::{Kind, Protocol};
 use std::net::Ipv4Addr;

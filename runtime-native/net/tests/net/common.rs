@@ -10,6 +10,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -143,13 +144,48 @@ impl Drop for Node {
             self.open();
         }
         if !std::thread::panicking() {
-            crate::rulesets::assert_readable(self);
+            assert_rules_are_readable(self);
         }
         let purged = self.host().purge();
         if !std::thread::panicking() {
             purged.unwrap();
         }
     }
+}
+
+/// Asserts that nft lists the rules of the node, its overlays and some sandboxes, and that it accepts its own listing. Every test
+/// ends with this. `CREEL_TEST_NFT` names another version of nft.
+fn assert_rules_are_readable(node: &Node) {
+    let nft = std::env::var("CREEL_TEST_NFT").unwrap_or("nft".into());
+    let bound = ["overlays", "netns"].into_iter().flat_map(|folder| {
+        let entries = std::fs::read_dir(node.root().join(folder)).into_iter().flatten();
+        entries.take(3).map(|entry| Netns::open(&entry.unwrap().path()))
+    });
+    for netns in bound.flatten().chain([node.netns.clone()]) {
+        // Tests add tables of iptables, which nft cannot load.
+        let listing = shell(
+            &netns,
+            &format!("{nft} -j list ruleset >/dev/null; {nft} list ruleset"),
+        );
+        let tables = listing.split_inclusive("\n}\n");
+        let own: String = tables.filter(|table| table.contains(" creel")).collect();
+        assert!(!own.contains("invalid type") && !own.contains("unknown"), "{own}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, own + "\n").unwrap();
+        let empty = Netns::anonymous().unwrap();
+        shell(&empty, &format!("{nft} -f {}", file.path().display()));
+    }
+}
+
+/// Runs a command line in a namespace; what it printed.
+pub fn shell(netns: &Netns, line: &str) -> String {
+    let output = netns
+        .run(|| Command::new("sh").args(["-ec", line]).output())
+        .unwrap()
+        .unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{line}: {error}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// The example `tunnel`, which `cargo test` builds too, unless it has a flag like `--tests`.

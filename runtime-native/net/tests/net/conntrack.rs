@@ -1,7 +1,6 @@
 //! Flushing the connections of a removed backend.
 
 use crate::common::*;
-use crate::firewall::shell;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
 use creel_net::{ConntrackTable, IngressPort, Protocol, Update};

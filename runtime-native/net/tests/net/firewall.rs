@@ -5,24 +5,12 @@ use creel_net::Protocol;
 use creel_net::link::{Links, Peer as LinkPeer};
 use creel_net::netns::Netns;
 use std::net::Ipv4Addr;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 const INSIDE: Ipv4Addr = Ipv4Addr::new(172, 30, 1, 2);
 const BEHIND: Ipv4Addr = Ipv4Addr::new(192, 168, 78, 2);
 /// Within which somebody else's change is dealt with.
 const REPAIR: Duration = Duration::from_secs(60);
-
-/// Runs a command line in a namespace; what it printed.
-pub fn shell(netns: &Netns, line: &str) -> String {
-    let output = netns
-        .run(|| Command::new("sh").args(["-ec", line]).output())
-        .unwrap()
-        .unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{line}: {error}");
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
-}
 
 fn forwarding(netns: &Netns) -> String {
     shell(netns, "cat /proc/sys/net/ipv4/ip_forward")

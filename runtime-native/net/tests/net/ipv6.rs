@@ -1,7 +1,6 @@
 //! Bridge networks with IPv6, beside IPv4 and alone.
 
 use crate::common::*;
-use crate::firewall::shell;
 use creel_net::link::Links;
 use creel_net::netns::Netns;
 use creel_net::{Ipv6Gateway, Protocol, PublishedPort};

@@ -1,7 +1,6 @@
 //! A data-path address that appears after the overlays were created, as a VPN's does at boot.
 
 use crate::common::*;
-use crate::firewall::shell;
 use creel_net::Update;
 use creel_net::link::Links;
 use std::net::Ipv4Addr;

@@ -1,7 +1,6 @@
 //! Nodes whose own network has the subnet of the ingress network, and routes of VPNs.
 
 use crate::common::*;
-use crate::firewall::shell;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::{IngressPort, Protocol, Update};
 use std::net::Ipv4Addr;

@@ -473,7 +473,6 @@ fn any_node_answers_and_the_client_keeps_its_address() {
 
 #[test]
 fn nodes_may_be_on_different_subnets() {
-    use crate::firewall::shell;
     let world = World::new();
     let router = world.machine(9);
     shell(

@@ -1,7 +1,7 @@
 //! Trying the paths between nodes, and what other programs may do to a node's end of them.
 
 use crate::common::*;
-use crate::firewall::{shell, soon};
+use crate::firewall::soon;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::{IngressPort, NodePath, Protocol, Update};
 

@@ -1,35 +1,11 @@
 //! Other programs read all rules of a namespace, and operators save and load them.
 
 use crate::common::*;
-use crate::firewall::{shell, soon};
+use crate::firewall::soon;
 use crate::overlay::balancer;
 use creel_net::netns::Netns;
 use creel_net::{Protocol, Update};
 use std::net::Ipv4Addr;
-
-/// Asserts that nft lists the rules of the node, its overlays and some sandboxes, and that it accepts its own listing. Every test
-/// ends with this. `CREEL_TEST_NFT` names another version of nft.
-pub fn assert_readable(node: &Node) {
-    let nft = std::env::var("CREEL_TEST_NFT").unwrap_or("nft".into());
-    let bound = ["overlays", "netns"].into_iter().flat_map(|folder| {
-        let entries = std::fs::read_dir(node.root().join(folder)).into_iter().flatten();
-        entries.take(3).map(|entry| Netns::open(&entry.unwrap().path()))
-    });
-    for netns in bound.flatten().chain([node.netns.clone()]) {
-        // Tests add tables of iptables, which nft cannot load.
-        let listing = shell(
-            &netns,
-            &format!("{nft} -j list ruleset >/dev/null; {nft} list ruleset"),
-        );
-        let tables = listing.split_inclusive("\n}\n");
-        let own: String = tables.filter(|table| table.contains(" creel")).collect();
-        assert!(!own.contains("invalid type") && !own.contains("unknown"), "{own}");
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, own + "\n").unwrap();
-        let empty = Netns::anonymous().unwrap();
-        shell(&empty, &format!("{nft} -f {}", file.path().display()));
-    }
-}
 
 #[test]
 fn outdated_rules_from_a_saved_ruleset_are_replaced() {

@@ -1,7 +1,7 @@
 //! Containers that use addresses of others.
 
 use crate::common::*;
-use crate::firewall::{shell, soon};
+use crate::firewall::soon;
 use creel_net::Ipv6Gateway;
 use creel_net::link::Links;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};

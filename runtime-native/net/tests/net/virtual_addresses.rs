@@ -1,7 +1,6 @@
 //! The one table of virtual addresses that a network has on each node.
 
 use crate::common::*;
-use crate::firewall::shell;
 use crate::overlay::balancer;
 use creel_net::{Balancer, Mac, Update};
 use std::collections::BTreeSet;
