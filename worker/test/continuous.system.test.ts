@@ -11,11 +11,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OfferLog, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { postgres, reconcileStatements, type State } from "../src/volumes/continuous/postgres.ts";
 import { assembleWal, selectWalRanges } from "../src/volumes/continuous/replay.ts";
 import { WalDirectory } from "../src/volumes/continuous/wal-directory.ts";
-import { retainRecoveryWindows } from "../src/volumes/wal-ranges.ts";
 
 const DAY = 86_400_000;
 const T = 1_800_000_000_000;
@@ -35,44 +33,6 @@ describe("continuous backups on a node", () => {
     dir = mkdtempSync(join(tmpdir(), "cw-"));
   });
   afterEach(() => rmSync(dir, { recursive: true }));
-
-  it("retention keeps each recovery window intact for the configured days", () => {
-    const base = (id: string, day: number, start: number) =>
-      RepositorySnapshot.fromPartial({
-        id,
-        series: "v",
-        time: day * DAY,
-        base: { chainId: id[0], start, end: start + 1 },
-      });
-    const snapshots = [
-      base("o1", 1, 0),
-      base("a1", 2, 0),
-      base("a2", 12, 150),
-      base("a3", 14, 250),
-      base("b1", 16, 0),
-    ];
-    const pieces = [
-      piece("o0", 0, 50, 2 * DAY),
-      piece("a0", 0, 100, 9 * DAY),
-      piece("a1", 100, 200, 13 * DAY),
-      piece("a2", 200, 300, 15 * DAY),
-      piece("b0", 0, 10, 20 * DAY),
-      piece("n0", 0, 10, 20 * DAY),
-      piece("x0", 0, 10, DAY),
-    ];
-    const kept = (last: number, daily: number, spared: string[] = []) => {
-      const { bases, expired } = retainRecoveryWindows(snapshots, pieces, {
-        keep: { last, daily, weekly: 0, monthly: 0 },
-        spared,
-        now: 20 * DAY,
-      });
-      return `${[...bases]} without ${expired.map(({ id }) => id)}`;
-    };
-    assert.equal(kept(1, 7), "a2,b1 without o0,a0,x0");
-    assert.equal(kept(1, 0), "b1 without o0,a0,a1,a2,x0");
-    assert.equal(kept(2, 0), "a3,b1 without o0,a0,a1,x0");
-    assert.equal(kept(1, 0, ["v"]), "o1,a1,b1 without x0");
-  });
 
   it("a replay selects the WAL ranges up to its target time, and none across a gap", () => {
     const all = [

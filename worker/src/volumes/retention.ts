@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isSameKey } from "@creel/shared/repository";
 import { permanentError, type StepContext } from "./environment.ts";
+import { expiredSnapshots, unfinishedSnapshots } from "./expired-snapshots.ts";
 import {
   BACKUP,
   backupsAmong,
@@ -12,7 +13,6 @@ import {
   keysOf,
   list,
   type ResticSnapshot,
-  tagOf,
   withLockRecovery,
 } from "./repository.ts";
 import { isResticAtLeast, restic, runRestic } from "./restic.ts";
@@ -34,19 +34,12 @@ export async function prune(
   );
   const snapshots = backupsAmong(all);
   if (!keep) return { snapshots };
-  const own = all.filter((each) => tagOf(each, "writer") === writer);
-  const isBackup = new Set(snapshots.map(({ id }) => id));
-  const has = (tag: string) => (each: ResticSnapshot) => each.tags?.includes(tag);
-  const rejected = [
-    ...own.filter(has(DRAFT)),
-    ...own.filter(has(BACKUP)).filter(({ id }) => !isBackup.has(id)),
-  ];
   const policy = Object.entries(keep).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
   const dryRunArgs = ["forget", "--dry-run", "--no-lock", "--json", "--group-by", "host", ...policy];
   const appendOnly = await failsAsAppendOnly(() =>
     withLockRecovery(context, repository, async () => {
       // remove drafts and unconfirmed snapshots first, or they would count towards --keep-last
-      await forget(context, repository, rejected);
+      await forget(context, repository, unfinishedSnapshots(all, writer));
       const json = await restic(context, repository, [
         ...dryRunArgs,
         "--tag",
@@ -56,15 +49,7 @@ export async function prune(
       const old = new Set(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
       const walRanges = await listWalRanges(context, repository, ownerTag(clusterId, writer));
       const windows = retainRecoveryWindows(snapshots, walRanges, { keep, spared, now: context.clock.now() });
-      const kept = snapshots.filter(
-        ({ id, series }) => !old.has(id) || spared.includes(series) || windows.bases.has(id),
-      );
-      // a consistency group is retained or removed as a whole, with its confirmation
-      const needed = new Set(kept.map(({ id, moment }) => moment || id));
-      const expired = own.filter(
-        (each) =>
-          (isBackup.has(each.id) || has(CONFIRMATION)(each)) && !needed.has(tagOf(each, "moment") || each.id),
-      );
+      const expired = expiredSnapshots(all, writer, { old, bases: windows.bases, spared });
       // the latest snapshot of each WAL range supersedes the earlier ones
       const forgetSupersededArgs = [
         "forget",

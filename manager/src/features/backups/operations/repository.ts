@@ -2,7 +2,7 @@
 
 import { CreelError, isCreelError } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type Prune, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -70,22 +70,23 @@ export async function checkPassword(work: OperationContext): Promise<void> {
     });
 }
 
-/** Applies the retention, and looks for another cluster with this id. */
-export async function prune(work: OperationContext): Promise<OperationOutcome> {
-  const { view } = work;
+/** What a prune may remove. A series whose latest backup is in doubt keeps all its backups. */
+export function pruneRequest(view: StoreView): Prune {
   const { keep, keepAll } = requireConfig(view);
   const spared = view
     .list(BACKUP_RECORDS)
     .flatMap(({ id, shrink, verifyFailure, lostImages }) =>
       shrink || verifyFailure || lostImages.length > 0 ? id : [],
     );
+  return { clusterId: view.cluster().id, keep: keepAll ? undefined : keep, writer: writerOf(view), spared };
+}
+
+/** Applies the retention, and looks for another cluster with this id. */
+export async function prune(work: OperationContext): Promise<OperationOutcome> {
+  const { view } = work;
+  const { keepAll } = requireConfig(view);
+  const value = pruneRequest(view);
   const { id } = pickBackupManager(view);
-  const value = {
-    clusterId: view.cluster().id,
-    keep: keepAll ? undefined : keep,
-    writer: writerOf(view),
-    spared,
-  };
   const { snapshots, appendOnly } = await work.step(id, { $case: "prune", value });
   const records = new Map([
     [PRUNE_RECORD, { twin: detectDuplicateCluster(view, snapshots, work.context.clock.now()) }],
