@@ -12,24 +12,22 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { write } from "@creel/shared/kind";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
-import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { isActive } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
   hasChangesOf,
   isReady,
   isShuttingDown,
-  occupiesNode,
   type StoreView,
 } from "../../state/store/mod.ts";
 import { VolumeAdmin } from "../backups/admin.ts";
-import { abortOperation, assignOperationIds } from "../backups/requests.ts";
+import { assignOperationIds } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
 import { LeaseGranter } from "./grants.ts";
+import { nextStep } from "./next-step.ts";
 import {
   type FailoverGroup,
   failoverGroups,
@@ -40,9 +38,8 @@ import {
   usesFailover,
 } from "./policy.ts";
 import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
-import { lastFailoverRestore, leaseWrites, updateLease } from "./records.ts";
+import { leaseWrites, updateLease } from "./records.ts";
 import { excessLoss, requestFor } from "./restore.ts";
-import { revocationOf, tasksUnder } from "./revocation.ts";
 
 const TICK_MS = 1_000;
 /** A failing disk may break the copies before its node reports it. */
@@ -115,21 +112,9 @@ export class FailoverController implements Controller {
   }
 
   #reconcileLease(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite[] {
-    const [view, now] = [context.view(), context.clock.now()];
-    const [node, restore] = [view.node(lease.nodeId), lastFailoverRestore(view, lease)];
-    if (!node || lease.recorded) return [];
-    if (restore && isActive(restore)) {
-      if (!isReady(node) || hasNodeOrDiskFailed(view, lease)) return [];
-      const reason = `${hostnameOf(node)} is back with newer data; the data is unchanged`;
-      return abortOperation(restore, reason, now);
-    }
-    if (!hasNodeOrDiskFailed(view, lease)) return [];
-    if (lease.state === "held") {
-      const revocation = revocationOf(view, lease, hasExpired, now);
-      return revocation ? [updateLease(lease, { ...revocation, problem: "" })] : [];
-    }
-    const hasStopped = hasExpired || (isReady(node) && !tasksUnder(view, lease).some(occupiesNode));
-    if (lease.state === "revoked" && hasStopped && !restore?.cancelled) this.#attemptIfDue(context, lease);
+    const step = nextStep(context.view(), lease, hasExpired, context.clock.now());
+    if (step !== "restore") return step;
+    this.#attemptIfDue(context, lease);
     return [];
   }
 
