@@ -74,6 +74,7 @@ export function planOf(command, args) {
     case "build-client":
       return {};
     case "generate":
+    case "mutation":
     case "package-client":
       return { program };
     default:
