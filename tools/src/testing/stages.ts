@@ -92,12 +92,7 @@ function endToEndTests(tier: Tier, part: Part): Stage[] {
       command: commands[part],
       rest: part === "rest",
       files: files.map((file) => `e2e/test/${file}`),
-      needs: [
-        ...LAB_NEEDS,
-        ...needs,
-        ...(needs.includes("mmdebstrap") ? ["debian-archive" as const] : []),
-        ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : []),
-      ],
+      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : [])],
       fileNeeds: Object.fromEntries(
         files
           .map((file) => `e2e/test/${file}`)
