@@ -23,7 +23,8 @@ pub(crate) struct HostInterface {
 
 pub(crate) fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
     let address = Field::Address(batch.ip_family());
-    let target = Map::Values(&[address, Field::Port]);
+    let target_fields = [address, Field::Port];
+    let target = Map::Values(&target_fields);
     batch.set("bridges", &[Field::Interface], Map::Set);
     batch.set("internal", &[Field::Interface], Map::Set);
     batch.set("icc", &[Field::Interface; 2], Map::Set);
