@@ -96,8 +96,10 @@ async fn only_a_leased_container_dies_with_its_shim() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sigterm_to_a_shim_stops_its_container_with_the_stop_signal_and_grace_period() {
     let mut engine = TestEngine::start().await;
+    // As process 1, it ignores a signal for which it has no handler.
     let stubborn = ContainerSpec {
         stop_timeout_seconds: Some(1),
+        stop_signal: "SIGUSR1".into(),
         ..spec(&["sleep", "600"])
     };
     let willing = ContainerSpec {
