@@ -244,8 +244,12 @@ export class EngineSupervisor {
     const logFile = join(dataRoot, "engine.log");
     const log = openSync(logFile, "a", 0o640);
     const logOffset = fstatSync(log).size;
-    const [program, ...args] = [...launcher, binary, ...this.#arguments()];
-    const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log], cwd: "/" });
+    const [program, ...args] = [...launcher, binary];
+    const child = spawn(program, [...args, ...this.#arguments()], {
+      detached: true,
+      stdio: ["ignore", log, log],
+      cwd: "/",
+    });
     closeSync(log);
     child.unref();
     let exitStatus: string | undefined;

@@ -114,9 +114,10 @@ export class ProxyProcess {
       new CreelError("internal", { message: `creel-proxy did not start: ${why}` });
     if (!existsSync(binary)) throw fail(`${binary} is missing: install Creel again`);
     mkdirSync(rootDir, { recursive: true, mode: 0o700 });
-    const [program, ...args] = [
-      ...launcher,
-      ...[binary, "--root", rootDir, "--control", `${base}.sock`],
+    const [program, ...prefix] = [...launcher, binary];
+    const args = [
+      ...prefix,
+      ...["--root", rootDir, "--control", `${base}.sock`],
       ...(predecessor ? ["--succeed", `${predecessor.base}.sock`] : []),
       ...Object.entries(ports).flatMap(([role, port]) => (port === 0 ? [] : [`--${role}`, String(port)])),
     ];

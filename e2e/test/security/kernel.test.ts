@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { type Cli, docker } from "../../src/clients/cli.ts";
 import { answers, attackImage } from "../../src/faults/attacks.ts";
 import { hostProcesses, memoryHolds } from "../../src/inspect/processes.ts";
@@ -112,7 +113,11 @@ describe("a container's rights in the kernel", () => {
 
   it("include only its own session keyring", async () => {
     const open = ["--security-opt", "seccomp=unconfined"];
-    const serial = async () => answers(await cli.ok("run", "--rm", ...open, ...attack("keys"))).session;
+    const serial = async (...more: string[]) =>
+      answers(await cli.ok("run", "--rm", ...open, ...more, ...attack("keys"))).session;
+    // libcontainer creates a container with a shared mount.
+    const shared = `--volume=${mkdtempSync(join(fixture.lab.dir, "shared-"))}:/shared:rshared`;
+    assert.notEqual(await serial(shared), await serial(shared));
     const [one, two] = [await serial(), await serial()];
     assert.match(one!, /^\d+$/);
     assert.notEqual(one, two);

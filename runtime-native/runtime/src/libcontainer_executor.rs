@@ -8,6 +8,7 @@ use libcontainer::oci_spec::runtime::Spec;
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 
 use crate::executor::CommandExecutor;
+use crate::native::new_keyring;
 
 /// Closes the directories that libcontainer has left open, before the command is looked up.
 ///
@@ -29,6 +30,8 @@ impl Executor for LibcontainerExecutor {
     }
 
     fn exec(&self, spec: &Spec) -> Result<(), ExecutorError> {
+        // libcontainer leaves the process in the engine's session keyring.
+        new_keyring();
         self.0.exec(spec)
     }
 }

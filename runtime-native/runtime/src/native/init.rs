@@ -264,7 +264,7 @@ pub(super) fn new_session() -> Outcome<()> {
 }
 
 /// The container must not have access to the engine's keyring. Kernels without keyrings are fine.
-pub(super) fn new_keyring() {
+pub(crate) fn new_keyring() {
     // SAFETY: no name asks for a keyring without one.
     unsafe { libc::syscall(libc::SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) };
 }

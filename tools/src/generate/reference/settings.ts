@@ -11,7 +11,7 @@ import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "./variables.ts";
 
 /** What creel-engine gets when it starts. The type keeps the list complete. */
 const OF_THE_ENGINE: Record<
-  | Exclude<keyof EngineOptions, "binary" | "socket" | "beforeLaunch" | "hangLimitMs">
+  | Exclude<keyof EngineOptions, "binary" | "launcher" | "socket" | "beforeLaunch" | "hangLimitMs">
   | "engineBinary"
   | "engineSocket",
   true

@@ -58,6 +58,7 @@ export const OTHER_VARIABLES = [
     "SSH_CONNECTION",
     "LISTEN_PID",
     "LISTEN_FDS",
+    "NOTIFY_SOCKET",
     "STATE_DIRECTORY",
     "MALLOC_ARENA_MAX",
   ],
