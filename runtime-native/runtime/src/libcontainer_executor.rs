@@ -8,7 +8,7 @@ use libcontainer::oci_spec::runtime::Spec;
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 
 use crate::executor::CommandExecutor;
-use crate::native::new_keyring;
+use crate::sys::new_keyring;
 
 /// Closes the directories that libcontainer has left open, before the command is looked up.
 ///

@@ -331,3 +331,10 @@ pub(super) unsafe fn fork(parent: CloneParent, namespaces: i32, cgroup: Option<&
     let pid = unsafe { libc::syscall(libc::SYS_clone3, &arguments, size_of::<CloneArgs>()) };
     check(pid).map(|pid| pid as i32)
 }
+
+/// The container must not have access to the engine's keyring. Kernels without keyrings are fine.
+pub(crate) fn new_keyring() {
+    const KEYCTL_JOIN_SESSION_KEYRING: libc::c_long = 1;
+    // SAFETY: no name asks for a keyring without one.
+    unsafe { libc::syscall(libc::SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) };
+}

@@ -120,7 +120,7 @@ fn prepare(
     if let Streams::Files(files) = &streams {
         init::take_streams(files)?;
     }
-    init::new_keyring();
+    sys::new_keyring();
     let process = spec.process().as_ref().ok_or("no process in the spec")?;
     if let Some(score) = process.oom_score_adj() {
         let written = fs::write("/proc/self/oom_score_adj", score.to_string());

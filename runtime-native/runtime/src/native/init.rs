@@ -22,7 +22,6 @@ use crate::short_path::ShortPath;
 use crate::sys::{self, Outcome, check, context};
 use crate::user_namespace::act_as;
 
-const KEYCTL_JOIN_SESSION_KEYRING: libc::c_long = 1;
 const PASSWD_LIMIT: u64 = 1 << 20;
 
 /// What the init process gets from its creator.
@@ -135,7 +134,7 @@ fn prepare(
     if let Streams::Files(files) = &streams {
         take_streams(files)?;
     }
-    new_keyring();
+    sys::new_keyring();
     // Through the host's /proc, since the container's may be read-only.
     if let Some(score) = plan.process.oom_score_adj() {
         let written = fs::write("/proc/self/oom_score_adj", score.to_string());
@@ -261,12 +260,6 @@ pub(super) fn new_session() -> Outcome<()> {
         check(libc::setsid().into()).map_err(|err| format!("begin a session: {err}"))?;
     }
     Ok(())
-}
-
-/// The container must not have access to the engine's keyring. Kernels without keyrings are fine.
-pub(crate) fn new_keyring() {
-    // SAFETY: no name asks for a keyring without one.
-    unsafe { libc::syscall(libc::SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) };
 }
 
 /// Marks all open files close-on-exec, except the standard streams and the next `more` files.

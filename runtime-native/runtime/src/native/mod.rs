@@ -29,7 +29,6 @@ use crate::libcontainer_runtime::{self, LibcontainerRuntime};
 use crate::oci_runtime::{Bundle, ContainerState, OciRuntime, Stdio};
 use crate::sys::{self, CloneParent};
 pub use empty_mount_namespace::{mounts_file, prepare_mounts};
-pub(crate) use init::new_keyring;
 use init_channel::InitMessage;
 use plan::Plan;
 use sources::Sources;
