@@ -7,12 +7,17 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Probation, type UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { withPortTrial } from "../../src/orchestration/loops/updater/port-trial.ts";
 import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
+import { MemberSim } from "../members/support.ts";
+import { ListeningCluster } from "../support/listening-cluster.ts";
 import { Sim } from "../support/sim.ts";
-import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { aPort, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 const CORE_LOOPS = ["nodes", "restart", "updater", "replicated", "global", "allocator", "scheduler"];
 
@@ -105,6 +110,16 @@ describe("an update with a plan", () => {
     assert.deepEqual([web.status.taskId, web.status.failure], [taskId, "returns errors"]);
   });
 
+  it("rolls back with the error of the task that its supervisor names", () => {
+    const web = new Web({ failureAction: "rollback" });
+    web.plan(blueGreen);
+    web.deploy("2", 8_000);
+    const { id: taskId } = web.tasks("2")[0] ?? assert.fail();
+    web.fail(taskId, 3);
+    web.plan({ ...blueGreen, abort: { taskId, text: "" } as UpdatePlan["abort"] }, 1_000);
+    assert.deepEqual([web.status.state, web.status.failure], ["rollback_started", "task: non-zero exit (3)"]);
+  });
+
   it("has no monitoring period of its own if it is supervised", () => {
     const web = new Web({ monitor: 60_000 });
     web.plan({ isSupervised: true });
@@ -122,6 +137,14 @@ describe("an update", () => {
     web.availability("n2", Availability.AVAILABILITY_ACTIVE);
     web.run(20_000);
     assert.equal(web.state, "completed: 2 2");
+  });
+
+  it("of a sleeping service begins although there is no task to replace", () => {
+    const web = new Web({}, { mode: { $case: "replicated", value: { replicas: 0 } } });
+    const specVersion = web.view.service("web")?.specVersion;
+    web.apply(write([SLEEPS.put(Sleep.fromPartial({ id: "web", phase: "asleep", specVersion }))]));
+    web.deploy("2");
+    assert.equal(web.status.state, "updating");
   });
 
   it("keeps the old task while the new image is being pulled", () => {
@@ -163,7 +186,17 @@ describe("an update", () => {
     const web = new Web({ failureAction: "rollback" });
     web.deploy("crashes");
     assert.equal(web.state, "rollback_completed: 1 1");
+    assert.equal(web.status.portTrial, undefined);
     assert.deepEqual([web.status.failure, web.status.insteadOfPause], ["task: non-zero exit (1)", undefined]);
+  });
+
+  it("that is a restart pauses instead of rolling back to an earlier version", () => {
+    const web = new Web({ failureAction: "rollback" });
+    web.deploy("crashes", 0);
+    const value = { serviceId: "web", status: { ...web.status, restart: true } };
+    web.apply({ kind: { $case: "setUpdateStatus", value } });
+    web.run(20_000);
+    assert.equal(web.state, "paused: 1");
   });
 
   it("pauses its rollback for good if the old version fails too", () => {
@@ -175,5 +208,72 @@ describe("an update", () => {
     web.broken.clear();
     web.run(60_000);
     assert.deepEqual(web.status, status);
+  });
+});
+
+describe("an update whose new task listens only on localhost", () => {
+  /** Returns the status once the update has failed, and for how long the new task had run by then. */
+  function failure(replicas: number): [UpdateStatus, number] {
+    const sim = new ListeningCluster();
+    sim.listens.set("1", { open: [80], openedAfter: { 80: 0 } }).set("2", { loopback: [80] });
+    const endpoint = { mode: "", ports: [aPort(80, 8080, "host")] };
+    const deploy = (image: string) =>
+      sim.service(
+        "web",
+        aServiceSpec("web", replicas, { endpoint, task: aTaskSpec({ container: { image } }) }),
+      );
+    const newTask = () =>
+      sim.live("web").find(({ specVersion }) => specVersion === sim.view.service("web")?.specVersion);
+    deploy("1");
+    sim.run(4_000);
+    deploy("2");
+    sim.runUntil(() => newTask() !== undefined);
+    const since = newTask()?.runningSince ?? 0;
+    let result: [UpdateStatus, number] | undefined;
+    sim.onApply = (view) => {
+      const status = view.service("web")?.updateStatus;
+      if (status && status.state !== "updating") result ??= [status, sim.now - since];
+    };
+    sim.run(60_000, 60_000);
+    return result ?? assert.fail("the update has not failed");
+  }
+
+  it("rolls back after 10 s instead of pausing, if the port is down", () => {
+    const [{ state, insteadOfPause, portTrial }, ms] = failure(1);
+    assert.deepEqual([state, insteadOfPause, ms], ["rollback_started", true, 10_000]);
+    assert.match(portTrial?.obstacle ?? "", /localhost|127\.0\.0\.1/);
+  });
+
+  it("pauses after 45 s if another replica serves the port", () => {
+    const [{ state }, ms] = failure(2);
+    assert.deepEqual([state, ms], ["paused", 45_000]);
+  });
+});
+
+describe("an update of a route's port, on which no task listens,", () => {
+  it("pauses, and the next update still has to serve that port", () => {
+    const sim = new ListeningCluster();
+    sim.listens.set("whoami:1", { open: [80] });
+    const routed = (port: string) =>
+      aServiceSpec("web", 1, { labels: { "creel.http.hosts": "web.internal", "creel.http.port": port } });
+    const service = sim.service("web", routed("80"));
+    sim.run(4_000);
+    const updateStatus = withPortTrial(sim.view, service, routed("81"), sim.now, undefined);
+    const value = { service: { ...service, spec: routed("81") }, ifVersion: 0, updateStatus };
+    sim.apply({ kind: { $case: "putService", value } });
+    sim.run(2_000);
+    const { state, portTrial } = sim.view.service("web")?.updateStatus ?? {};
+    assert.deepEqual([state, portTrial?.ports], ["paused", [81]]);
+  });
+});
+
+describe("an update of members", () => {
+  it("replaces the member of a drained node only once, on another node", () => {
+    const sim = new MemberSim(4, { volume: false });
+    const { nodeId } = sim.member(1);
+    sim.availability(nodeId, Availability.AVAILABILITY_DRAIN);
+    sim.deploy({ image: "db:2", volume: false });
+    sim.run(40_000);
+    assert.deepEqual([sim.stopped, sim.fewest, sim.view.recordsOfService("db").length], [[1, 3, 2], 2, 6]);
   });
 });

@@ -67,9 +67,8 @@ export const MODULES: Record<string, MutatedModule> = {
     ],
     tests: [
       "manager/test/loops/update-rules.test.ts",
-      "manager/test/loops/updater.test.ts",
       "manager/test/members/turns.test.ts",
-      "manager/test/loops/port-outages.test.ts",
+      "manager/test/loops/updater.test.ts",
     ],
   },
 };
