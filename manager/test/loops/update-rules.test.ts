@@ -200,11 +200,13 @@ describe("an update", () => {
   });
 
   it("pauses its rollback for good if the old version fails too", () => {
-    const web = new Web({ failureAction: "rollback" });
+    const web = new Web({ failureAction: "rollback", monitor: 60_000 });
+    web.deploy("2");
     web.broken.set("1", TaskState.TASK_STATE_RUNNING);
-    web.deploy("crashes");
+    web.fail(web.tasks("2")[0]?.id ?? assert.fail());
+    web.run(20_000);
     const { status } = web;
-    assert.equal(status.state, "rollback_paused");
+    assert.equal(web.state, "rollback_paused: 2");
     web.broken.clear();
     web.run(60_000);
     assert.deepEqual(web.status, status);
