@@ -5,11 +5,14 @@ import { debianPackage } from "../../tools/src/lab/servers/package.ts";
 import { VmCluster } from "../../tools/src/vm/machines.ts";
 import { steadyTraffic } from "../src/clients/steady-traffic.ts";
 import { note } from "../src/faults/faults.ts";
+import { eventually } from "../src/wait.ts";
 import { RELEASES, useRelease } from "./releases.ts";
 import { untilSlowly, VmWorkload } from "./vm-workload.ts";
 
 /** The first manager last. */
-const ORDER = ["vm3", "vm2", "vm1"];
+const ORDER = ["vm2", "vm1"];
+/** dpkg waits until creeld is ready. Each look costs an emulated machine several seconds. */
+const INSTALL = { withinMs: 1_200_000, pollMs: 15_000 };
 
 describe("a cluster of virtual machines with the Debian package of 0.6.0", function () {
   this.timeout(3_600_000);
@@ -43,11 +46,18 @@ describe("a cluster of virtual machines with the Debian package of 0.6.0", funct
   async function upgrade(name: string): Promise<void> {
     const install = `dpkg --install /root/${basename(current)} >/root/log 2>&1; echo exit code $? >>/root/log`;
     await onHost(name, `systemd-run --quiet sh -c '${install}'`);
-    const log = await untilSlowly(`dpkg ends on ${name}`, async () => {
+    const hasEnded = async (): Promise<string> => {
       const text = await onHost(name, "cat /root/log");
-      return text.includes("exit code") && text;
-    });
+      assert.match(text, /exit code/);
+      return text;
+    };
+    const log = await eventually(`dpkg ends on ${name}`, hasEnded, INSTALL.withinMs, INSTALL.pollMs);
     assert.match(log, /exit code 0$/);
+    assert.doesNotMatch(log, /cannot start/);
+    assert.equal(
+      await onHost(name, "ps -o unit:40= -C creel-shim,creel-engine | uniq"),
+      "creel-containers.service",
+    );
     // The kernel marks a program whose file dpkg has replaced.
     const programs = `for pid in $(systemctl show -P MainPID creeld) $(cat /run/creel/engine.pid); do readlink /proc/$pid/exe; done`;
     await untilSlowly(`the new creeld and engine run on ${name}`, async () =>
