@@ -34,7 +34,7 @@ export function assertRulesAreReadable(lab: Lab, node: string): void {
     nsenter --net=$namespace nft --json list ruleset >/dev/null
     nsenter --net=$namespace nft list ruleset >/run/ruleset
     sed -n '/^table [a-z6]* creel/,/^}/p' /run/ruleset | tee /run/own-rules
-    unshare --net nft --file /run/own-rules
+    unshare --net sh -ec 'nft --file /run/own-rules; nft --file /run/own-rules'
   done`;
   const listings = lab.sh(node, script);
   assert.match(listings, /map slots/);

@@ -173,7 +173,9 @@ fn assert_rules_are_readable(node: &Node) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, own + "\n").unwrap();
         let empty = Netns::anonymous().unwrap();
-        shell(&empty, &format!("{nft} -f {}", file.path().display()));
+        // Twice, as a saved ruleset may also be loaded while the tables exist.
+        let load = format!("{nft} -f {}", file.path().display());
+        shell(&empty, &format!("{load}; {load}"));
     }
 }
 

@@ -69,10 +69,10 @@ impl Field {
         const NUMGEN: u32 = 23;
         let (kind, arguments) = match self {
             Self::Interface => (META, vec![meta::IIFNAME]),
-            // ip daddr, ip6 daddr and th dport
+            // ip daddr, ip6 daddr and tcp dport. With `th dport`, nft rejects a rule for a map that exists already.
             Self::Address(Family::V4) => (PAYLOAD, vec![12, 12]),
             Self::Address(Family::V6) => (PAYLOAD, vec![13, 9]),
-            Self::Port => (PAYLOAD, vec![11, 2]),
+            Self::Port => (PAYLOAD, vec![8, 2]),
             Self::Protocol => (META, vec![meta::L4PROTO]),
             // numgen random mod 2
             Self::Slot => (NUMGEN, vec![1, 2, 0]),
