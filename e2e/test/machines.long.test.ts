@@ -60,7 +60,8 @@ describe("machines that become a cluster over SSH", function () {
   const refusal = async (...args: string[]) => {
     const { code, stderr } = await run(...args);
     assert.equal(code, 1, stderr);
-    assert.equal(stderr.trimEnd().split(/\n(?! {2}\S)/).length, 1, stderr);
+    // Its further lines are indented: advice by two spaces, and the output of a script by four.
+    assert.equal(stderr.trimEnd().split(/\n(?!(?: {2}| {4})\S)/).length, 1, stderr);
     assert.equal(
       sh("node5", "ls -d /usr/lib/creel /opt/creel /var/tmp/creel-package.* 2>/dev/null || true"),
       "",
