@@ -15,7 +15,7 @@ export const RELEASES = {
   "0.6.0": "06f1bdb6",
 };
 /** The commit from which the tests with applications upgrade. */
-export const PREVIOUS_RELEASE = RELEASES["0.5.0"];
+export const PREVIOUS_RELEASE = RELEASES["0.6.0"];
 
 const QUICK_BUILD = { CARGO_INCREMENTAL: "0", CARGO_PROFILE_DEV_DEBUG: "0" };
 

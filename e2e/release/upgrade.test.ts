@@ -16,7 +16,7 @@ import { install, RELEASES, useRelease } from "./releases.ts";
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
 
-for (const version of ["0.5.0", "0.4.0"] as const)
+for (const version of ["0.6.0", "0.5.0", "0.4.0"] as const)
   describe(`a cluster of ${version}`, function () {
     testUpgrade.call(this, RELEASES[version], version);
   });

@@ -13,8 +13,8 @@ import {
 import { policyOf } from "../policy/policy.ts";
 import { tooOldError, VERSION } from "./version.ts";
 
-/** The feature level of this release, which nodes report. 0.5.0 has level 4. */
-export const FEATURE_LEVEL = 5;
+/** The feature level of this release, which nodes report. 0.6.0 has level 5. */
+export const FEATURE_LEVEL = 6;
 
 /** The feature level of `OLDEST_PEER`. Features up to this level need no declaration. */
 export const OLDEST_PEER_LEVEL = 3;
