@@ -12,6 +12,7 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { ServiceBackends, tasksOf } from "../orchestration/loops/backends.ts";
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
@@ -25,7 +26,6 @@ import {
   hasMembers,
   isDown,
   occupiesNode,
-  preferListening,
   type StoreView,
   type TaskRecord,
 } from "../state/store/mod.ts";
@@ -250,7 +250,7 @@ export class Endpoints {
     const networks = networksOf(service);
     if (networks.size === 0) return;
     const candidates = candidateTasks(view, service);
-    const serving = preferListening(service, candidates);
+    const serving = tasksOf(new ServiceBackends(service, candidates).ofAllPorts());
     // a task that does not listen keeps its names, which it or its peers may need in order to start
     const notListening = new Set(candidates).difference(new Set(serving));
     // no hold for members: a starting member may probe the service's address to discover its peers

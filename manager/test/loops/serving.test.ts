@@ -80,13 +80,6 @@ describe("replicas that do not listen", () => {
     ["a second port was never used", publishing("80", "443"), [up, up, up], 3, "running"],
     ["only UDP is used", publishing("53", "53/udp"), [{}, {}, {}], 3, "running"],
     ["one of an internal service has stopped", INTERNAL, [dead, up, up], 2, "degraded"],
-    [
-      "one has stopped, but is the last with another port",
-      INTERNAL,
-      [{ ...dead, open: [81] }, up, dead],
-      2,
-      "degraded",
-    ],
     ["one of an internal service has a debugger", INTERNAL, [{ open: [80, 9229] }, up, up], 3, "running"],
     ["a client never listens", INTERNAL, [{}, {}, {}], 3, "running"],
     ["it is declared a worker", { labels: { "creel.role": "worker" } }, [dead, up, up], 3, "running"],

@@ -13,8 +13,9 @@ import {
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
+import { ServiceBackends, tasksOf } from "../../orchestration/loops/backends.ts";
 import { holdSeconds } from "../../orchestration/loops/connection-holds.ts";
-import { affectedLostTasks, backendTasks } from "../../orchestration/loops/lost-tasks.ts";
+import { affectedLostTasks, candidateTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
@@ -135,7 +136,7 @@ function concernsRoutes(changes: ChangeSet): boolean {
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const serving = backendTasks(view, service);
+  const serving = tasksOf(new ServiceBackends(service, candidateTasks(view, service)).ofRoutes());
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
   const hasReadyBackends = serving.length > 0 && serving.every(acceptsTraffic);

@@ -19,11 +19,11 @@ import {
   isShuttingDown,
   isWanted,
   occupiesNode,
-  preferListening,
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
+import { ServiceBackends, tasksOf } from "./backends.ts";
 import { replacementState } from "./handover.ts";
 import { byAge, tasksInSlot } from "./slots.ts";
 
@@ -129,9 +129,9 @@ export function candidateTasks(view: StoreView, service: Service): TaskRecord[] 
   return servingTasks(view, service, (task) => isLost(task) && lostTaskVerdict(view, task) === "fallback");
 }
 
-/** The tasks that load balancers and proxies send a service's traffic to. */
+/** The tasks that get a service's traffic on all of its ports. */
 export function backendTasks(view: StoreView, service: Service): TaskRecord[] {
-  return preferListening(service, candidateTasks(view, service));
+  return tasksOf(new ServiceBackends(service, candidateTasks(view, service)).ofAllPorts());
 }
 
 /** Tasks that presumably still run on a down node. That node's published ports route to them regardless of their verdict. */

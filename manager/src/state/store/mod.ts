@@ -49,7 +49,6 @@ export {
   type PortFailure,
   type PortRegression,
   portRegressions,
-  preferListening,
   secondsToOpen,
   targetChanges,
   targetPorts,

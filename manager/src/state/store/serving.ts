@@ -1,4 +1,4 @@
-// Derives port failures and load-balancing choices from tasks' port conditions. See shared/src/services/port-condition.ts.
+// Derives port failures from tasks' port conditions. See shared/src/services/port-condition.ts.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { defaultPort, portCondition } from "@creel/shared/port-condition";
@@ -93,28 +93,6 @@ export function findPortFailures(service: Service, tasks: TaskRecord[]): PortFai
       return [toPortFailure(task, port, inUse.length > 0 ? usual : new Set())];
     });
   });
-}
-
-/** Selects the tasks that should get new connections. Returns all of them if none is observably healthier than the others. */
-export function preferListening(service: Service, tasks: TaskRecord[]): TaskRecord[] {
-  if (tasks.length < 2 || isDeclaredWorker(service)) return tasks;
-  const failures = findPortFailures(service, tasks);
-  const excluded = new Set(failures.map(({ task }) => task));
-  const healthy = tasks.filter((task) => !excluded.has(task));
-  // a balancer has one list of backends for all ports
-  for (const { task, port } of failures)
-    if (hasServed(task, port) && servesOtherPort(service, task, healthy)) excluded.delete(task);
-  const candidates = healthy.length > 0 ? tasks.filter((task) => !excluded.has(task)) : tasks;
-  // with DNS round robin, replicas may look each other up before they listen
-  if (service.spec.endpoint?.mode === "dnsrr") return candidates;
-  if (!candidates.some((task) => fixedPorts(task).length > 0)) return candidates;
-  return candidates.filter(({ listeners }) => listeners?.open.length !== 0);
-}
-
-/** Whether clients can reach a port of the task that none of `others` serves. */
-function servesOtherPort({ spec }: Service, task: TaskRecord, others: TaskRecord[]): boolean {
-  const ports = [...targetPorts(spec).values(), ...(task.spec.networks.length > 0 ? fixedPorts(task) : [])];
-  return ports.some((port) => serves(task, port) && !others.some((other) => mayServePort(other, port)));
 }
 
 /**
