@@ -7,7 +7,7 @@ import { audit } from "../src/inspect/audit.ts";
 import { removeServices } from "../src/lab/cleanup.ts";
 import { nodesReady, replicasAnswer, restartLostNodes } from "../src/lab/cluster-setup.ts";
 import { useLab } from "../src/lab/fixture.ts";
-import { until } from "../src/wait.ts";
+import { eventually, until } from "../src/wait.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 
@@ -70,6 +70,26 @@ describe("a service on three nodes", () => {
       for (const host of hosts())
         assert.ok((row.get(host.name) ?? 0) > 0, `${task} never answered through ${host.name}`);
     }
+  });
+
+  it("is balanced in turn, by the client's address, or on each node", async () => {
+    await createWeb(3);
+    /** For each node, the nodes of the tasks that answer three connections to it. */
+    const answers = async (): Promise<string[]> => {
+      const tallies = await Promise.all(hosts().map((host) => sendRequests([host], 8080, 3)));
+      return tallies.map(({ tasks }) => [...tasks.values()].sort().join());
+    };
+    const everywhere = "node1,node2,node3";
+    await eventually("round robin", async () => {
+      for (let round = 0; round < 3; round++)
+        assert.deepEqual(await answers(), [everywhere, everywhere, everywhere]);
+    });
+    await on().ok("service", "update", "-d", "--label-add", "creel.balance=local", "web");
+    await eventually("local first", async () =>
+      assert.deepEqual(await answers(), ["node1", "node2", "node3"]),
+    );
+    await on().ok("service", "update", "-d", "--label-add", "creel.balance=sticky", "web");
+    await eventually("sticky", async () => assert.match((await answers()).join(" "), /^(node\d) \1 \1$/));
   });
 
   it("sees the client's address, also through a node without a replica", async () => {

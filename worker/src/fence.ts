@@ -93,7 +93,7 @@ export class Fence {
       proxy?.update({ full: false, set: { [key]: entry }, remove: [] });
     }
     for (const balancer of balancers.withId(serviceId)) {
-      const set = [{ ...balancer, backends: [] }];
+      const set = [{ ...balancer, backends: [], pools: [] }];
       await engine.applyEndpoints(ApplyRequest.fromPartial({ networkId: balancer.networkId, set }));
     }
     this.#fenced.add(serviceId);

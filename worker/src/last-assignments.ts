@@ -116,7 +116,7 @@ export class AssignmentRecorder {
         set: this.#options.balancers.onNetwork(networkId).map((each) => ({
           ...each,
           hold: undefined,
-          backends: this.#withPrimary.includes(each.id) ? [] : each.backends,
+          ...(this.#withPrimary.includes(each.id) && { backends: [], pools: [] }),
         })),
         setPeers: [...(this.#peers.get(networkId)?.values() ?? [])],
         announcementKeys: withKeys ? this.#announcementKeys.get(networkId) : undefined,

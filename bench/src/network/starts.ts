@@ -60,6 +60,7 @@ async function overlay(engine: EngineClient, net: number, services: number): Pro
       names: [`service-${service}`],
       backends: tasks.map((address, n) => ({ address, names: [`service-${service}.${n}`] })),
       ports: [],
+      pools: [],
     });
   }
   await engine.networks.apply(ApplyRequest.fromPartial({ networkId: id, full: true, set, setPeers }));

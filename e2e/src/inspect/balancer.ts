@@ -4,34 +4,58 @@ import type { Lab } from "../../../tools/src/lab/lab.ts";
 const PROTOCOLS: Record<string, string> = { 6: "tcp", 17: "udp", 132: "sctp" };
 
 /** A key or value in nft's JSON. */
-type Data = string | { concat: (string | number)[] };
+type Data = string | number | { concat: (string | number)[] } | { goto: { target: string } };
+type Lookup = { map: { data: string } };
 
-const fieldsOf = (data: Data): string[] => (typeof data === "string" ? [data] : data.concat.map(String));
-
-/** The fields of the keys and values of a table's map `slots`; empty if the table does not exist. */
-function slots(lab: Lab, node: string, prefix: string[], table: string): [string[], string[]][] {
-  if (!existsSync("/usr/sbin/nft")) throw new Error("the audit needs the program nft");
-  const { code, stdout } = lab.exec(node, [...prefix, "nft", "-jn", "list", "map", "ip", table, "slots"]);
-  if (code !== 0) return [];
-  const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: [Data, Data][] } }[] };
-  const elem = nftables.find((each) => each.map !== undefined)?.map?.elem ?? [];
-  return elem.map(([key, value]) => [fieldsOf(key), fieldsOf(value)]);
+interface Entry {
+  map?: { name: string; elem?: [Data, Data][] };
+  rule?: { chain: string; expr: { dnat?: { addr: Lookup; port?: number | Lookup } }[] };
 }
 
-function gather(pairs: [string, string][]): Map<string, string[]> {
-  const found = new Map<string, string[]>();
-  for (const [key, value] of pairs) found.set(key, [...(found.get(key) ?? []), value].sort());
-  return found;
+const fieldsOf = (data: Data): string[] =>
+  typeof data !== "object" ? [String(data)] : "goto" in data ? [data.goto.target] : data.concat.map(String);
+
+/** One table of nftables; empty if it does not exist. */
+class Table {
+  readonly #entries: Entry[];
+
+  constructor(lab: Lab, node: string, prefix: string[], name: string) {
+    if (!existsSync("/usr/sbin/nft")) throw new Error("the audit needs the program nft");
+    const { code, stdout } = lab.exec(node, [...prefix, "nft", "-jn", "list", "table", "ip", name]);
+    this.#entries = code === 0 ? (JSON.parse(stdout) as { nftables: Entry[] }).nftables : [];
+  }
+
+  /** The fields of each key of a map, and its value. */
+  elements(name: string): [key: string[], value: string][] {
+    const elem = this.#entries.find(({ map }) => map?.name === name)?.map?.elem ?? [];
+    return elem.map(([key, value]) => [fieldsOf(key), fieldsOf(value).join()]);
+  }
+
+  /** The backends of a chain, sorted: `address`, or `address:target` for a published `port`. */
+  backends(chain: string, port?: string): string[] {
+    const translations = this.#entries.flatMap(({ rule }) =>
+      rule?.chain === chain ? rule.expr.flatMap(({ dnat }) => dnat ?? []) : [],
+    );
+    const lookUp = ({ map }: Lookup): [string[], string][] => this.elements(map.data.slice(1));
+    const backends = translations.flatMap(({ addr, port: to }) => {
+      const target =
+        typeof to === "object" ? lookUp(to).find(([[from]]) => from === port)?.[1] : (to ?? port);
+      return lookUp(addr).map(([, address]) => (port ? `${address}:${target}` : address));
+    });
+    return [...new Set(backends)].sort();
+  }
 }
 
 /** The backends of published ports in a node's rules: `port/protocol` → `address:port`. */
 export function balancerOf(lab: Lab, node: string): Map<string, string[]> {
-  return gather(
-    slots(lab, node, [], "creel").map(([[, protocol, port], target]) => [
-      `${port}/${PROTOCOLS[protocol!]}`,
-      target.join(":"),
-    ]),
-  );
+  const table = new Table(lab, node, [], "creel");
+  const ports = table
+    .elements("ingress")
+    .map(([[protocol = "", port], chain]): [string, string[]] => [
+      `${port}/${PROTOCOLS[protocol]}`,
+      table.backends(chain, port),
+    ]);
+  return new Map(ports.filter(([, backends]) => backends.length > 0));
 }
 
 /** The backends of virtual addresses that a container uses: those of its networks' tables, unless it has its own. */
@@ -43,10 +67,12 @@ export function virtualAddressesOf(
 ): Map<string, string[]> {
   const tables = networks.map((id) => [`${lab.execRoot(node)}/net/overlays/${id}`, "creel_balancer"]);
   const all = new Map<string, string[]>();
-  for (const [namespace, table] of [...tables, [`/proc/${pid}/ns/net`, "creel"]]) {
-    const found = slots(lab, node, ["nsenter", `--net=${namespace}`], table!);
-    for (const [vip, backends] of gather(found.map(([[, vip], [backend]]) => [vip!, backend!])))
-      all.set(vip, backends);
+  for (const [namespace, name = ""] of [...tables, [`/proc/${pid}/ns/net`, "creel"]]) {
+    const table = new Table(lab, node, ["nsenter", `--net=${namespace}`], name);
+    for (const [[vip = ""], chain] of table.elements("vips")) {
+      const backends = table.backends(chain);
+      if (backends.length > 0) all.set(vip, backends);
+    }
   }
   return all;
 }

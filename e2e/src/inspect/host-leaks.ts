@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { runningTasks } from "../faults/faults.ts";
+import { balancerOf } from "./balancer.ts";
 
 /** The resources that a node's daemon reports. */
 interface DaemonState {
@@ -131,17 +132,13 @@ function interfaces(lab: Lab, node: string, { endpoints }: DaemonState): string[
 
 /** Checks the rules of the routing mesh, if the nft command exists. */
 function rules(lab: Lab, node: string, { mesh }: DaemonState): string[] {
-  const count = (map: string) => {
-    const { code, stdout } = lab.exec(node, ["nft", "-j", "list", "map", "ip", "creel", map]);
-    if (code !== 0) return undefined;
-    const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: unknown[] } }[] };
-    return nftables.find((each) => each.map !== undefined)!.map!.elem?.length ?? 0;
-  };
+  if (!existsSync("/usr/sbin/nft")) return [];
+  const balancer = balancerOf(lab, node);
   const backends = [...mesh.values()].reduce((a, b) => a + b, 0);
-  const [ports, slots] = [count("ingress"), count("slots")];
+  const [ports, slots] = [balancer.size, [...balancer.values()].flat().length];
   const found: string[] = [];
-  if (ports !== undefined && ports !== mesh.size) found.push(`rules: ${ports} ports for ${mesh.size}`);
-  if (slots !== undefined && slots !== backends) found.push(`rules: ${slots} backends for ${backends}`);
+  if (ports !== mesh.size) found.push(`rules: ${ports} ports for ${mesh.size}`);
+  if (slots !== backends) found.push(`rules: ${slots} backends for ${backends}`);
   return found;
 }
 

@@ -40,7 +40,7 @@ describe("the audit", () => {
     ]);
     host("rmdir", `${fixture.lab.dir}/node1/run/streams/stray`);
 
-    host("nft", "flush", "map", "ip", "creel", "slots");
+    host("nft", "flush", "map", "ip", "creel", "tcp-8080-slots0");
     const rules = (await differences(fixture.lab, "node1")).join("\n");
     assert.match(rules, /published port 8080\/tcp leads to \[\] instead of \[10\.\S+:8080 10\.\S+:8080\]/);
   });

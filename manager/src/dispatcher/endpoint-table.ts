@@ -66,8 +66,8 @@ export class EndpointTable {
       this.#recordChange({ balancer: id });
       return;
     }
-    for (const [backend, { names }] of backends)
-      if (!isSame(names, before.backends.get(backend)?.names)) this.#recordChange({ balancer: id, backend });
+    for (const [backend, now] of backends)
+      if (!isSame(now, before.backends.get(backend))) this.#recordChange({ balancer: id, backend });
     for (const backend of before.backends.keys())
       if (!backends.has(backend)) this.#recordChange({ balancer: id, backend });
   }
@@ -175,8 +175,12 @@ export class EndpointTable {
   }
 }
 
-function isSame(names: string[], others: string[] | undefined): boolean {
-  return names.length === others?.length && names.every((name, i) => name === others[i]);
+function isSame({ names, replica }: Backend, other: Backend | undefined): boolean {
+  return (
+    names.length === other?.names.length &&
+    replica === other.replica &&
+    names.every((name, i) => name === other.names[i])
+  );
 }
 
 function emptyRequest(networkId: string, full: boolean): ApplyRequest {

@@ -6,13 +6,13 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
+import type { Backend, Balancer } from "@creel/shared/gen/engine/v1/network.ts";
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
-import { ServiceBackends, tasksOf } from "../orchestration/loops/backends.ts";
+import { type Cohort, ServiceBackends, tasksOf } from "../orchestration/loops/backends.ts";
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
@@ -33,6 +33,7 @@ import { aliasNames, replicaNames } from "./aliases.ts";
 import { AnnouncementKeyIssuer } from "./announcement-keys.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 import { memberBackends } from "./member-names.ts";
+import { ingressLayout, virtualLayout } from "./pools.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
 function macOf(address: string): string {
@@ -219,10 +220,7 @@ export class Endpoints {
       const key = keyOf(after, view.network(networkId));
       table.setPeers(id, after!.id, [{ address, mac: macOf(address), vtep, node: false, key }]);
       if (names.length === 0) table.removeBalancer(id);
-      else {
-        const backends = [{ address, names: [] }];
-        table.setBalancer({ id, networkId, vip: "", names, backends, ports: [] });
-      }
+      else table.setBalancer(namesBalancer(id, networkId, names, [{ address, names: [] }]));
     }
   }
 
@@ -250,7 +248,8 @@ export class Endpoints {
     const networks = networksOf(service);
     if (networks.size === 0) return;
     const candidates = candidateTasks(view, service);
-    const serving = tasksOf(new ServiceBackends(service, candidates).ofAllPorts());
+    const chosen = new ServiceBackends(service, candidates);
+    const serving = tasksOf(chosen.ofAllPorts());
     // a task that does not listen keeps its names, which it or its peers may need in order to start
     const notListening = new Set(candidates).difference(new Set(serving));
     // no hold for members: a starting member may probe the service's address to discover its peers
@@ -266,16 +265,17 @@ export class Endpoints {
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;
-      table.setBalancer({ ...balancerOf(service, networkId, serving, view), ...(hold && { hold }) });
+      const balancer = balancerOf(service, networkId, chosen, view);
+      table.setBalancer({ ...balancer, ...(hold && { hold }) });
       if (view.network(networkId)?.spec?.ingress) continue;
       if (dnsOnlyTasks) {
-        const balancer = balancerOf(service, networkId, dnsOnlyTasks, view);
+        const backends = namedBackends(service, networkId, dnsOnlyTasks, view);
         const names = balancer.names.map((name) => `tasks.${name}`);
-        table.setBalancer({ ...balancer, id: dnsOnlyId(service.id), vip: "", names });
+        table.setBalancer(namesBalancer(dnsOnlyId(service.id), networkId, names, backends));
       } else table.removeBalancer(dnsOnlyId(service.id));
       if (hasMembers(service)) {
         const backends = memberBackends(view, service, networkId);
-        table.setBalancer({ id: membersId(service.id), networkId, vip: "", names: [], backends, ports: [] });
+        table.setBalancer(namesBalancer(membersId(service.id), networkId, [], backends));
       } else table.removeBalancer(membersId(service.id));
     }
   }
@@ -284,6 +284,8 @@ export class Endpoints {
 function affectsBalancers({ before, after }: Change<TaskRecord>, view: StoreView): boolean {
   if (!before || !after) return true;
   if (acceptsTraffic(before) !== acceptsTraffic(after) || before.listeners !== after.listeners) return true;
+  // it was adopted by another version, with that one's ports
+  if (before.group !== after.group && acceptsTraffic(after)) return true;
   const service = view.service(after.serviceId);
   if (hasMembers(service)) return true;
   return isStarting(before) !== isStarting(after) && policyOf(service?.spec).resolvesStartingTasks;
@@ -293,34 +295,55 @@ function hasSameKey(before: Node | undefined, after: Node | undefined): boolean 
   return (before?.description?.tunnelKey ?? NO_KEY).equals(after?.description?.tunnelKey ?? NO_KEY);
 }
 
-function balancerOf(service: Service, networkId: string, serving: TaskRecord[], view: StoreView): Balancer {
-  const ingress = view.network(networkId)?.spec?.ingress === true;
+/** The tasks' addresses on a network, in a stable order. */
+function backendsOf(
+  service: Service,
+  networkId: string,
+  tasks: TaskRecord[],
+  namesOf: (task: TaskRecord) => string[] = () => [],
+): Backend[] {
+  const isSticky = policyOf(service.spec).balance === "sticky";
   const backends: Backend[] = [];
-  for (const task of serving) {
+  for (const task of tasks) {
     const address = task.attachments().find((at) => at.networkId === networkId)?.address;
     if (!address || address === "0.0.0.0") continue;
-    const names = ingress ? [] : [...ownNames(task, view), ...replicaNames(service, task.slot)];
-    backends.push({ address, names });
+    backends.push({
+      address,
+      names: namesOf(task),
+      ...(isSticky && { replica: String(task.slot || task.nodeId) }),
+    });
   }
-  backends.sort((a, b) => (a.address < b.address ? -1 : 1));
+  return backends.sort((a, b) => (a.address < b.address ? -1 : 1));
+}
+
+/** A balancer that only has names. */
+function namesBalancer(id: string, networkId: string, names: string[], backends: Backend[]): Balancer {
+  return { id, networkId, vip: "", names, backends, ports: [], pools: [] };
+}
+
+function namedBackends(service: Service, networkId: string, tasks: TaskRecord[], view: StoreView): Backend[] {
+  return backendsOf(service, networkId, tasks, (task) => [
+    ...ownNames(task, view),
+    ...replicaNames(service, task.slot),
+  ]);
+}
+
+function balancerOf(service: Service, networkId: string, chosen: ServiceBackends, view: StoreView): Balancer {
+  const ingress = view.network(networkId)?.spec?.ingress === true;
+  const unnamed = (cohorts: Cohort[]): Backend[] => backendsOf(service, networkId, tasksOf(cohorts));
+  const vip = service.virtualIps.find((each) => each.networkId === networkId)?.address ?? "";
+  const { common, ports, pools } = ingress
+    ? ingressLayout(chosen, service.ports, unnamed)
+    : virtualLayout(chosen, unnamed);
+  const { balance } = policyOf(service.spec);
   return {
     id: service.id,
     networkId,
-    vip: service.virtualIps.find((vip) => vip.networkId === networkId)?.address ?? "",
+    vip,
     names: ingress ? [] : [service.spec.name, ...aliasNames(view, service, networkId)],
-    backends,
-    ports: ingress ? publishedPorts(service) : [],
+    backends: ingress ? unnamed(common) : namedBackends(service, networkId, tasksOf(common), view),
+    ports,
+    pools: ingress || vip !== "" ? pools : [],
+    ...(balance !== "round-robin" && { method: balance }),
   };
-}
-
-function publishedPorts(service: Service): PublishedPort[] {
-  return service.ports
-    .filter((port) => port.publishMode !== "host" && port.publishedPort !== 0)
-    .map(({ publishedPort, targetPort, protocol, hostIp, ipv6 }) => ({
-      publishedPort,
-      targetPort,
-      protocol: protocol || "tcp",
-      address: hostIp,
-      ...(ipv6 && { ipv6 }),
-    }));
 }

@@ -12,6 +12,7 @@ const balancer = (id: string, ...addresses: string[]): Balancer => ({
   names: [id],
   backends: addresses.map((address) => ({ address, names: [] })),
   ports: [],
+  pools: [],
 });
 const peer = (address: string, vtep: string): Peer => ({
   address,

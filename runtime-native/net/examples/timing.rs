@@ -32,14 +32,14 @@ fn balancer(backends: u8) -> Update {
     let backend = |n| Backend {
         address: Ipv4Addr::new(10, 20, 0, 10 + n),
         names: vec![],
+        replica: None,
     };
     let balancer = Balancer {
-        hold: false,
         id: "web".into(),
         vip: Some(Ipv4Addr::new(10, 20, 0, 200)),
         names: vec!["web".into()],
         backends: (0..backends).map(backend).collect(),
-        ports: vec![],
+        ..Balancer::default()
     };
     Update {
         set: vec![balancer],

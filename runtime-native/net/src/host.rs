@@ -19,9 +19,10 @@ use crate::sandboxes::sandbox::PreparedNetns;
 use crate::types::address::Family;
 use crate::types::error::Result;
 use crate::types::model::{
-    BridgeSpec, DnsConfig, Endpoint, ExternalSpec, HostConfig, MacvlanSpec, OverlaySpec, Update,
+    BridgeSpec, DnsConfig, Endpoint, ExternalSpec, HostConfig, MacvlanSpec, OverlaySpec,
 };
 use crate::types::peer_keys::PublicKey;
+use crate::types::update::Update;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -233,8 +234,11 @@ impl Host {
     }
 
     /// Updates a network's peers and load balancers. Removed backends get no new connections, but keep their TCP connections.
+    /// Their UDP flows have moved when this returns.
     pub fn apply(&self, network: &str, update: Update) -> Result<()> {
-        self.controller().apply(network, update)
+        let flows = self.controller().apply(network, update)?;
+        flows.flush();
+        Ok(())
     }
 
     /// The programs of the host that listen on ports. Published ports that they no longer have are given to the cluster's

@@ -210,6 +210,12 @@ export const OTHER_LABELS = {
     meaning: "`true`: `tasks.NAME` also resolves to tasks that are not healthy yet, for peer discovery.",
     default: "`false`",
   },
+  "creel.balance": {
+    value: oneOf("round-robin", "sticky", "local"),
+    meaning:
+      "How connections to published ports and the virtual IP are [load-balanced](../networking/networks.md#load-balancing). `sticky`: by the client's address. `local`: to a replica on the same node, if one serves.",
+    default: "`round-robin`",
+  },
   "creel.drain": {
     value: oneOf("stop-first"),
     meaning: "`stop-first`: when a task moves to another node, the old one stops before the new one starts.",

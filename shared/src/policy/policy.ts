@@ -5,6 +5,7 @@ import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
 import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import { type Labels, readLabel } from "../labels/table.ts";
 import { type BackupPolicy, resolveBackup } from "./backup.ts";
+import { type BalanceMethod, resolveBalance } from "./balancing.ts";
 import { checksOf } from "./checks.ts";
 import {
   moveOrder,
@@ -36,6 +37,7 @@ interface SpecPolicy extends RecoveryPolicy {
   backup: BackupPolicy;
 
   ports: Port[];
+  balance: BalanceMethod;
   routes: LabelledRoute[];
   /** The service has route labels, even if they are invalid. */
   wantsRoutes: boolean;
@@ -147,6 +149,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     backup: resolveBackup(settings, spec, data),
     ...resolveRecovery(settings, spec, data),
     ports,
+    balance: resolveBalance(settings, spec),
     routes,
     wantsRoutes: settings.uses("routes"),
     servesVisitors: ports.length > 0 || routes.some(({ redirect }) => redirect === ""),

@@ -11,7 +11,7 @@ export type Port = Pick<PortConfig, "targetPort"> & Partial<PortConfig>;
 /** A service's spec, or as much of it as a node or a client has. */
 export interface PolicySpec extends Partial<Pick<ServiceSpec, "name" | "mode" | "update">> {
   labels: Labels;
-  endpoint?: { ports: Port[] };
+  endpoint?: { ports: Port[]; mode?: string };
   task?: Partial<Omit<TaskSpec, "container">> & {
     container?: Partial<Omit<ContainerSpec, "healthcheck">> & { healthcheck?: { test: string[] } };
   };

@@ -101,6 +101,12 @@ const FEATURES: readonly Feature[] = [
     service: (spec) => policyOf(spec).hasOverrides,
   },
   {
+    what: "the label creel.balance",
+    level: 6,
+    everywhere: true,
+    service: (spec) => policyOf(spec).balance !== "round-robin",
+  },
+  {
     what: "the route label http2",
     level: 4,
     everywhere: true,

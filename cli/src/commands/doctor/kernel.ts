@@ -65,6 +65,13 @@ const FEATURES: Feature[] = [
     means: "load balancing across tasks is unavailable",
   },
   {
+    name: "nftables hash",
+    option: "NFT_HASH",
+    modules: ["nft_hash"],
+    isNeeded: false,
+    means: "creel.balance=sticky has no effect on this node, which uses round robin instead",
+  },
+  {
     name: "conntrack",
     option: "NF_CONNTRACK",
     modules: ["nf_conntrack"],

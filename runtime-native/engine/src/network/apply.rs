@@ -1,7 +1,8 @@
 //! Converts the agent's updates of overlay networks: load balancers and the locations of addresses.
 
 use creel_net::{
-    AnnouncementKeys, Backend, Balancer, HostListener, IngressPort, NodePath, Peer, Protocol, Update,
+    AnnouncementKeys, Backend, BackendGroup, Balancer, HostListener, IngressPort, Method, NodePath, Peer,
+    Pool, Protocol, Update,
 };
 
 use super::{Networks, net_error, parse_address};
@@ -60,12 +61,12 @@ impl Networks {
 }
 
 fn balancer(given: proto::Balancer) -> Result<Balancer> {
-    let backend = |b: proto::Backend| {
-        Ok(Backend {
-            address: parse_address(&b.address)?,
-            names: b.names,
-        })
+    let method = match given.method() {
+        "sticky" => Method::Sticky,
+        "local" => Method::Local,
+        _ => Method::RoundRobin,
     };
+    let pools = given.pools.into_iter().map(|each| pool(each, given.ports.len()));
     Ok(Balancer {
         id: given.id,
         vip: if given.vip.is_empty() {
@@ -75,8 +76,47 @@ fn balancer(given: proto::Balancer) -> Result<Balancer> {
         },
         names: given.names,
         hold: given.hold.unwrap_or(false),
-        backends: given.backends.into_iter().map(backend).collect::<Result<_>>()?,
+        method,
+        pools: pools.collect::<Result<_>>()?,
+        backends: backends(given.backends)?,
         ports: given.ports.iter().map(ingress_port).collect::<Result<_>>()?,
+    })
+}
+
+fn backends(given: Vec<proto::Backend>) -> Result<Vec<Backend>> {
+    let backend = |b: proto::Backend| {
+        Ok(Backend {
+            address: parse_address(&b.address)?,
+            names: b.names,
+            replica: b.replica,
+        })
+    };
+    given.into_iter().map(backend).collect()
+}
+
+/// `published` is the number of the balancer's ports.
+fn pool(given: proto::Pool, published: usize) -> Result<Pool> {
+    let positions: Vec<_> = given.published.iter().map(|at| *at as usize).collect();
+    let lacks_targets = given
+        .groups
+        .iter()
+        .any(|g| g.target_ports.len() != positions.len());
+    if lacks_targets || positions.iter().any(|at| *at >= published) {
+        return Err(EngineError::invalid(
+            "a pool does not match its balancer's published ports",
+        ));
+    }
+    let ports = |numbers: Vec<u32>| numbers.into_iter().map(port).collect::<Result<Vec<_>>>();
+    let group = |group: proto::BackendGroup| {
+        Ok(BackendGroup {
+            backends: backends(group.backends)?,
+            target_ports: ports(group.target_ports)?,
+        })
+    };
+    Ok(Pool {
+        published: positions,
+        tcp_ports: ports(given.tcp_ports)?,
+        groups: given.groups.into_iter().map(group).collect::<Result<_>>()?,
     })
 }
 

@@ -6,7 +6,8 @@ use crate::networks::spec::Spec;
 use crate::types::address::Mac;
 use crate::types::announcement::{Announcement, Body, Header, Sealed};
 use crate::types::error::Result;
-use crate::types::model::{Peer, Update};
+use crate::types::model::Peer;
+use crate::types::update::Update;
 use std::net::Ipv4Addr;
 
 /// Keeps a packet below 1,200 bytes.
@@ -77,7 +78,8 @@ impl Controller {
             return Ok(());
         }
         let update = update_for(record, peers);
-        self.apply(&id, update)
+        // An address that was reused answers no flow any more, so these need not move at once.
+        self.apply(&id, update).map(drop)
     }
 
     fn own_addresses(&self, network: &str) -> Vec<(Ipv4Addr, Mac)> {
@@ -110,9 +112,9 @@ fn update_for(record: &NetworkRecord, peers: Vec<Peer>) -> Update {
     for balancer in record.balancers.values() {
         if balancer.vip.is_some_and(|vip| reused.contains(&vip)) {
             update.remove.push(balancer.id.clone());
-        } else if balancer.backends.iter().any(|b| reused.contains(&b.address)) {
+        } else if reused.iter().any(|address| balancer.has_backend(*address)) {
             let mut rest = balancer.clone();
-            rest.backends.retain(|b| !reused.contains(&b.address));
+            rest.remove_backends(&reused);
             update.set.push(rest);
         }
     }

@@ -1,18 +1,22 @@
 //! Applies updates of a network's peers and load balancers.
 
 use crate::controller::Controller;
-use crate::networks::network::{Devices, Network, vip_of, without_nodes};
+use crate::kernel::conntrack::UdpFlows;
+use crate::networks::balancing::withdrawn_from_udp;
+use crate::networks::network::{Devices, Network, NetworkRecord};
 use crate::tables::host_table::IngressTargets;
 use crate::tables::ingress_filter::IngressFilter;
 use crate::tables::vip_rules::Vip;
 use crate::types::address::Mac;
 use crate::types::error::{Error, Result};
-use crate::types::model::{Protocol, Update};
+use crate::types::model::Protocol;
+use crate::types::update::Update;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 impl Controller {
-    pub(crate) fn apply(&mut self, id: &str, update: Update) -> Result<()> {
+    /// Returns the flows to former backends, which the caller flushes without the lock.
+    pub(crate) fn apply(&mut self, id: &str, update: Update) -> Result<UdpFlows> {
         self.apply_peers(id, &update)?;
         if update
             .set_peers
@@ -21,7 +25,7 @@ impl Controller {
         {
             self.route_ingress();
         }
-        let withdrawn = withdrawn_backends(&self.networks[id], &update);
+        let flows = self.withdrawn_udp_flows(id, &update);
         let (vips, opened) = self.apply_balancers(id, update)?;
         let network = self
             .networks
@@ -35,9 +39,11 @@ impl Controller {
             self.update_ingress_sandboxes(id)?;
         }
         self.forget_unanswered(id, opened);
-        self.move_udp_flows(id, withdrawn);
+        self.conntrack
+            .flush_udp(flows.namespaces.clone(), flows.backends.clone());
         self.update_dns_names(id);
-        self.save_network(id)
+        self.save_network(id)?;
+        Ok(flows)
     }
 
     /// Changes these virtual addresses in the network's table and in the sandboxes that translate them. A sandbox does so before
@@ -82,7 +88,7 @@ impl Controller {
             network.shares_balancer(),
         );
         let change = |(vip, backends): &Vip| {
-            let backends = backends.as_ref().filter(|b| !shared || b.backends.contains(&own));
+            let backends = backends.as_ref().filter(|b| !shared || b.contains(own));
             (backends.is_none() == remove).then(|| (*vip, backends.cloned()))
         };
         let changes: Vec<_> = vips.iter().filter_map(change).collect();
@@ -132,12 +138,48 @@ impl Controller {
     }
 
     /// A UDP flow has no end, so it would stay with a former backend for as long as that runs.
-    fn move_udp_flows(&self, network: &str, from: Vec<IpAddr>) {
-        let mut node = self.namespaces_on(network);
-        let inside = node.split_off(1);
-        let is_ingress = self.networks[network].record.spec.is_ingress();
-        self.conntrack
-            .flush_udp(if is_ingress { node } else { inside }, from);
+    fn withdrawn_udp_flows(&self, id: &str, update: &Update) -> UdpFlows {
+        let NetworkRecord { spec, balancers, .. } = &self.networks[id].record;
+        let (mut flows, mut changed) = (UdpFlows::default(), Vec::new());
+        for new in &update.set {
+            let Some(old) = balancers.get(&new.id).filter(|old| *old != new) else {
+                continue;
+            };
+            let withdrawn = withdrawn_from_udp(old, new, spec.is_ingress());
+            flows
+                .backends
+                .extend(withdrawn.into_iter().flat_map(|address| spec.addresses(address)));
+            changed.push(old);
+        }
+        if flows.backends.is_empty() {
+            return flows;
+        }
+        let Devices::Overlay(overlay) = &self.networks[id].devices else {
+            return flows;
+        };
+        if spec.is_ingress() {
+            (flows.namespaces, flows.translating) = (vec![self.netns.clone()], 1);
+            return flows;
+        }
+        // Those that translate the virtual address come first: the network's namespace, and the sandboxes of its backends.
+        let is_backend = |address: Ipv4Addr| changed.iter().any(|old| old.has_backend(address));
+        let sandboxes = self
+            .sandboxes
+            .values()
+            .filter_map(|s| Some((s, s.endpoint(id)?.address)));
+        let (backends, others): (Vec<_>, Vec<_>) = sandboxes.partition(|(_, address)| is_backend(*address));
+        flows.translating = 1
+            + backends.len()
+            + if overlay.shares_balancer() {
+                0
+            } else {
+                others.len()
+            };
+        flows.namespaces.push(overlay.netns.clone());
+        flows
+            .namespaces
+            .extend(backends.iter().chain(&others).map(|(s, _)| s.netns.clone()));
+        flows
     }
 
     fn apply_peers(&mut self, id: &str, update: &Update) -> Result<()> {
@@ -207,19 +249,19 @@ impl Controller {
             .networks
             .get_mut(id)
             .ok_or_else(|| Error::not_found("network", id))?;
+        let vips: Vec<Vip> = update
+            .set
+            .iter()
+            .filter_map(|b| network.vip_of(b, &self.silent_nodes))
+            .collect();
         let balancers = &mut network.record.balancers;
         let mut obsolete: BTreeSet<String> = update.remove.into_iter().collect();
         if update.full {
             obsolete.extend(balancers.keys().cloned());
         }
-        let (mut freed, mut vips, mut opened) = (BTreeSet::new(), Vec::new(), Opened::default());
+        let (mut freed, mut opened) = (BTreeSet::new(), Opened::default());
         for balancer in update.set {
             obsolete.remove(&balancer.id);
-            vips.extend(vip_of(&without_nodes(
-                &balancer,
-                &network.record.peers,
-                &self.silent_nodes,
-            )));
             let answered = balancers
                 .get(&balancer.id)
                 .is_some_and(|old| !old.backends.is_empty());
@@ -259,23 +301,6 @@ impl Controller {
         let listeners = self.ports.reserve_ingress(&self.netns, &families, &ports)?;
         Ok(IngressFilter::new(&ports, &listeners))
     }
-}
-
-/// The backends that the update takes out of balancers which can carry UDP and have other backends.
-fn withdrawn_backends(network: &Network, update: &Update) -> Vec<IpAddr> {
-    let (spec, mut withdrawn) = (&network.record.spec, Vec::new());
-    for new in update.set.iter().filter(|new| !new.backends.is_empty()) {
-        let carries_udp = match spec.is_ingress() {
-            true => new.ports.iter().any(|port| port.protocol == Protocol::Udp),
-            false => new.vip.is_some(),
-        };
-        if carries_udp && let Some(old) = network.record.balancers.get(&new.id) {
-            let kept: BTreeSet<_> = new.backends.iter().map(|b| b.address).collect();
-            let gone = old.backends.iter().filter(|b| !kept.contains(&b.address));
-            withdrawn.extend(gone.flat_map(|b| spec.addresses(b.address)));
-        }
-    }
-    withdrawn
 }
 
 /// Destinations that have had no backends until now.

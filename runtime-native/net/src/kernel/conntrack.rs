@@ -33,6 +33,9 @@ const PROTOCOL_SOURCE_PORT: u16 = 2;
 const PROTOCOL_DESTINATION_PORT: u16 = 3;
 pub(crate) const IP_SOURCE: u16 = 1;
 pub(crate) const IP_DESTINATION: u16 = 2;
+const FILTER: u16 = 25;
+const FILTER_ORIGINAL: u16 = 1;
+const BY_PROTOCOL_NUMBER: u32 = 1 << 3;
 const ALL_FAMILIES: [u8; 4] = [0; 4];
 const QUEUE: usize = 256;
 /// Changes come in bursts, and each flush reads the kernel's whole table, which all namespaces share.
@@ -40,6 +43,52 @@ const BATCH_DELAY: Duration = Duration::from_millis(300);
 /// After a flush, the thread rests so many times as long, since a rolling update would keep it busy all the time.
 const REST_FACTOR: u32 = 20;
 const MAX_REST: Duration = Duration::from_secs(5);
+/// After so long, [`UdpFlows::flush`] leaves the remaining namespaces to the thread.
+const URGENT_LIMIT: Duration = Duration::from_millis(100);
+
+/// UDP flows to former backends.
+#[derive(Default)]
+pub(crate) struct UdpFlows {
+    pub(crate) backends: Vec<IpAddr>,
+    /// Those that may track such flows.
+    pub(crate) namespaces: Vec<Netns>,
+    /// So many of them, from the first on, have translated new flows until now.
+    pub(crate) translating: usize,
+}
+
+impl UdpFlows {
+    /// Flushes them at once, so that their next datagrams reach other backends before the former ones stop.
+    pub(crate) fn flush(self) {
+        let obsolete = Obsolete {
+            withdrawn: self.backends.iter().copied().collect(),
+            ..Obsolete::default()
+        };
+        let families: BTreeSet<_> = self.backends.into_iter().map(Family::of).collect();
+        let started = Instant::now();
+        let urgent = self.namespaces.iter().take(self.translating);
+        for netns in urgent.take_while(|_| started.elapsed() < URGENT_LIMIT) {
+            for family in &families {
+                if let Err(error) = flush(netns, udp_dump(*family), &obsolete, &mut HashSet::new()) {
+                    tracing::debug!(%error, "cannot flush UDP flows at once; they follow with the other connections");
+                }
+            }
+        }
+    }
+}
+
+/// The kernel leaves out the other protocols, which may have far more entries.
+fn udp_dump(family: Family) -> Message {
+    let mut m = Message::new(GET, 0, &[family.number(), 0, 0, 0]);
+    m.nested(TUPLE_ORIGINAL, |m| {
+        m.nested(TUPLE_PROTOCOL, |m| {
+            m.u8(PROTOCOL_NUMBER, libc::IPPROTO_UDP as u8);
+        });
+    });
+    m.nested(FILTER, |m| {
+        m.u32(FILTER_ORIGINAL, BY_PROTOCOL_NUMBER);
+    });
+    m
+}
 
 enum Command {
     Flush(Vec<Netns>, Vec<IpAddr>),
@@ -196,9 +245,14 @@ fn flush_all(mut namespaces: Vec<Netns>, obsolete: &Obsolete) {
     // An overlay's namespace translates the connections whose sockets are in sandboxes.
     let mut translated = HashSet::new();
     namespaces.retain(|netns| {
-        flush(netns, obsolete, &mut translated)
-            .map_err(log)
-            .unwrap_or(true)
+        flush(
+            netns,
+            Message::new(GET, 0, &ALL_FAMILIES),
+            obsolete,
+            &mut translated,
+        )
+        .map_err(log)
+        .unwrap_or(true)
     });
     if obsolete.removed.is_empty() {
         return;
@@ -215,6 +269,7 @@ fn flush_all(mut namespaces: Vec<Netns>, obsolete: &Obsolete) {
 /// whether the namespace has connections at all.
 fn flush(
     netns: &Netns,
+    dump: Message,
     obsolete: &Obsolete,
     translated: &mut HashSet<(SocketAddr, SocketAddr)>,
 ) -> Result<bool> {
@@ -226,7 +281,6 @@ fn flush(
         return Ok(false);
     }
     let mut entries = Vec::new();
-    let dump = Message::new(GET, 0, &ALL_FAMILIES);
     socket
         .query_each(dump, true, |_, payload| {
             entries.extend(payload.get(4..).and_then(|p| obsolete.find(p)));

@@ -7,12 +7,10 @@ use crate::kernel::sysctl;
 use crate::networks::overlay::{IPV6_MIN_MTU, Overlay};
 use crate::networks::spec::Spec;
 use crate::tables::host_rules::HostInterface;
-use crate::tables::host_table::IngressTargets;
-use crate::tables::nft_balancer::Targets;
-use crate::tables::vip_rules::Vip;
 use crate::types::address::Family;
+use crate::types::balancer::Balancer;
 use crate::types::error::{Error, Kind, Result};
-use crate::types::model::{Balancer, BridgeSpec, Endpoint, IngressPort, Peer};
+use crate::types::model::{BridgeSpec, Endpoint, IngressPort, Peer};
 use crate::types::peer_keys::AnnouncementKeys;
 use creel_failure::OrWarn;
 use serde::{Deserialize, Serialize};
@@ -59,6 +57,8 @@ pub(crate) struct Network {
     pub(crate) chosen: BTreeSet<Ipv4Addr>,
     /// The name that users see.
     pub(crate) name: String,
+    /// This node's data-path address, on an overlay.
+    pub(crate) here: Ipv4Addr,
 }
 
 impl Network {
@@ -68,6 +68,7 @@ impl Network {
             devices,
             chosen: BTreeSet::new(),
             name: String::new(),
+            here: Ipv4Addr::UNSPECIFIED,
         }
     }
 
@@ -158,7 +159,7 @@ impl Network {
         }
     }
 
-    /// The load balancers, without backends on these nodes.
+    /// The load balancers as DNS shows them: without backends on these nodes.
     pub(crate) fn balancers<'a>(
         &'a self,
         silent: &'a BTreeSet<Ipv4Addr>,
@@ -167,27 +168,15 @@ impl Network {
         all.map(|balancer| without_nodes(balancer, &self.record.peers, silent))
     }
 
-    pub(crate) fn vips(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<Vip> {
-        self.balancers(silent).filter_map(|b| vip_of(&b)).collect()
-    }
-
     /// Whether one table translates the virtual addresses for all sandboxes. Each of them still translates those that may lead to
     /// itself, because it would drop packets that arrive with its own address as the source.
     pub(crate) fn shares_balancer(&self) -> bool {
         matches!(&self.devices, Devices::Overlay(overlay) if overlay.shares_balancer())
     }
 
-    /// The virtual addresses that the sandbox with this address translates itself.
-    pub(crate) fn vips_of(&self, own: Ipv4Addr, silent: &BTreeSet<Ipv4Addr>) -> Vec<Vip> {
-        let shared = self.shares_balancer();
-        let all = self.record.balancers.values();
-        all.filter(|balancer| !shared || balancer.backends.iter().any(|b| b.address == own))
-            .filter_map(|balancer| vip_of(&without_nodes(balancer, &self.record.peers, silent)))
-            .collect()
-    }
-
     /// Writes the locations of addresses and the virtual addresses of an overlay anew; `here` is this node's data-path address.
     pub(crate) fn program(&mut self, here: Ipv4Addr, silent: &BTreeSet<Ipv4Addr>) -> Result<()> {
+        self.here = here;
         let vips = self.vips(silent);
         if let Devices::Overlay(overlay) = &mut self.devices {
             overlay.write_vips(&vips)?;
@@ -203,22 +192,6 @@ impl Network {
         self.record.balancers.values().flat_map(|b| &b.ports)
     }
 
-    /// The backends of these ports, without those on these nodes.
-    pub(crate) fn ingress_backends(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<IngressTargets> {
-        let mut all = Vec::new();
-        for balancer in self.balancers(silent) {
-            let backends = balancer.backends.iter();
-            let targets = Targets {
-                backends: backends
-                    .flat_map(|b| self.record.spec.addresses(b.address))
-                    .collect(),
-                hold: balancer.hold,
-            };
-            all.extend(balancer.ports.iter().map(|port| (*port, targets.clone())));
-        }
-        all
-    }
-
     /// The ingress nodes' addresses, this node's first.
     pub(crate) fn nodes(&self) -> Vec<Ipv4Addr> {
         match &self.record.spec {
@@ -232,7 +205,7 @@ impl Network {
 }
 
 /// The balancer without its backends on these nodes (by data-path address), unless it has no others.
-pub(crate) fn without_nodes<'a>(
+fn without_nodes<'a>(
     balancer: &'a Balancer,
     peers: &BTreeMap<Ipv4Addr, Peer>,
     silent: &BTreeSet<Ipv4Addr>,
@@ -252,13 +225,6 @@ pub(crate) fn without_nodes<'a>(
     let mut rest = balancer.clone();
     rest.backends.retain(|b| !is_on(&b.address));
     Cow::Owned(rest)
-}
-
-pub(crate) fn vip_of(balancer: &Balancer) -> Option<Vip> {
-    let vip = balancer.vip?;
-    let backends = balancer.backends.iter().map(|b| b.address).collect();
-    let hold = balancer.hold;
-    Some((vip, Some(Targets { backends, hold })))
 }
 
 /// Creates a bridge with its address, or takes over an existing one with this address. Returns its index.

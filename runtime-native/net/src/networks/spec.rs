@@ -92,9 +92,9 @@ impl Spec {
     /// These virtual addresses and their backends, for each family.
     pub(crate) fn vips_of_families(&self, vips: &[Vip]) -> Vec<Vip<IpAddr>> {
         let of_family = |family| {
-            let address = move |address: &Ipv4Addr| self.address(family, *address);
+            let address = move |address: Ipv4Addr| self.address(family, address);
             vips.iter().filter_map(move |(vip, backends)| {
-                Some((address(vip)?, backends.as_ref().map(|b| b.filter_map(address))))
+                Some((address(*vip)?, backends.as_ref().map(|b| b.filter_map(address))))
             })
         };
         self.families().flat_map(of_family).collect()

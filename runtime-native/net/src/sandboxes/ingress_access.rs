@@ -23,8 +23,8 @@ impl Sandbox {
 
 fn guard_of(endpoint: &Endpoint, ingress: &Network) -> IngressGuard {
     let balancers = ingress.record.balancers.values();
-    let own = balancers.filter(|b| b.backends.iter().any(|each| each.address == endpoint.address));
-    let open = own.flat_map(|b| &b.ports).filter(|port| port.address.is_none());
+    let own = balancers.flat_map(|balancer| balancer.port_targets(Some(endpoint.address)));
+    let open = own.filter(|port| port.address.is_none());
     IngressGuard {
         ifname: endpoint.ifname.clone(),
         nodes: ingress.nodes().into_iter().collect(),

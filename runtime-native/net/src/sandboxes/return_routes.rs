@@ -28,9 +28,10 @@ impl Sandbox {
         let (mut nodes, mut ports) = (BTreeSet::new(), BTreeSet::new());
         if ifname.is_some() {
             nodes.extend(ingress.nodes());
+            let balancers = ingress.record.balancers.values();
             ports.extend(
-                ingress
-                    .ports()
+                balancers
+                    .flat_map(|balancer| balancer.port_targets(None))
                     .filter(|p| p.protocol == Protocol::Udp)
                     .map(|p| p.target),
             );

@@ -35,7 +35,6 @@ pub(crate) fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
         &[address, Field::Protocol, Field::Port],
         target,
     );
-    batch.set("slots", &[Field::Slot, Field::Protocol, Field::Port], target);
     batch.set("ingress", &PORT_KEY, Map::Verdicts);
     let name_element = |interface: &HostInterface| Element {
         key: rules::interface_key(&interface.name),

@@ -5,7 +5,8 @@ use crate::kernel::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
 use crate::tables::host_rules::{self, HostInterface, PUBLISH, address_and_port_key, port_key};
 use crate::tables::ingress_filter::IngressFilter;
 use crate::tables::ingress_rules;
-use crate::tables::nft_balancer::{BalancerSets, NftBalancer, Targets};
+use crate::tables::nft_balancer::{NftBalancer, Plan};
+use crate::tables::targets::Targets;
 use crate::tables::vxlan_filter::VxlanFilter;
 use crate::types::address::{Family, octets};
 use crate::types::error::Result;
@@ -13,24 +14,8 @@ use crate::types::model::{Endpoint, IngressPort, PublishedPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-const INGRESS: BalancerSets = BalancerSets {
-    keys: "ingress",
-    slots: "slots",
-    known: None,
-    pick: |family, n| {
-        let slot = [Expr::Random {
-            modulus: n as u32,
-            into: 0,
-        }];
-        [
-            &ingress_rules::mark_connection()[..],
-            &slot,
-            &rules::protocol_and_port(1),
-            &rules::translate_by(family, "slots"),
-        ]
-        .concat()
-    },
-};
+/// The verdict map from a published port to its chain.
+const INGRESS: &str = "ingress";
 
 /// What the table of one version of IP is made from.
 pub(crate) struct FamilyRules {
@@ -44,8 +29,12 @@ pub(crate) struct FamilyRules {
     pub(crate) blocked: Vec<IpAddr>,
 }
 
-/// A published port of the cluster and its backends.
-pub(crate) type IngressTargets = (IngressPort, Targets<IpAddr>);
+/// Published ports of the cluster that share their protocol, address and backends.
+pub(crate) struct IngressTargets {
+    pub(crate) family: Family,
+    pub(crate) ports: Vec<IngressPort>,
+    pub(crate) targets: Targets<IpAddr>,
+}
 
 /// The node's tables and their content.
 pub(crate) struct HostTable {
@@ -93,10 +82,7 @@ impl HostTable {
             host_rules::chains(&mut batch, wanted.restrict_forwarding, &wanted.ingress);
             host_rules::block_new_connections(&mut batch, &wanted.blocked);
             filter.write(&mut batch, PUBLISH);
-            let balance = Expr::LookupVerdict {
-                set: INGRESS.keys,
-                key: 0,
-            };
+            let balance = Expr::LookupVerdict { set: INGRESS, key: 0 };
             batch.rule(PUBLISH, rules::protocol_and_port(0).into_iter().chain([balance]));
             write_ingress(
                 &mut batch,
@@ -242,22 +228,17 @@ fn write_ingress(
     backends: &[IngressTargets],
     filter: &IngressFilter,
 ) {
-    let mut wanted: BTreeMap<Vec<u8>, Targets<Vec<u8>>> = BTreeMap::new();
-    for (port, given) in backends.iter().filter(|(port, _)| !filter.is_taken(port)) {
-        let targets = wanted.entry(port_key(port.protocol, port.published)).or_default();
-        let of_family = given
-            .backends
-            .iter()
-            .filter(|a| Family::of(**a) == batch.ip_family());
-        targets
-            .backends
-            .extend(of_family.map(|a| address_and_port(*a, port.target)));
-        targets.hold |= given.hold;
+    let mut plan = Plan::default();
+    for IngressTargets { ports, targets, .. } in backends.iter().filter(|b| b.family == batch.ip_family()) {
+        let Some(first) = ports.first() else { continue };
+        let address = first
+            .address
+            .map(|address| format!("-{address}"))
+            .unwrap_or_default();
+        let chain = format!("{}-{}{address}", first.protocol.name(), first.published);
+        let open = ports.iter().filter(|port| !filter.is_taken(port));
+        let keys = open.map(|port| (INGRESS, port_key(port.protocol, port.published)));
+        plan.add(chain, keys, first.protocol, targets.clone());
     }
-    for key in balancer.keys().iter().filter(|key| !wanted.contains_key(*key)) {
-        balancer.change(batch, &INGRESS, key, None);
-    }
-    for (key, targets) in wanted {
-        balancer.change(batch, &INGRESS, &key, Some(targets));
-    }
+    balancer.change(batch, &ingress_rules::mark_connection(), plan);
 }

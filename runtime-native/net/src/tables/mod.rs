@@ -10,6 +10,7 @@ pub(crate) mod nft_balancer;
 pub(crate) mod sandbox_table;
 pub(crate) mod shared_balancer;
 pub(crate) mod spoof_guard;
+pub(crate) mod targets;
 pub(crate) mod vip_rules;
 pub(crate) mod vxlan_egress;
 pub(crate) mod vxlan_filter;

@@ -2,11 +2,9 @@
 
 use crate::kernel::nft::{Batch, Expr, Hook, Nft, PacketBytes, TABLE, ct, meta, rules};
 use crate::tables::ingress_guard::IngressGuard;
-use crate::tables::nft_balancer::NftBalancer;
-use crate::tables::vip_rules::{self, Vip};
+use crate::tables::vip_rules::{self, Vip, VipRules};
 use crate::types::address::{Family, Prefix, octets};
 use crate::types::error::Result;
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The sandbox's endpoint on the ingress network, for one version of IP.
@@ -25,7 +23,8 @@ pub(crate) struct SandboxTable {
     /// Kept open, because closing a socket that has changed rules takes about 10 ms.
     pub(crate) nft: Nft,
     /// An entry for each table.
-    vips: BTreeMap<Family, NftBalancer>,
+    families: Vec<Family>,
+    vips: VipRules,
     stale: bool,
     /// What the table for the ingress network contains; none: unknown, or there is none.
     pub(crate) ingress_guard: Option<IngressGuard>,
@@ -35,7 +34,8 @@ impl SandboxTable {
     pub(crate) fn new(nft: Nft) -> Self {
         Self {
             nft,
-            vips: BTreeMap::new(),
+            families: Vec::new(),
+            vips: VipRules::default(),
             stale: true,
             ingress_guard: None,
         }
@@ -54,21 +54,20 @@ impl SandboxTable {
         ingress: &[IngressEndpoint],
     ) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        for family in self.vips.keys().filter(|known| !families.contains(known)) {
+        for family in self.families.iter().filter(|known| !families.contains(known)) {
             batch.select(*family).clear();
         }
-        let mut balancers = BTreeMap::new();
+        let mut written = VipRules::default();
         for family in families {
             batch.select(*family).restart();
             vip_rules::chains(&mut batch, Hook::OUTPUT, Hook::OUTPUT);
-            balancers.insert(*family, NftBalancer::default());
         }
         for endpoint in ingress {
             ingress_chains(batch.select(Family::of(endpoint.address)), endpoint);
         }
-        vip_rules::write(&mut batch, &mut balancers, vips);
+        written.write(&mut batch, vips);
         self.nft.commit(batch, "write a sandbox's packet rules")?;
-        self.vips = balancers;
+        (self.families, self.vips) = (families.to_vec(), written);
         self.stale = false;
         Ok(())
     }
@@ -76,7 +75,7 @@ impl SandboxTable {
     /// Updates some virtual addresses in one batch.
     pub(crate) fn change(&mut self, vips: &[Vip<IpAddr>]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        vip_rules::write(&mut batch, &mut self.vips, vips);
+        self.vips.write(&mut batch, vips);
         let done = self.nft.commit(batch, "write a sandbox's virtual addresses");
         self.stale = done.is_err();
         done

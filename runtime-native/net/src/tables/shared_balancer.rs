@@ -8,12 +8,11 @@ use crate::kernel::link::Links;
 use crate::kernel::netns::Netns;
 use crate::kernel::nft::{BRIDGE, Batch, Element, Expr, Field, Hook, Map, Nft, Verdict, meta, rules};
 use crate::kernel::sysctl;
-use crate::tables::nft_balancer::NftBalancer;
-use crate::tables::vip_rules::{self, Vip};
+use crate::tables::vip_rules::{self, Vip, VipRules};
 use crate::types::address::{Family, Mac, octets};
 use crate::types::error::Result;
 use crate::types::model::OverlaySpec;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 const TABLE: &str = "creel_balancer";
@@ -27,7 +26,7 @@ const UNTYPED: [(&str, &str); 2] = [("vips", "ends"), ("vips6", "ends6")];
 
 /// The content of the kernel's tables.
 pub(crate) struct SharedBalancer {
-    balancers: BTreeMap<Family, NftBalancer>,
+    rules: VipRules,
     vips: BTreeSet<IpAddr>,
 }
 
@@ -38,7 +37,7 @@ impl SharedBalancer {
         bridge_rules(&mut batch, spec);
         let is_upgrade = !copy_untyped_ends(nft, &mut batch, spec)?.is_empty();
         let mut made = Self {
-            balancers: BTreeMap::new(),
+            rules: VipRules::default(),
             vips: BTreeSet::new(),
         };
         for family in families(spec) {
@@ -64,7 +63,7 @@ impl SharedBalancer {
     }
 
     fn commit(&mut self, nft: &mut Nft, mut batch: Batch, vips: &[Vip<IpAddr>]) -> Result<()> {
-        vip_rules::write(&mut batch, &mut self.balancers, vips);
+        self.rules.write(&mut batch, vips);
         batch.select_bridge();
         for (vip, backends) in vips {
             let (set, element) = (VIPS[Family::of(*vip) as usize], [Element::member(octets(*vip))]);

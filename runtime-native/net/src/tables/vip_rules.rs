@@ -1,58 +1,98 @@
 //! The rules that translate virtual addresses to their backends.
 
-use crate::kernel::nft::{Batch, Expr, Field, Hook, Map, Verdict, ct, rules};
-use crate::tables::nft_balancer::{BalancerSets, NftBalancer, Targets};
+use crate::kernel::nft::{Batch, Element, Expr, Field, Hook, Map, Verdict, ct, rules};
+use crate::tables::host_rules::address_and_port_key;
+use crate::tables::nft_balancer::{NftBalancer, Plan};
+use crate::tables::targets::Targets;
 use crate::types::address::{Family, octets};
+use crate::types::model::Protocol;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-const VIPS: BalancerSets = BalancerSets {
-    keys: "vips",
-    slots: "slots",
-    known: Some("known"),
-    pick: |family, n| {
-        vec![
-            Expr::Random {
-                modulus: n as u32,
-                into: 0,
-            },
-            rules::destination(family, 1),
-            Expr::Lookup {
-                set: "slots",
-                key: 0,
-                into: Some(0),
-                invert: false,
-            },
-            Expr::Dnat {
-                address: 0,
-                port: None,
-            },
-        ]
-    },
-};
+/// The verdict maps, by address and port and by address.
+const BY_PORT: &str = "vip_ports";
+const BY_ADDRESS: &str = "vips";
+/// All virtual addresses, including those without backends. (A verdict map cannot be used for this: nf_tables only allows it in
+/// chains that may execute its verdicts.)
+const KNOWN: &str = "known";
 
 /// A virtual address and its backends; `None` removes it.
-pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<Targets<Address>>);
+pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<VipTargets<Address>>);
 
-/// Adds the changes of virtual addresses to a batch.
-pub(crate) fn write(batch: &mut Batch, balancers: &mut BTreeMap<Family, NftBalancer>, vips: &[Vip<IpAddr>]) {
-    for (vip, backends) in vips {
-        let family = Family::of(*vip);
-        let targets = backends.as_ref().map(|b| b.filter_map(|a| Some(octets(*a))));
-        balancers
-            .entry(family)
-            .or_default()
-            .change(batch.select(family), &VIPS, &octets(*vip), targets);
+/// The backends of a virtual address.
+#[derive(Clone)]
+pub(crate) struct VipTargets<Address> {
+    pub(crate) tcp_ports: Vec<(Vec<u16>, Targets<Address>)>,
+    pub(crate) other: Targets<Address>,
+}
+
+impl<A: Copy + PartialEq> VipTargets<A> {
+    /// Converts the addresses, and leaves out the backends without a result.
+    pub(crate) fn filter_map<B>(&self, convert: impl Fn(A) -> Option<B>) -> VipTargets<B> {
+        let pools = self.tcp_ports.iter();
+        VipTargets {
+            tcp_ports: Vec::from_iter(
+                pools.map(|(ports, targets)| (ports.clone(), targets.filter_map(&convert))),
+            ),
+            other: self.other.filter_map(&convert),
+        }
     }
+
+    /// Whether the address is a backend of any port.
+    pub(crate) fn contains(&self, address: A) -> bool {
+        let pools = self
+            .tcp_ports
+            .iter()
+            .map(|(_, targets)| targets)
+            .chain([&self.other]);
+        pools.flat_map(Targets::addresses).any(|each| each == address)
+    }
+}
+
+/// The virtual addresses in the kernel's tables.
+#[derive(Default)]
+pub(crate) struct VipRules(BTreeMap<IpAddr, NftBalancer>);
+
+impl VipRules {
+    /// Adds the changes of virtual addresses to a batch.
+    pub(crate) fn write(&mut self, batch: &mut Batch, vips: &[Vip<IpAddr>]) {
+        for (vip, targets) in vips {
+            let (batch, known) = (batch.select(Family::of(*vip)), [Element::member(octets(*vip))]);
+            if let Some(targets) = targets {
+                let balancer = self.0.entry(*vip).or_insert_with(|| {
+                    batch.add(KNOWN, &known);
+                    NftBalancer::default()
+                });
+                balancer.change(batch, &[], plan(*vip, targets));
+            } else if let Some(mut balancer) = self.0.remove(vip) {
+                batch.delete(KNOWN, &known);
+                balancer.change(batch, &[], Plan::default());
+            }
+        }
+    }
+}
+
+fn plan(vip: IpAddr, targets: &VipTargets<IpAddr>) -> Plan {
+    let (chain, mut plan) = (format!("vip-{vip}").replace(':', "_"), Plan::default());
+    for (ports, targets) in &targets.tcp_ports {
+        let Some(first) = ports.first() else { continue };
+        let keys = ports
+            .iter()
+            .map(|port| (BY_PORT, address_and_port_key(vip, Protocol::Tcp, *port)));
+        plan.add(format!("{chain}-{first}"), keys, Protocol::Tcp, targets.clone());
+    }
+    let key = std::iter::once((BY_ADDRESS, octets(vip)));
+    plan.add(chain, key, Protocol::Tcp, targets.other.clone());
+    plan
 }
 
 /// The sets and chains of the selected table. Packets are translated at one hook, and refused at another.
 pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
     let family = batch.ip_family();
     let address = Field::Address(family);
-    batch.set("vips", &[address], Map::Verdicts);
-    batch.set("known", &[address], Map::Set);
-    batch.set("slots", &[Field::Slot, address], Map::Values(&[address]));
+    batch.set(BY_PORT, &[address, Field::Protocol, Field::Port], Map::Verdicts);
+    batch.set(BY_ADDRESS, &[address], Map::Verdicts);
+    batch.set(KNOWN, &[address], Map::Set);
     batch.chain(
         "translate",
         Some(Hook {
@@ -61,13 +101,15 @@ pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
             priority: -100,
         }),
     );
-    batch.rule(
-        "translate",
-        [
-            rules::destination(family, 0),
-            Expr::LookupVerdict { set: "vips", key: 0 },
-        ],
-    );
+    for (key, set) in [
+        (&rules::destination_and_port(family)[..], BY_PORT),
+        (&[rules::destination(family, 0)], BY_ADDRESS),
+    ] {
+        batch.rule(
+            "translate",
+            [key, &[Expr::LookupVerdict { set, key: 0 }]].concat(),
+        );
+    }
 
     // A virtual address that was not translated has no backends: reject the connection.
     batch.chain(
@@ -85,7 +127,7 @@ pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
     let goto = Expr::Verdict(Verdict::Goto("reject-unserved".into()));
     // A sandbox leaves the connections that began before it had the virtual address to the network's table. It knows them,
     // because a rule that reads the state makes the kernel track connections.
-    let unserved = [rules::destination(family, 0), rules::is_in("known")];
+    let unserved = [rules::destination(family, 0), rules::is_in(KNOWN)];
     batch.rule(
         "refuse",
         [

@@ -2,7 +2,9 @@
 
 pub(crate) mod address;
 pub(crate) mod announcement;
+pub(crate) mod balancer;
 pub(crate) mod error;
 pub(crate) mod model;
 pub(crate) mod own_service;
 pub(crate) mod peer_keys;
+pub(crate) mod update;

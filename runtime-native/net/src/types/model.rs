@@ -1,8 +1,8 @@
-//! The data types of this crate's API: networks, endpoints, peers and balancers.
+//! The data types of this crate's API: networks, endpoints and peers.
 
 use crate::types::address::{Family, Mac, Prefix, Subnet};
 use crate::types::own_service::OwnService;
-use crate::types::peer_keys::{AnnouncementKeys, PresharedKey, PublicKey};
+use crate::types::peer_keys::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -314,15 +314,6 @@ pub struct Peer {
     pub preshared_key: Option<PresharedKey>,
 }
 
-/// A backend of a load balancer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Backend {
-    /// Its address on the network.
-    pub address: Ipv4Addr,
-    /// DNS names of this backend only.
-    pub names: Vec<String>,
-}
-
 /// A port that is published on every node (ingress network only).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IngressPort {
@@ -338,41 +329,6 @@ pub struct IngressPort {
     /// Whether "all" includes the node's IPv6 addresses if the ingress network has no IPv6.
     #[serde(default)]
     pub ipv6: bool,
-}
-
-/// A load balancer: a virtual address, or only DNS names, for several backends.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Balancer {
-    /// Unique on its network.
-    pub id: String,
-    /// The virtual address; none: the names resolve to the addresses of the backends.
-    pub vip: Option<Ipv4Addr>,
-    /// The DNS names of the balancer; `tasks.NAME` resolves to the addresses of the backends.
-    pub names: Vec<String>,
-    /// The backends that get new connections.
-    pub backends: Vec<Backend>,
-    /// The ports that are published on every node.
-    pub ports: Vec<IngressPort>,
-    /// Without backends, new TCP connections wait instead of being refused.
-    #[serde(default)]
-    pub hold: bool,
-}
-
-/// An update of a network's peers and balancers: `full` replaces all of them.
-#[derive(Clone, Debug, Default)]
-pub struct Update {
-    /// Whether peers and balancers that are not listed here are removed.
-    pub full: bool,
-    /// Balancers to add or replace.
-    pub set: Vec<Balancer>,
-    /// Ids of balancers to remove.
-    pub remove: Vec<String>,
-    /// Peers to add or replace.
-    pub set_peers: Vec<Peer>,
-    /// Addresses of peers to remove.
-    pub remove_peers: Vec<Ipv4Addr>,
-    /// Replaces the keys for announcements; `None` keeps them.
-    pub announcement_keys: Option<AnnouncementKeys>,
 }
 
 /// A network of another program.

@@ -1,6 +1,7 @@
 //! Networks on the real kernel, each test in namespaces of its own.
 
 mod announcements;
+mod balancing;
 mod bridge;
 mod common;
 mod conntrack;

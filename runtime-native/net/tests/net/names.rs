@@ -196,14 +196,14 @@ fn services_have_names_for_the_whole_and_for_their_tasks() {
     let named = |n: usize| Backend {
         address: all[n],
         names: vec![format!("web.{}", n + 1)],
+        replica: None,
     };
     let service = |id: &str, vip, n| Balancer {
-        hold: false,
         id: id.into(),
         vip,
         names: vec![id.into()],
         backends: (0..n).map(named).collect(),
-        ports: vec![],
+        ..Balancer::default()
     };
     let update = Update {
         set: vec![service("web", Some(vip), 100), service("rr", None, 3)],

@@ -25,6 +25,7 @@ pub fn balancer(vip: Option<Ipv4Addr>, backends: &[Ipv4Addr], ports: Vec<Ingress
         .map(|a| Backend {
             address: *a,
             names: vec![],
+            replica: None,
         })
         .collect();
     Balancer {
@@ -33,7 +34,7 @@ pub fn balancer(vip: Option<Ipv4Addr>, backends: &[Ipv4Addr], ports: Vec<Ingress
         names: vec!["web".into()],
         backends,
         ports,
-        hold: false,
+        ..Balancer::default()
     }
 }
 

@@ -53,7 +53,7 @@ fn containers_share_the_table_and_keep_their_addresses() {
     };
     set(&[(100, &[10]), (101, &[11]), (102, &[])]);
     assert!(
-        !shell(&client, "nft list map ip creel slots").contains("elements"),
+        !shell(&client, "nft list map ip creel vips").contains("elements"),
         "no copy"
     );
     for (vip, backend) in [(100, 10), (101, 11)] {

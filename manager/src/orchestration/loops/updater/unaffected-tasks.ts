@@ -16,16 +16,24 @@ import { fitsSpec } from "../../scheduler/mod.ts";
 
 /**
  * Live tasks of an older spec version that already run what the current spec specifies, so that they need not be
- * replaced.
+ * replaced. So are those whose ingress ports have changed: load balancers use a task's own ports once it is outdated.
  */
 export function findUnaffectedTasks(view: StoreView, service: Service): string[] {
   const requested = service.spec;
   // Registry credentials are only needed to pull the image: changed ones do not affect tasks that have it.
   const pulled = new Map<TaskGroup, boolean>();
   const notPulled = new Map<TaskGroup, boolean>();
+  const withPorts = new Map<TaskGroup, boolean>();
   const ids: string[] = [];
   for (const task of view.recordsOfService(service.id)) {
-    if (task.specVersion === service.specVersion || !isLive(task)) continue;
+    if (!isLive(task)) continue;
+    if (task.specVersion === service.specVersion) {
+      const hasPorts = (): boolean => isDeepStrictEqual(task.group.ports, service.ports);
+      // a new task gets the ports with its addresses
+      if (task.state > TaskState.TASK_STATE_NEW && !withPorts.getOrInsertComputed(task.group, hasPorts))
+        ids.push(task.id);
+      continue;
+    }
     const hasImage = task.state >= TaskState.TASK_STATE_READY;
     const same = hasImage ? pulled : notPulled;
     const runsTheSame = same.getOrInsertComputed(task.group, () =>

@@ -16,6 +16,7 @@ const BATCH_END: u16 = 0x11;
 const NEWTABLE: u16 = 0;
 const DELTABLE: u16 = 2;
 const NEWCHAIN: u16 = 3;
+const DELCHAIN: u16 = 5;
 const NEWRULE: u16 = 6;
 const DELRULE: u16 = 8;
 const NEWSET: u16 = 9;
@@ -162,6 +163,12 @@ impl Batch {
     /// Empties a chain.
     pub(crate) fn delete_rules(&mut self, chain: &str) {
         self.next(DELRULE, 0).string(2, chain);
+    }
+
+    /// Deletes a chain that nothing leads to, with its rules.
+    pub(crate) fn delete_chain(&mut self, chain: &str) {
+        self.delete_rules(chain);
+        self.next(DELCHAIN, 0).string(3, chain);
     }
 
     /// Empties a set.

@@ -182,9 +182,21 @@ pub(crate) enum Expr {
     UsesIpsec {
         into: u32,
     },
-    Random {
+    /// Counts the packets that reach this expression.
+    Count {
         modulus: u32,
         into: u32,
+    },
+    /// Replaces so many bytes with their hash, which is the same on all nodes.
+    HashInPlace {
+        register: u32,
+        length: u32,
+        modulus: u32,
+    },
+    /// Replaces a key with its value; ends the rule if the map has none.
+    MapInPlace {
+        map: String,
+        register: u32,
     },
     RejectTcp,
     RejectPort,
@@ -206,7 +218,7 @@ impl Expr {
             Self::HasSocket => "socket",
             Self::Compare { .. } => "cmp",
             Self::Mask { .. } | Self::SetBits { .. } => "bitwise",
-            Self::Lookup { .. } | Self::LookupVerdict { .. } => "lookup",
+            Self::Lookup { .. } | Self::LookupVerdict { .. } | Self::MapInPlace { .. } => "lookup",
             Self::AddTo { .. } => "dynset",
             Self::Value { .. } | Self::Verdict(_) => "immediate",
             Self::Dnat { .. } | Self::Snat { .. } => "nat",
@@ -214,7 +226,8 @@ impl Expr {
             Self::Ct { .. } | Self::SetCtMark { .. } | Self::SetOriginalZone { .. } => "ct",
             Self::AddressType { .. } => "fib",
             Self::UsesIpsec { .. } => "rt",
-            Self::Random { .. } => "numgen",
+            Self::Count { .. } => "numgen",
+            Self::HashInPlace { .. } => "hash",
             Self::RejectTcp | Self::RejectPort => "reject",
         };
         m.nested(1, |m| {
@@ -347,8 +360,22 @@ impl Expr {
                 const XFRM: u32 = 4;
                 m.be32(1, register(*into)).be32(2, XFRM);
             }
-            Self::Random { modulus, into } => {
-                m.be32(1, register(*into)).be32(2, *modulus).be32(3, 1).be32(4, 0);
+            Self::Count { modulus, into } => {
+                const INCREMENTAL: u32 = 0;
+                m.be32(1, register(*into)).be32(2, *modulus).be32(3, INCREMENTAL);
+            }
+            Self::HashInPlace {
+                register: at,
+                length,
+                modulus,
+            } => {
+                // Without a seed, the kernel takes a random one.
+                const SEED: u32 = 1;
+                m.be32(1, register(*at)).be32(2, register(*at));
+                m.be32(3, *length).be32(4, *modulus).be32(5, SEED);
+            }
+            Self::MapInPlace { map, register: at } => {
+                m.string(1, map).be32(2, register(*at)).be32(3, register(*at));
             }
             Self::RejectTcp => {
                 m.be32(1, 1);

@@ -12,7 +12,7 @@ pub(crate) enum Field {
     Address(Family),
     Protocol,
     Port,
-    /// A number from [`Expr::Random`](super::Expr::Random).
+    /// A number from a counter or a hash.
     Slot,
     /// Bytes for which nft has no name.
     Raw(PacketBytes),
