@@ -3,7 +3,8 @@ import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { AssignedBalancers } from "../src/balancers.ts";
 
 describe("assigned balancers", () => {
-  const backends = (...addresses: string[]) => addresses.map((address) => ({ address, names: [] }));
+  const backends = (...addresses: string[]) =>
+    addresses.map((address) => ({ address, names: [], replica: undefined }));
   const change = (set: string[], remove: string[]) =>
     Assignments.fromPartial({
       endpoints: [{ networkId: "other" }, { networkId: "net" }],
