@@ -79,6 +79,8 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.check": ["/up", ROUTE],
   "creel.keep-old": ["1h", ROUTE],
   "creel.dns.starting": ["true"],
+  "creel.affinity.near": ["db"],
+  "creel.affinity.away": ["db"],
   "creel.balance": ["sticky"],
   "creel.drain": ["stop-first"],
   "creel.stacks": ["blog"],

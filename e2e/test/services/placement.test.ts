@@ -93,6 +93,27 @@ describe("placement, drain and rebalance", () => {
     );
   });
 
+  it("prefers nodes near or away from another service, and explains it", async () => {
+    await create("db", "--constraint", "node.hostname==node2");
+    await create(
+      "web",
+      "--replicas",
+      "3",
+      "--replicas-max-per-node",
+      "2",
+      "--label",
+      "creel.affinity.near=db",
+    );
+    await create("batch", "--replicas", "3", "--label", "creel.affinity.away=db");
+    assert.equal((await placed("web", 3)).filter((node) => node === "node2").length, 2);
+    assert.ok(!(await placed("batch", 3)).includes("node2"));
+    const why = await creel(fixture.lab).run(["why", "web"]);
+    assert.match(
+      why.stdout,
+      /web\.\d: prefers to run near db, but runs on node[13]: .*max replicas per node/,
+    );
+  });
+
   it("refuses an invalid constraint, and shows the position and a hint", async () => {
     for (const [constraint, word] of [
       ["node.rle==manager", /at character 1: key 'node\.rle' is unknown; the keys are node\.id/],

@@ -7,6 +7,7 @@ export type WhyCode =
   | "made"
   | "stopped"
   | "no-place"
+  | "affinity"
   | "no-address"
   | "restart-delay"
   | "turn"

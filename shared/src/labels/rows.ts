@@ -210,6 +210,15 @@ export const OTHER_LABELS = {
     meaning: "`true`: `tasks.NAME` also resolves to tasks that are not healthy yet, for peer discovery.",
     default: "`false`",
   },
+  "creel.affinity.near": {
+    value: serviceNames,
+    meaning:
+      "Services of the stack whose nodes it [prefers](../deploy/services.md#run-a-service-near-or-away-from-another).",
+  },
+  "creel.affinity.away": {
+    value: serviceNames,
+    meaning: "Services of the stack whose nodes it avoids, as long as another node is suitable.",
+  },
   "creel.balance": {
     value: oneOf("round-robin", "sticky", "local"),
     meaning:

@@ -1,4 +1,5 @@
 export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
+export type { Affinity } from "./affinity.ts";
 export { backupExclusion, volumeBackupOf } from "./backup.ts";
 export { checksOf } from "./checks.ts";
 export { isTemplate, localVolumes, meetsMaxLoss, mountText } from "./data.ts";

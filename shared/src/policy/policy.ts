@@ -4,6 +4,7 @@ import { invalid } from "../errors/error.ts";
 import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
 import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import { type Labels, readLabel } from "../labels/table.ts";
+import { type Affinity, resolveAffinities } from "./affinity.ts";
 import { type BackupPolicy, resolveBackup } from "./backup.ts";
 import { type BalanceMethod, resolveBalance } from "./balancing.ts";
 import { checksOf } from "./checks.ts";
@@ -61,6 +62,7 @@ interface SpecPolicy extends RecoveryPolicy {
   wantedScaling: ScalingRule | undefined;
   sleep: SleepPolicy | undefined;
   members: Members | undefined;
+  affinities: Affinity[];
 
   /** A label overrides its inferred role or dependencies. */
   hasOverrides: boolean;
@@ -164,6 +166,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     wantedScaling,
     sleep: settings.resolve("sleep", () => resolveSleep(settings, spec, routes, scaling)),
     members: settings.resolve("members", () => resolveMembers(settings, spec)),
+    affinities: settings.resolve("affinity", () => resolveAffinities(settings, spec)) ?? [],
     hasOverrides: (settings.get("creel.role") ?? settings.get("creel.depends-on")) !== undefined,
     references: referencesOf(settings),
     issues: settings.issues,
@@ -173,7 +176,9 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
 }
 
 function referencesOf(settings: Settings): SpecPolicy["references"] {
-  return (["creel.depends-on", "creel.scale.with"] as const).flatMap((label) => {
+  return (
+    ["creel.depends-on", "creel.scale.with", "creel.affinity.near", "creel.affinity.away"] as const
+  ).flatMap((label) => {
     const names = settings.get(label);
     return Array.isArray(names) ? names.map((name) => ({ label, name })) : [];
   });

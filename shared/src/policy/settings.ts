@@ -19,6 +19,7 @@ const SECTIONS = [
   ["schedule", /^creel\.schedule(\.|$)/],
   ["backup", /^creel\.backup(\.|$)/],
   ["members", /^creel\.members(\.|$)/],
+  ["affinity", /^creel\.affinity\./],
   ["balance", /^creel\.balance$/],
   ["standby", /^creel\.standby$/],
   ["failover", /^creel\.failover$/],

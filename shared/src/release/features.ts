@@ -100,6 +100,7 @@ const FEATURES: readonly Feature[] = [
     level: 5,
     service: (spec) => policyOf(spec).hasOverrides,
   },
+  { what: "service affinity", level: 6, service: (spec) => policyOf(spec).affinities.length > 0 },
   {
     what: "the label creel.balance",
     level: 6,

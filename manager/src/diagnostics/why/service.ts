@@ -17,6 +17,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { affinityCauses } from "../causes/affinity.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { currentPortFailures, portCauses } from "../causes/ports.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
@@ -47,6 +48,7 @@ export function whyService({ view, now, sources }: DiagnosticContext, service: S
     ...(hasSchedule(service.spec) || isDormantJob(service) ? [] : emptySlots(view, service, tasks)),
     ...updateCauses(view, service),
     ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
+    ...affinityCauses(view, service),
     ...takenPorts(view, service),
     ...unencryptedNetworks(view, service),
   );

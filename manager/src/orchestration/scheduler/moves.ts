@@ -8,6 +8,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { Affinities } from "./affinity.ts";
 import type { NodeInfo } from "./node-info.ts";
 import type { Branch, Pool } from "./pool.ts";
 import { requirementsOf } from "./requirements.ts";
@@ -36,6 +37,7 @@ function plan(view: StoreView, goals: MoveCriterion[], max: number, now: Millis,
   const usage = new Usage();
   usage.rebuild(view);
   const nodes = usage.nodes().filter(({ node }) => acceptsTasks(node));
+  const affinities = new Affinities(view);
   const moves = new Map<string, Move>();
   let attempts = 0;
 
@@ -44,7 +46,7 @@ function plan(view: StoreView, goals: MoveCriterion[], max: number, now: Millis,
     attempts++;
     const requirements = requirementsOf(view, task.group);
     usage.count(task, -1);
-    const [to] = spreadOver(usage, requirements, now);
+    const [to] = spreadOver(usage, requirements, now, affinities.of(task.serviceId));
     if (to) usage.reserve(to, requirements, task.id);
     if (to && to !== from && isImprovement(usage.pool(requirements), usage, task.serviceId, from, to)) {
       moves.set(task.id, { taskId: task.id, fromNodeId: from.node.id, toNodeId: to.node.id });

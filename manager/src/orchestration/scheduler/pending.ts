@@ -27,10 +27,12 @@ export class Pending {
     for (const group of this.groups.keys()) if (which(group)) this.due.add(group);
   }
 
-  /** Removes and returns the groups to schedule; the group with the oldest task comes first. */
-  *take(): Generator<[TaskGroup, PendingTasks]> {
+  /** Removes and returns the groups to schedule; the group with the oldest task comes first, and late ones last. */
+  *take(isLate: (group: TaskGroup) => boolean): Generator<[TaskGroup, PendingTasks]> {
     const age = (group: TaskGroup) => oldest(this.groups.get(group)!).createdAt;
-    for (const group of [...this.due].sort((a, b) => age(a) - age(b))) {
+    for (const group of [...this.due].sort(
+      (a, b) => Number(isLate(a)) - Number(isLate(b)) || age(a) - age(b),
+    )) {
       this.due.delete(group);
       yield [group, this.groups.get(group)!];
     }

@@ -1,8 +1,9 @@
 import type { Millis } from "@creel/shared";
-import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { dataVolumes } from "../../state/locations/mod.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
-import { type Explanation, explain } from "./explanation.ts";
+import { type Explanation, explain, noSuitableNode } from "./explanation.ts";
+import { findRejectingFilter } from "./filters.ts";
 import { requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
@@ -15,6 +16,19 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
   const requirements = requirementsOf(view, { ...task, spec: task.spec });
   const record = view.record(task.id);
   return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
+}
+
+/** Why none of these nodes could run another task like this one; undefined if one of them could. */
+export function whyNotOn(view: StoreView, task: TaskRecord, nodes: Node[]): string | undefined {
+  const usage = new Usage();
+  usage.rebuild(view);
+  const infos = nodes.flatMap(({ id }) => usage.node(id) ?? []);
+  const requirements = {
+    ...requirementsOf(view, task.group),
+    data: new VolumePlacement(view).nodesFor(task),
+  };
+  const isRejected = infos.every((info) => findRejectingFilter(requirements, info));
+  return isRejected ? noSuitableNode(requirements, infos) : undefined;
 }
 
 /** Whether the task's node still has its data, and no move or restore has locked its volumes. */

@@ -21,6 +21,7 @@ import {
   type TaskGroup,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { Affinities } from "./affinity.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
@@ -62,10 +63,15 @@ export function scheduler(containerSource: ContainerSource = () => undefined): S
       deferredUntil = Number.POSITIVE_INFINITY;
     }
     if (changed.tasks.size > 0) pending.retry(({ spec }) => joinedServices(spec.container).length > 0);
-    const round = { view, usage, volumes: new VolumePlacement(view), now, containerSource };
+    const affinities = new Affinities(view);
+    const round = { view, usage, affinities, volumes: new VolumePlacement(view), now, containerSource };
     const assignments: TaskAssignment[] = [];
-    for (const [group, tasks] of pending.take()) {
-      const until = round.volumes.waitsUntil(oldest(tasks));
+    // a service with affinities follows those that it names
+    for (const [group, tasks] of pending.take(({ serviceId }) => !!affinities.of(serviceId)?.own.length)) {
+      const until = Math.max(
+        round.volumes.waitsUntil(oldest(tasks)),
+        affinities.waitsUntil(group.serviceId, usage),
+      );
       if (until > now) {
         deferredUntil = Math.min(deferredUntil, until);
         continue;
@@ -112,6 +118,7 @@ interface AssignmentBatch {
 interface RoundContext {
   view: StoreView;
   usage: Usage;
+  affinities: Affinities;
   volumes: VolumePlacement;
   containerSource: ContainerSource;
   now: Millis;
@@ -185,8 +192,8 @@ function assignEach(tasks: PendingTasks, limit: number, place: Placer): Assignme
 }
 
 /** Places successive tasks with the same requirements, and reserves their resources. */
-function bestNodePlacer({ usage, now }: RoundContext, requirements: Requirements): Placer {
-  const nodes = spreadOver(usage, requirements, now);
+function bestNodePlacer({ usage, affinities, now }: RoundContext, requirements: Requirements): Placer {
+  const nodes = spreadOver(usage, requirements, now, affinities.of(requirements.serviceId));
   let reason: string | undefined;
   return ({ id }) => {
     const info = nodes.next().value;

@@ -8,6 +8,8 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   stopped: "why the task was stopped",
   "no-place":
     "no node can run the task: how many nodes each filter rejects, what the task needs, and what is free",
+  affinity:
+    "whether the service runs [near or away from](../deploy/services.md#run-a-service-near-or-away-from-another) the services that it names, and why not",
   "no-address": "a network has no free address, or no port is left to publish",
   "restart-delay": "the task is waiting for the restart delay, which ends at `Until`",
   turn: "the task is waiting for the previous one to stop",
