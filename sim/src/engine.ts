@@ -54,6 +54,8 @@ export class SimulatedEngine {
   diskCondition: Place["condition"] = "ok";
   /** Called before a container runs. */
   onStart: (container: Container) => void = () => {};
+  /** Whether no file in a container's volumes has changed since a time. */
+  isDataUnchanged: (container: Container, since: number) => boolean = () => false;
 
   constructor(machine: string, time: VirtualTime, random: Random, trace: Trace) {
     this.#machine = machine;
@@ -84,9 +86,15 @@ export class SimulatedEngine {
   }
 
   /** The container's program opens or closes ports. The engine notices within a second. */
-  listen(id: string, open: number[]): void {
-    this.#changedListeners.set(this.#get(id), { open, loopback: [] });
+  listen(id: string, open: number[], loopback: number[] = []): void {
+    this.#changedListeners.set(this.#get(id), { open, loopback });
     void this.#sleep(1_000 * this.#random.next()).then(() => this.#onListenersChange(id));
+  }
+
+  /** The container's health check has a new result. */
+  setHealth(id: string, health: "starting" | "healthy" | "unhealthy"): void {
+    this.#get(id).state.health = health;
+    for (const listener of this.#listeners) listener(id);
   }
 
   /** Ends the container's process. */
@@ -207,6 +215,7 @@ export class SimulatedEngine {
       watchListeners: (onChange, signal) => {
         this.#onListenersChange = (id) => process.alive && !signal.aborted && onChange(id);
       },
+      isDataUnchanged: (id, since) => call(1, () => this.isDataUnchanged(this.#get(id), since)),
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
       findVolume: () => call(1, () => undefined),
       labelVolume: () => call(1, () => {}),
@@ -317,6 +326,7 @@ export class SimulatedEngine {
     if (this.#hasExpired(id)) throw invalid("its lease has expired");
     this.onStart(this.#get(id));
     Object.assign(state, { status: "running", pid: 100 + this.#created, shimDir: `shim-${++this.#starts}` });
+    state.startedNanos = String(BigInt(Math.floor(this.#time.now)) * 1_000_000n);
     this.#trace.log(this.#machine, `${name} runs ${spec.image}`);
     for (const listener of this.#listeners) listener(id);
     const image = spec.image;

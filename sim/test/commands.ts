@@ -1,15 +1,16 @@
 // Runs commands of `creel` on a simulated cluster: the real client talks to the real REST API of a manager, through memory.
-import type { Server } from "node:http";
+import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import { duplexPair } from "node:stream";
 import type { Manager } from "@creel/manager";
 import type { Clock } from "@creel/shared";
+import type { RestKey } from "@creel/shared/api/rest";
 import { Command } from "commander";
 import { type ClusterBackend, createApi, type EngineBackend } from "../../api/src/mod.ts";
 import { apiContext, noCluster } from "../../api/test/support.ts";
 import type { DefineCommand } from "../../cli/src/command.ts";
 import type { Context } from "../../cli/src/context.ts";
-import type { ResolvedCall } from "../../cli/src/rest/calls.ts";
+import type { CallArguments, ResolvedCall } from "../../cli/src/rest/calls.ts";
 import { Client } from "../../cli/src/rest/client.ts";
 import type { Machine } from "../src/machine.ts";
 import { Process } from "../src/time.ts";
@@ -48,6 +49,11 @@ class SimulatedClient extends Client {
     this.#machine = machine;
   }
 
+  /** Simulated containers have no logs. */
+  override open<K extends RestKey>(key: K, ...request: CallArguments<K>): Promise<IncomingMessage> {
+    return key.endsWith("/logs") ? Promise.reject(new Error("no logs")) : super.open(key, ...request);
+  }
+
   /** The simulated engine cannot describe its machine. */
   override async send(request: ResolvedCall): Promise<unknown> {
     return request.path === "/info" ? { Swarm: { NodeID: this.#machine.id } } : await super.send(request);
@@ -71,15 +77,15 @@ async function serve(
   return (await createApi({ ...context, clock })).server();
 }
 
-/** Runs a command against a machine's manager, and resolves with the lines that it has printed. */
+/** Runs a command against a machine's manager, and adds what it prints to `lines`. */
 export async function runCommand(
   world: World,
   machine: Machine,
   define: DefineCommand,
   args: string[],
   surroundings: Surroundings = {},
+  lines: string[] = [],
 ): Promise<string[]> {
-  const lines: string[] = [];
   const print = (line: string): void => {
     lines.push(line);
     world.trace.log("creel", line);

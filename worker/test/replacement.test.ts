@@ -104,26 +104,12 @@ describe("the stop signal", () => {
 });
 
 describe("a task without a health check", () => {
-  for (const order of ["start-first", "stop-first"])
-    it(`is not ready before it listens, if its predecessor did (${order})`, async () => {
-      const { engine, set } = worker();
-      const listening = new Set(["c-1"]);
-      engine.listeners = async (id) => ({ open: listening.has(id) ? [80] : [], loopback: [] });
-      assert.equal(await set("old", 1_000), RUNNING);
-      if (order === "stop-first") await set("old", 1_000, { desiredState: SHUTDOWN });
-      assert.equal(await set("new", 20_000), STARTING);
-      listening.add("c-2");
-      assert.equal(await set("new", 500), RUNNING);
-      assert.equal(await set("silent", 31_000), RUNNING);
-    });
-
   it("has time to listen if its image exposes a port, unless it runs another command", async () => {
     const { engine, set } = worker();
     const inspect = engine.inspectContainer.bind(engine);
     engine.inspectContainer = async (id) => ({ ...(await inspect(id)), mergedExposedPorts: ["9000/tcp"] });
     assert.equal(await set("server", 4_000), STARTING);
     assert.equal(await set("server", 2_000), RUNNING);
-    assert.equal(await set("next", 1_000), RUNNING, "its predecessor never listened");
     assert.equal(
       await set("worker", 1_000, {
         serviceId: "other",
@@ -131,6 +117,41 @@ describe("a task without a health check", () => {
       }),
       RUNNING,
     );
+  });
+});
+
+describe("a container that has never been healthy", () => {
+  const spec = { container: { image: "app:1", healthcheck: { test: ["CMD", "check"] } } };
+  async function unhealthy(fields: DeepPartial<Task>) {
+    const node = worker();
+    await node.set("t", 1_000, { spec, ...fields });
+    node.engine.health("c-1", "unhealthy");
+    return { ...node, after: (ms: number) => node.set("t", ms, { spec, ...fields }) };
+  }
+
+  it("is stopped at once in a Swarm service", async () => {
+    assert.equal(await (await unhealthy({})).after(1_000), FAILED);
+  });
+
+  for (const [backoff, minutes] of [
+    [0, 10],
+    [1, 10],
+    [2, 20],
+    [3, 40],
+  ] as const)
+    it(`gets ${minutes} minutes in a stack of creel up, with the backoff ${backoff}`, async () => {
+      const { after } = await unhealthy({ isCompose: true, madeBy: { backoff } });
+      assert.equal(await after(minutes * 60_000 - 3_000), STARTING);
+      assert.equal(await after(4_000), FAILED);
+    });
+
+  it("is stopped as usual once it has been healthy", async () => {
+    const { engine, after } = await unhealthy({ isCompose: true });
+    assert.equal(await after(60_000), STARTING);
+    engine.health("c-1", "healthy");
+    assert.equal(await after(1_000), RUNNING);
+    engine.health("c-1", "unhealthy");
+    assert.equal(await after(2_000), FAILED);
   });
 });
 
@@ -152,19 +173,11 @@ describe("a task's listeners", () => {
     );
   });
 
-  it("are reported during a slow start, and then with the time that each port took", async () => {
-    const { engine, set, pass, reported, reportedWhileStarting } = worker();
-    engine.listening.add(80);
-    await set("old", 5_000);
+  it("are reported during a slow start", async () => {
+    const { engine, set, reportedWhileStarting } = worker();
     engine.listeners = async () => ({ open: [], loopback: [80] });
-    assert.equal(await set("new", 7_500), STARTING);
+    assert.equal(await set("t", 4_000, { ports: [{ protocol: "tcp", targetPort: 80 }] }), STARTING);
     assert.deepEqual(reportedWhileStarting.at(-1)?.loopback, [80]);
-    engine.listeners = async () => ({ open: [80], loopback: [] });
-    await pass(1_000);
-    assert.deepEqual(
-      reported.map((each) => each?.openedAfter),
-      [{ 80: 0 }, { 80: 7 }],
-    );
   });
 
   it("are sent again to a leader that lacks them", async () => {

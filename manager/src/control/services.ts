@@ -9,7 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
 import { putService, restoredSpec } from "../orchestration/loops/actions.ts";
-import { withPortTrial } from "../orchestration/loops/updater/port-trial.ts";
+import { withMovedPorts } from "../orchestration/loops/readiness/moved-ports.ts";
 import { unfitOf } from "../orchestration/scheduler/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
@@ -86,7 +86,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
         startedAt: clock.now(),
       })
     : undefined;
-  const updateStatus = withPortTrial(view, existing, resolved, clock.now(), rollbackStatus);
+  const updateStatus = withMovedPorts(view, existing, resolved, clock.now(), rollbackStatus);
   return {
     actions: [putService(service, updateStatus)],
     id: existing.id,

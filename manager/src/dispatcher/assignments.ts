@@ -6,7 +6,7 @@ import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../orchestration/loops/identity/policy.ts";
 import { dataVolumes, isNeeded, leasesOn } from "../state/locations/mod.ts";
-import { isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
+import { awaitsPorts, isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
@@ -20,6 +20,7 @@ interface SentTask {
   taskNetworks: TaskRecord["taskNetworks"];
   /** Whether the task is wanted and has not ended. */
   live: boolean;
+  awaitsPorts: boolean;
 }
 
 const NO_NETWORKS: TaskRecord["taskNetworks"] = [];
@@ -124,11 +125,14 @@ export class AssignmentTracker {
       spec: task.spec,
       taskNetworks: isFinished(task) ? NO_NETWORKS : task.taskNetworks,
       live: isLive(task),
+      awaitsPorts: awaitsPorts(task),
     };
     this.#adjustRefCounts(current, 1);
     if (sent) this.#adjustRefCounts(sent, -1);
     this.#tasks.set(id, current);
-    if (sent?.desired !== current.desired) addTask(message, task, current.desired, view);
+    // the leader may have marked it as running with outdated listeners, which the node then reports again
+    const isReleased = sent?.awaitsPorts && !current.awaitsPorts;
+    if (sent?.desired !== current.desired || isReleased) addTask(message, task, current.desired, view);
   }
 
   #adjustRefCounts({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {

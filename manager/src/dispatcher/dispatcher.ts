@@ -222,6 +222,7 @@ export class Dispatcher {
       const session: Session = new Session(stream, peer, addr, {
         replica: this.#replica,
         logger: this.#log,
+        clock: this.#clock,
         batcher: this.#batcher,
         presence: this.#presence,
         draining: this.#draining,

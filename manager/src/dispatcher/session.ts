@@ -12,6 +12,7 @@ import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import type { CoreContext } from "../cluster/context.ts";
 import { errorStatus } from "../cluster/grpc/unary-method.ts";
+import { withRequiredPorts } from "../orchestration/loops/readiness/readiness.ts";
 import type { Batcher } from "../state/replica/batcher.ts";
 import type { StoreView } from "../state/store/mod.ts";
 import { AssignmentTracker } from "./assignments.ts";
@@ -32,7 +33,7 @@ export const PROTOCOL = 1;
 const MAX_PENDING_REPORTS = 16;
 
 /** The dispatcher's components that a session uses. */
-export interface SessionContext extends Pick<CoreContext, "replica" | "logger"> {
+export interface SessionContext extends Pick<CoreContext, "replica" | "logger" | "clock"> {
   batcher: Batcher;
   presence: Presence;
   draining: DrainingTasks;
@@ -179,7 +180,12 @@ export class Session {
   async #storeStatuses(report: StatusReport): Promise<void> {
     if (report.updates.length === 0) return;
     const { replica, batcher } = this.#context;
-    const updates = withRedactedErrors(replica.view(), report.updates);
+    const view = replica.view();
+    const updates = withRequiredPorts(
+      view,
+      withRedactedErrors(view, report.updates),
+      this.#context.clock.now(),
+    );
     await batcher.add({ kind: { $case: "statusBatch", value: { nodeId: this.nodeId, updates } } });
   }
 

@@ -9,6 +9,7 @@ import { jobs } from "./loops/jobs/jobs.ts";
 import type { NamedLoop } from "./loops/loop.ts";
 import { networkKeys } from "./loops/network-keys/network-keys.ts";
 import { nodes } from "./loops/nodes/nodes.ts";
+import { readiness } from "./loops/readiness/readiness.ts";
 import { reaper } from "./loops/reaper/reaper.ts";
 import { rebalance } from "./loops/rebalance/rebalance.ts";
 import { replicated } from "./loops/replicated/replicated.ts";
@@ -27,6 +28,7 @@ export function allLoops({ isDryRun = false } = {}): NamedLoop[] {
     { name: "nodes", run: nodes() },
     { name: "returns", run: returns },
     { name: "restart", run: restart },
+    { name: "readiness", run: readiness() },
     { name: "updater", run: updater },
     { name: "rebalance", run: rebalance },
     ...(isDryRun ? [] : [{ name: "spread", run: spread() }]),

@@ -5,7 +5,7 @@ import {
   TaskState,
   TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { TaskRecord } from "../../src/state/store/mod.ts";
+import { awaitsPorts, type TaskRecord } from "../../src/state/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { aNetwork, putNetwork } from "../support/specs.ts";
@@ -13,12 +13,7 @@ import { aNetwork, putNetwork } from "../support/specs.ts";
 type Listeners = Partial<TaskListeners>;
 type Options = NonNullable<Parameters<typeof service>[2]>;
 
-const opened = (openedAfter: Record<number, number>): Listeners => ({
-  open: Object.keys(openedAfter).map(Number),
-  openedAfter,
-});
-const [QUICK, LOCAL] = [opened({ 80: 0 }), { loopback: [80] }];
-const DATA: Options = { container: { mounts: [{ type: "volume", source: "data", target: "/data" }] } };
+const [QUICK, LOCAL] = [{ open: [80] }, { loopback: [80] }];
 const ROUTED: Options = {
   labels: { "com.docker.stack.namespace": "s", "creel.http.hosts": "shop.internal", "creel.http.port": "80" },
   endpoint: { ports: [] },
@@ -41,28 +36,27 @@ function release(version: number, options: Options): ReturnType<typeof service> 
   });
 }
 
+const HEALTH: Options = { container: { healthcheck: { test: ["CMD", "true"], startPeriodNanos: 30e9 } } };
+
 const CASES: [what: string, old: Listeners, next: Listeners, seconds: number, options?: Options][] = [
-  ["listens on localhost", QUICK, LOCAL, 10],
-  ["listens on localhost, with data", QUICK, LOCAL, 10, DATA],
-  ["listens on another port", QUICK, { open: [3000] }, 10],
-  ["has lost one of two ports", opened({ 80: 0, 81: 0 }), { open: [81] }, 10],
-  ["listens on localhost, and took long before", opened({ 80: 30 }), LOCAL, 100],
-  ["listens on localhost, and its last start was not observed", { open: [80] }, LOCAL, 45],
+  ["listens on localhost", QUICK, LOCAL, 45],
+  ["listens on another port", QUICK, { open: [3000] }, 45],
   ["listens on localhost, with a longer monitor", QUICK, LOCAL, 60, { update: { monitor: 60_000 } }],
-  ["has only the published port that came first before", opened({ 80: 8, 81: 0 }), { open: [81] }, 300],
-  ["has only its management port", opened({ 80: 0, 9090: 0 }), { open: [9090] }, 300],
+  ["listens on localhost, with a start period", QUICK, LOCAL, 75, HEALTH],
+  ["has only an ephemeral port", QUICK, { open: [40_000] }, 300],
+  ["has only its management port", { open: [80, 9090] }, { open: [9090] }, 300],
   ["does not listen yet", QUICK, {}, 300],
 ];
 
 for (const command of ["service update", "up"])
   describe(`${command} of the only replica`, () => {
     for (const [what, old, next, seconds, options = {}] of CASES)
-      it(`rolls back after ${seconds} s if it ${what}${command === "up" && seconds > 10 ? " [long]" : ""}`, () => {
+      it(`rolls back after ${seconds} s if it ${what}${command === "up" && seconds > 45 ? " [long]" : ""}`, () => {
         const sim = new ListeningCluster();
         sim.apply(putNetwork(aNetwork("ingress", "ingress", true)));
         const running = (): string =>
           [...sim.view.records()]
-            .filter(({ state }) => state === TaskState.TASK_STATE_RUNNING)
+            .filter((task) => task.state === TaskState.TASK_STATE_RUNNING || awaitsPorts(task))
             .flatMap(({ spec }) => spec.container.env)
             .join();
         const deploy = (version: number, listeners: Listeners): void => {
@@ -82,7 +76,7 @@ for (const command of ["service update", "up"])
       });
 
     for (const [node, listeners, seconds] of [
-      ["reports its ports", LOCAL, 10],
+      ["reports its ports", LOCAL, 45],
       ["is older", undefined, 45],
     ] as const)
       it(`rolls back after ${seconds} s if it never responds on its route, and its node ${node}`, () => {

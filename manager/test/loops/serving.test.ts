@@ -5,7 +5,7 @@ import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
 import { whyService } from "../../src/diagnostics/why/service.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { backendTasks } from "../../src/orchestration/loops/lost-tasks.ts";
-import { fullChange } from "../../src/state/store/mod.ts";
+import { awaitsPorts, fullChange } from "../../src/state/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { aNetwork, putNetwork } from "../support/specs.ts";
@@ -24,6 +24,7 @@ const publishing = (...targets: string[]): Options => ({
   },
 });
 const INTERNAL: Options = { ...publishing(), task: { networks: [{ target: "app" }] } };
+const ROLLS_BACK: Options = { update: { failureAction: "rollback" } };
 
 class Web extends ListeningCluster {
   readonly #options: Options;
@@ -55,7 +56,7 @@ class Web extends ListeningCluster {
     return `${this.web.updateStatus?.state}: ${images.join(" ")}`;
   }
 
-  change(image: string, options?: Options, ms = 120_000): void {
+  change(image: string, options?: Options, ms = 180_000): void {
     this.request("updateService", {
       id: "w",
       version: this.web.meta!.version,
@@ -143,8 +144,9 @@ describe("a service update and its ports", () => {
       {},
       "rollback_completed: good good good",
     ],
-    ["to an image that may have converted the data", withData, "local", {}, "paused: local"],
-    ["of the target port alone, with data", withData, "good", publishing("81"), "rollback_completed: good"],
+    ["to localhost, with data", withData, "local", {}, "paused: "],
+    ["to localhost, with data and a rollback on failure", withData, "local", ROLLS_BACK, "paused: "],
+    ["of the target port alone, with data", withData, "good", publishing("81"), "paused: good"],
     ["with --force", {}, "local", { task: { forceUpdate: 1 } }, "completed: local local local"],
     [
       "that continues on failure",
@@ -159,7 +161,7 @@ describe("a service update and its ports", () => {
     ["of both port numbers and the program", {}, "moved", renumbered, "completed: moved moved moved"],
     ["of a port that never worked", publishing("3000"), "silent", {}, "completed: silent silent silent"],
     ["on nodes that report nothing", {}, "other", {}, "completed: other other other"],
-    ["of an internal service to localhost", INTERNAL, "local", {}, "paused: good good"],
+    ["of an internal service to localhost", INTERNAL, "local", {}, "completed: local local local"],
     ["of an internal service to another port", INTERNAL, "moved", {}, "completed: moved moved moved"],
   ];
   for (const [what, first, image, next, outcome] of cases)
@@ -194,7 +196,7 @@ describe("a service update and its ports", () => {
       serviceVerdicts(sim.view, { serviceIds: ["w"], stack: "", change }, sim.now)[0]?.State,
       "converging",
     );
-    sim.listen(sim.live("w").find(({ spec }) => spec.container.image === "silent")!, { open: [80] });
+    sim.listen(sim.view.recordsOfService("w").find(awaitsPorts)!, { open: [80] });
     sim.run(320_000, 2_000);
     assert.equal(sim.outcome, "paused: good silent");
   });
@@ -205,6 +207,7 @@ describe("a service update and its ports", () => {
     sim.change("silent", {}, 30_000);
     sim.listen(sim.live("w")[0]!, { open: [80] });
     sim.run(10_000);
+    assert.equal(sim.live("w").length, 2);
     assert.equal(sim.outcome, "completed: silent");
   });
 });

@@ -12,8 +12,8 @@ import { write } from "@creel/shared/kind";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { allLoops } from "../../src/orchestration/all-loops.ts";
-import { withPortTrial } from "../../src/orchestration/loops/updater/port-trial.ts";
-import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
+import { withMovedPorts } from "../../src/orchestration/loops/readiness/moved-ports.ts";
+import { awaitsPorts, isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { MemberSim } from "../members/support.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { Sim } from "../support/sim.ts";
@@ -217,20 +217,19 @@ describe("an update whose new task listens only on localhost", () => {
   /** Returns the status once the update has failed, and for how long the new task had run by then. */
   function failure(replicas: number): [UpdateStatus, number] {
     const sim = new ListeningCluster();
-    sim.listens.set("1", { open: [80], openedAfter: { 80: 0 } }).set("2", { loopback: [80] });
+    sim.listens.set("1", { open: [80] }).set("2", { loopback: [80] });
     const endpoint = { mode: "", ports: [aPort(80, 8080, "host")] };
     const deploy = (image: string) =>
       sim.service(
         "web",
         aServiceSpec("web", replicas, { endpoint, task: aTaskSpec({ container: { image } }) }),
       );
-    const newTask = () =>
-      sim.live("web").find(({ specVersion }) => specVersion === sim.view.service("web")?.specVersion);
+    const newTask = () => sim.view.recordsOfService("web").find(awaitsPorts);
     deploy("1");
     sim.run(4_000);
     deploy("2");
     sim.runUntil(() => newTask() !== undefined);
-    const since = newTask()?.runningSince ?? 0;
+    const since = newTask()?.statusAt ?? 0;
     let result: [UpdateStatus, number] | undefined;
     sim.onApply = (view) => {
       const status = view.service("web")?.updateStatus;
@@ -240,9 +239,9 @@ describe("an update whose new task listens only on localhost", () => {
     return result ?? assert.fail("the update has not failed");
   }
 
-  it("rolls back after 10 s instead of pausing, if the port is down", () => {
+  it("rolls back after 45 s instead of pausing, if the port is down", () => {
     const [{ state, insteadOfPause, portTrial }, ms] = failure(1);
-    assert.deepEqual([state, insteadOfPause, ms], ["rollback_started", true, 10_000]);
+    assert.deepEqual([state, insteadOfPause, ms], ["rollback_started", true, 45_000]);
     assert.match(portTrial?.obstacle ?? "", /localhost|127\.0\.0\.1/);
   });
 
@@ -260,7 +259,7 @@ describe("an update of a route's port, on which no task listens,", () => {
       aServiceSpec("web", 1, { labels: { "creel.http.hosts": "web.internal", "creel.http.port": port } });
     const service = sim.service("web", routed("80"));
     sim.run(4_000);
-    const updateStatus = withPortTrial(sim.view, service, routed("81"), sim.now, undefined);
+    const updateStatus = withMovedPorts(sim.view, service, routed("81"), sim.now, undefined);
     const value = { service: { ...service, spec: routed("81") }, ifVersion: 0, updateStatus };
     sim.apply({ kind: { $case: "putService", value } });
     sim.run(2_000);

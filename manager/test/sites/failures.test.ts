@@ -310,14 +310,9 @@ describe("a site whose volume is restored", () => {
     const { site } = restoring();
     for (const ms of [0, 10_000, 180_000]) {
       site.run(ms);
-      assert.deepEqual(
-        site.problems(),
-        ms
-          ? [
-              "pending replicas-missing: shop_web: 0 of 1 task running while volume data is being restored on host-w",
-            ]
-          : [],
-      );
+      assert.deepEqual(site.problems(), [
+        "pending replicas-missing: shop_web: 0 of 1 task running while volume data is being restored on host-w",
+      ]);
       assert.doesNotMatch(site.why().join("\n"), /roll back/);
       assert.match(site.why().join("\n"), /volume data is being restored/);
       site.lingering.clear();

@@ -378,9 +378,10 @@ describe("a probation", () => {
 });
 
 describe("a service update", () => {
-  it("fails for a task that the proxy cannot reach: soon if it listens elsewhere, late if it may be slow", () => {
+  it("fails for a task that the proxy cannot reach: soon if waiting cannot help, late while the old one serves", () => {
     for (const [errCode, seconds] of [
-      [TaskError.TASK_ERROR_LISTENS_ELSEWHERE, 45],
+      [TaskError.TASK_ERROR_UNROUTABLE, 45],
+      [TaskError.TASK_ERROR_LISTENS_ELSEWHERE, 300],
       [TaskError.TASK_ERROR_UNREACHABLE, 300],
     ] as const) {
       const sim = new Site();

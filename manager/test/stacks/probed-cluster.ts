@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
-import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Answer, type Check, type Content, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { probes } from "../../src/features/stacks/probes/controller.ts";
 import type { ProbeClient } from "../../src/features/stacks/probes/nodes.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";
-import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
+import { awaitsPorts, isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
 
@@ -94,10 +94,13 @@ export class ProbedCluster extends Cluster {
       if (!open || !isLive(task) || task.containerId === "" || open.join() === task.listeners?.open.join())
         continue;
       const listeners = { open, loopback: [], stopped: [], exposed: [], openedAfter: {} };
-      const updates = [
-        { taskId: task.id, status: { ...task.toTask().status!, timestamp: task.statusAt + 1, listeners } },
-      ];
-      this.apply({ kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates } } });
+      const running = awaitsPorts(task) && {
+        state: TaskState.TASK_STATE_RUNNING,
+        err: "",
+        errCode: undefined,
+      };
+      const status = { ...task.toTask().status!, ...running, timestamp: task.statusAt + 1, listeners };
+      this.storeStatuses(task.nodeId, [{ taskId: task.id, status }]);
     }
   }
 

@@ -138,7 +138,7 @@ describe("the sites of a stack", () => {
       /^failed .*s_php listens on port 9001, but not on port 9000/,
       5_000,
     ],
-    ["never listens", () => [], /^failed .*s_php.* does not listen on port 9000/, 0],
+    ["never listens", () => [], /^failed .*s_php.* does not listen on port 9000/, 4_000],
     ["listens late", (ms: number) => (ms > 45_000 ? [9000] : []), /^completed/, 0],
   ] as const)
     it(`fail briefly at most if the service behind them ${title}`, async () => {

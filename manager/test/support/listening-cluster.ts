@@ -7,24 +7,21 @@ export class ListeningCluster extends Cluster {
   /** By image. Tasks of other images are not observed, as on an older node. */
   readonly listens = new Map<string, Partial<TaskListeners>>();
 
-  /** A running task opens or closes ports. */
+  /** A task that its node calls running opens or closes ports. */
   listen(task: TaskRecord, listeners: Partial<TaskListeners>): void {
     const status = {
       ...task.toTask().status!,
+      state: TaskState.TASK_STATE_RUNNING,
+      err: "",
+      errCode: undefined,
       timestamp: task.statusAt + 1,
       listeners: TaskListeners.fromPartial(listeners),
     };
-    this.apply({
-      kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] } },
-    });
+    this.storeStatuses(task.nodeId, [{ taskId: task.id, status }]);
   }
 
-  override settle(): void {
-    for (const task of [...this.view.records()]) {
-      const listeners = this.listens.get(task.spec.container.image);
-      if (listeners && !task.listeners && task.state === TaskState.TASK_STATE_RUNNING)
-        this.listen(task, listeners);
-    }
-    super.settle();
+  protected override listenersAtStart(task: TaskRecord): TaskListeners | undefined {
+    const listeners = this.listens.get(task.spec.container.image);
+    return listeners && TaskListeners.fromPartial(listeners);
   }
 }

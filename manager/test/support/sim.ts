@@ -8,6 +8,7 @@ import {
   NodeState,
   type Service,
   type ServiceSpec,
+  type TaskListeners,
   TaskState,
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -15,7 +16,9 @@ import { expandTemplate } from "@creel/shared/task-template";
 import { allLoops } from "../../src/orchestration/all-loops.ts";
 import { containerSource } from "../../src/orchestration/loops/identity/containers.ts";
 import { loopContext, runLoops } from "../../src/orchestration/loops/mod.ts";
+import { withRequiredPorts } from "../../src/orchestration/loops/readiness/readiness.ts";
 import {
+  awaitsPorts,
   type ChangeSet,
   fullChange,
   isEmpty,
@@ -213,8 +216,19 @@ export class Sim {
         const status = this.advance(task);
         return status ? [{ taskId: task.id, status }] : [];
       });
-      if (updates.length > 0) this.apply({ kind: { $case: "statusBatch", value: { nodeId: id, updates } } });
+      if (updates.length > 0) this.storeStatuses(id, updates);
     }
+  }
+
+  /** Stores a node's statuses as the dispatcher does. */
+  storeStatuses(nodeId: string, reported: { taskId: string; status: TaskStatus }[]): void {
+    const updates = withRequiredPorts(this.view, reported, this.now);
+    this.apply({ kind: { $case: "statusBatch", value: { nodeId, updates } } });
+  }
+
+  /** Where a task listens when it has started. Undefined if its node does not report that. */
+  protected listenersAtStart(_task: TaskRecord): TaskListeners | undefined {
+    return undefined;
   }
 
   /** Like a node's agent, reports the volumes that the task creates. */
@@ -244,7 +258,7 @@ export class Sim {
     const status = { ...task.toTask().status!, timestamp: this.now, message: "" };
     if (this.lingering.has(task.id)) return undefined;
     if (!isWanted(task)) return { ...status, state: S.TASK_STATE_SHUTDOWN };
-    if (this.stalled.has(task.id)) return undefined;
+    if (this.stalled.has(task.id) || awaitsPorts(task)) return undefined;
     const image = task.spec.container?.image ?? "";
     if (task.state === S.TASK_STATE_RUNNING && this.short.has(image))
       return { ...status, state: S.TASK_STATE_COMPLETE };
@@ -252,6 +266,8 @@ export class Sim {
     if (next === undefined || next > task.desiredState) return undefined;
     const breaksAt = this.brokenNodes.get(task.nodeId) ?? this.broken.get(image);
     if (breaksAt === undefined || breaksAt > next) {
+      if (next === S.TASK_STATE_RUNNING)
+        return { ...status, state: next, listeners: this.listenersAtStart(task) ?? status.listeners };
       if (next !== S.TASK_STATE_READY) return { ...status, state: next };
       this.createVolumes(task);
       const source = containerSource(this.view, task);

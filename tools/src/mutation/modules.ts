@@ -62,7 +62,8 @@ export const MODULES: Record<string, MutatedModule> = {
   },
   updater: {
     sources: [
-      `${UPDATER}/updater.ts#advance,failureOfSlots,updateSlots,pauseOrRollBack`,
+      `${UPDATER}/updater.ts#advance,updateSlots,pauseOrRollBack`,
+      `${UPDATER}/failures.ts#failureOfSlots,missedDeadline`,
       `${UPDATER}/slot-state.ts#mayStopOld`,
     ],
     tests: [

@@ -8,7 +8,6 @@ import type { Places } from "../places/places.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
-import type { Servers } from "./servers.ts";
 import type { ServiceThrottle } from "./throttle.ts";
 import type { Intent } from "./volumes.ts";
 
@@ -40,7 +39,6 @@ export interface TaskEnvironment {
 /** Adds the state that all task runners of a node share. */
 export interface RunnerEnvironment extends TaskEnvironment {
   calls: EngineCalls;
-  servers: Servers;
   throttle: ServiceThrottle;
   intentOf(container: Container): Intent;
   /** The task other than `taskId` that has the container. */

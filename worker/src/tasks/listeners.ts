@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { elapsed, type Millis, type Timer } from "@creel/shared";
-import { type Task, type TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Task, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerListeners } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
@@ -14,36 +14,28 @@ const MAX_PORTS = { open: 1_024, other: 32 };
 const QUIET_MS = 3_000;
 /** Limited because each report counts as progress. After that, a starting task's listeners count as unknown. */
 const MAX_START_REPORTS = 10;
-/** A port that opens later says nothing about the time that a start takes. */
-const LONGEST_START_MS = 10 * 60_000;
 
 /** Keeps track of the TCP ports on which one task listens. */
 export class ListenerWatch {
   readonly #env: RunnerEnvironment;
-  readonly #serviceId: string;
   readonly #isObserved: boolean;
   readonly #onChange: () => void;
   /** When ports were opened, except for those that were open when the task became ready. */
   #openedAt = new Map<number, Millis>();
-  #container: { id: string; exposed: number[] } | undefined;
+  #container: Container | undefined;
   #current: TaskListeners | undefined;
   #reading: Promise<void> = Promise.resolve();
   #confirmation: Timer | undefined;
   #slowStart: Timer | undefined;
-  /** Undefined if an earlier worker started the task. */
-  #startedAt: Millis | undefined;
-  readonly #isAdopted: boolean;
   #startReports = 0;
   #phase: "starting" | "running" | "ended" = "starting";
 
   /** `onChange` is called until `end`, from `follow` on or once the start is slow. */
   constructor(env: RunnerEnvironment, task: Task, onChange: () => void) {
     this.#env = env;
-    this.#serviceId = task.serviceId;
     // on the host network, the listeners would include those of all other programs
     this.#isObserved = task.jobIteration === 0 && !task.spec.hostNetwork;
     this.#current = task.status?.listeners;
-    this.#isAdopted = (task.status?.state ?? 0) >= TaskState.TASK_STATE_STARTING;
     this.#onChange = onChange;
   }
 
@@ -56,10 +48,9 @@ export class ListenerWatch {
   /** Reads the open ports of a task that is starting. */
   async read(container: Container): Promise<number[]> {
     const { clock, signal } = this.#env;
-    if (!this.#isAdopted) this.#startedAt ??= elapsed(clock);
     if (this.#isObserved && this.#phase === "starting")
       this.#slowStart ??= clock.after(QUIET_MS, () => signal.aborted || this.#reportStart());
-    this.#container ??= { id: container.id, exposed: exposedPorts(container) };
+    this.#container ??= container;
     await this.#read();
     return this.#current?.open ?? [];
   }
@@ -69,7 +60,6 @@ export class ListenerWatch {
     if (this.#phase !== "starting" || !this.#isObserved) return;
     this.#phase = "running";
     this.#slowStart?.cancel();
-    this.#rememberServer();
     if (this.#container) this.#confirmLater();
     else void this.read(container);
   }
@@ -89,16 +79,17 @@ export class ListenerWatch {
   /** Serialized, so that an earlier response cannot overwrite a later one. */
   #read(): Promise<void> {
     const { engine, calls } = this.#env;
-    const { id = "", exposed = [] } = this.#container ?? {};
+    const container = this.#container;
+    if (!container) return this.#reading;
     this.#reading = this.#reading.then(async () => {
       // the container has exited, or the engine is down and will report all containers when it is back
-      const found = await calls.retry(() => engine.listeners(id)).catch(() => undefined);
-      if (found && this.#phase !== "ended") this.#record(found, exposed);
+      const found = await calls.retry(() => engine.listeners(container.id)).catch(() => undefined);
+      if (found && this.#phase !== "ended") this.#record(found, container);
     });
     return this.#reading;
   }
 
-  #record({ open, loopback }: ContainerListeners, exposed: number[]): void {
+  #record({ open, loopback }: ContainerListeners, container: Container): void {
     const before = this.#current;
     const isRunning = this.#phase === "running";
     this.#current =
@@ -108,12 +99,12 @@ export class ListenerWatch {
             open,
             loopback: loopback.slice(0, MAX_PORTS.other),
             stopped: isRunning && before ? this.#stoppedPorts(before, new Set(open)) : [],
-            exposed: exposed.slice(0, MAX_PORTS.other),
-            openedAfter: this.#openedAfter(open.slice(0, MAX_PORTS.other)),
+            exposed: exposedPorts(container).slice(0, MAX_PORTS.other),
+            openedAfter: {},
+            hasHealthCheck: Boolean(container.state?.health),
           };
     if (isDeepStrictEqual(before, this.#current)) return;
     if (isRunning) {
-      this.#rememberServer();
       this.#confirmLater();
       this.#onChange();
     } else if (this.#startReports > 0) this.#reportStart();
@@ -125,17 +116,6 @@ export class ListenerWatch {
     this.#onChange();
   }
 
-  #openedAfter(open: number[]): Record<number, number> {
-    const age = elapsed(this.#env.clock) - (this.#startedAt ?? -Infinity);
-    const now = age <= LONGEST_START_MS ? Math.floor(age / 1000) : undefined;
-    const times: Record<number, number> = {};
-    for (const port of open) {
-      const seconds = this.#current?.openedAfter[port] ?? now;
-      if (seconds !== undefined) times[port] = seconds;
-    }
-    return times;
-  }
-
   #stoppedPorts(before: TaskListeners, open: ReadonlySet<number>): number[] {
     const now = elapsed(this.#env.clock);
     const known = new Set([...before.open, ...before.stopped]);
@@ -144,12 +124,6 @@ export class ListenerWatch {
     const stopped = [...known.difference(open)].filter((port) => now - openedAt(port) >= LASTING_MS);
     this.#openedAt = new Map([...open].map((port) => [port, openedAt(port)]));
     return stopped.sort((a, b) => a - b).slice(0, MAX_PORTS.other);
-  }
-
-  #rememberServer(): void {
-    if (!this.#current) return;
-    const { open, stopped } = this.#current;
-    this.#env.servers.remember(this.#serviceId, open.length + stopped.length > 0);
   }
 
   #confirmLater(): void {

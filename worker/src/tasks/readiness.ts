@@ -6,8 +6,6 @@ import type { ProbeFailure } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { exposedPorts, type ListenerWatch } from "./listeners.ts";
 
-/** How long to wait for a listening port if the service is known to be a server. */
-const SERVER_TIMEOUT_MS = 30_000;
 /** How long to wait for published or exposed ports, on which a task may never listen. */
 const DECLARED_TIMEOUT_MS = 5_000;
 /** How long to wait for any other task, which may be a client that never listens. */
@@ -24,9 +22,8 @@ interface Runner {
 }
 
 /**
- * Decides when a started task counts as running. A task with a route must respond to an HTTP probe, however long that takes.
- * Any other task must be healthy, listen, or reach a timeout. Whether it serves a given port is decided separately, by its
- * listeners.
+ * Decides when the node reports a started task as running. A task with a route must respond to an HTTP probe, however long that
+ * takes. Any other task must be healthy, listen, or reach a timeout. The leader then also requires its predecessor's ports.
  */
 export class Readiness {
   readonly #env: RunnerEnvironment;
@@ -34,7 +31,6 @@ export class Readiness {
   readonly #ended = new AbortController();
   #probeState: "pending" | "responded" | "none" | undefined;
   #startedAt: number | undefined;
-  #isServer: boolean | undefined;
   readonly #reportedFailures: string[] = [];
 
   constructor(env: RunnerEnvironment, runner: Runner) {
@@ -80,19 +76,15 @@ export class Readiness {
   }
 
   #hasStarted(task: Task, container: Container, open: number[]): boolean {
-    const { clock, servers } = this.#env;
+    const { clock } = this.#env;
     const ports = task.ports.filter(({ protocol }) => protocol === "tcp").map(({ targetPort }) => targetPort);
     const mayListen = task.ports.length === 0 && task.attachments.length > 0 && task.jobIteration === 0;
     if (ports.length === 0 && !mayListen) return true;
     this.#startedAt ??= elapsed(clock);
     const waited = elapsed(clock) - this.#startedAt;
-    if (waited >= UNDECLARED_TIMEOUT_MS) this.#isServer ??= servers.isServer(task.serviceId);
-    const isServer = this.#isServer;
-    const isDeclared = ports.length > 0 || (isServer ?? runsExposedServer(task, container));
-    const timeout = isDeclared ? DECLARED_TIMEOUT_MS : UNDECLARED_TIMEOUT_MS;
-    if (waited >= (isServer ? SERVER_TIMEOUT_MS : timeout)) return true;
-    const awaited = waited < timeout ? ports : [];
-    if (open.length > 0 && awaited.every((port) => open.includes(port))) return true;
+    const isDeclared = ports.length > 0 || runsExposedServer(task, container);
+    if (waited >= (isDeclared ? DECLARED_TIMEOUT_MS : UNDECLARED_TIMEOUT_MS)) return true;
+    if (open.length > 0 && ports.every((port) => open.includes(port))) return true;
     clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#runner.onChange());
     return false;
   }

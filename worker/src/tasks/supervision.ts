@@ -27,6 +27,9 @@ const DRAIN_MS = 500;
 const HOOK_EXIT_MS = 500;
 /** Delays before a starting task's failing health check is reported. Only two, since each report counts as progress. */
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
+/** How long a container of `creel up` may take to become healthy. It doubles with each consecutive failed start. */
+const FIRST_HEALTH_MS = 10 * 60_000;
+const MAX_DOUBLINGS = 7;
 const NEIGHBOUR_ENDED: TaskFailure = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
   text: "the task whose namespaces it shares has ended",
@@ -62,6 +65,9 @@ export class Supervision {
   readonly #healthReportPauses = [...HEALTH_REPORT_PAUSES_MS];
   #healthReportTimer: Timer | undefined;
   #isHealthReportDue = false;
+  /** Set once a container that has never been healthy has used up its retries. */
+  #restartTimer: Timer | undefined;
+  #isStartOverdue = false;
 
   constructor(env: RunnerEnvironment, containerId: string, runner: Runner) {
     this.#env = env;
@@ -93,6 +99,7 @@ export class Supervision {
       await change;
     }
     this.#healthReportTimer?.cancel();
+    this.#restartTimer?.cancel();
     await this.#stopping;
     const container = await this.#inspect();
     return this.#outcomeOf(exit, container?.state);
@@ -116,7 +123,10 @@ export class Supervision {
     const { state } = container;
     this.#runner.onPid(state.pid);
     if (state.health === "unhealthy") {
-      this.#stopping ??= this.#stopUnhealthy(state);
+      const mayBeStarting =
+        this.#runner.task().isCompose && this.#runner.state() < TaskState.TASK_STATE_RUNNING;
+      if (mayBeStarting && !this.#isStartOverdue) await this.#awaitFirstHealth(container);
+      else this.#stopping ??= this.#stopUnhealthy(state);
     } else if (this.#runner.state() === TaskState.TASK_STATE_RUNNING) {
       this.#runner.listeners.follow(container);
     } else if (this.#hooksHaveRun()) {
@@ -126,6 +136,26 @@ export class Supervision {
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
       }
     }
+  }
+
+  /** Compose does not stop an unhealthy container, so a crash recovery or an import may outlast the retries of its check. */
+  async #awaitFirstHealth(container: Container): Promise<void> {
+    if (this.#restartTimer) return;
+    const { clock } = this.#env;
+    const { state } = container;
+    const failedStarts = Math.max((this.#runner.task().madeBy?.backoff ?? 0) - 1, 0);
+    const age = Math.max(clock.now() - Number(state.startedNanos) / 1e6, 0);
+    const left = FIRST_HEALTH_MS * 2 ** Math.min(failedStarts, MAX_DOUBLINGS) - age;
+    this.#restartTimer = clock.after(Math.max(left, 0), () => {
+      this.#isStartOverdue = true;
+      this.#runner.changed();
+    });
+    const listens = (await this.#runner.listeners.read(container)).length > 0;
+    const code = listens ? TaskError.TASK_ERROR_LISTENS_UNHEALTHY : TaskError.TASK_ERROR_NEVER_HEALTHY;
+    this.#runner.report(TaskState.TASK_STATE_STARTING, "starting", {
+      code,
+      text: unhealthyText(state.healthLog.at(-1)),
+    });
   }
 
   /** Reports why the task is slow to become healthy, so that the managers can show it while they wait and when they give up. */

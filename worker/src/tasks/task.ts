@@ -1,6 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalid, isCreelError, messageOf, sleep, withTimeout } from "@creel/shared";
-import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  CauseKind,
+  type Task,
+  TaskError,
+  TaskState,
+  type TaskStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
@@ -169,12 +175,15 @@ export class TaskRunner {
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
     // the engine deletes secrets only when a container exits
     if (outcome && !hasExited && neverStarted(existing) && this.#hasSecrets) await this.#discardUnused();
-    if (hasExited && outcome.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
+    const mayRollBack =
+      outcome?.state === TaskState.TASK_STATE_FAILED ||
+      this.#task.stoppedBy?.kind === CauseKind.CAUSE_ROLLBACK;
+    if (hasExited && mayRollBack) await this.#scanData();
     this.#ended = true;
     if (outcome) this.#report(outcome.state, outcome.message, outcome.failure, outcome.exitCode);
   }
 
-  /** Checks whether the failed task left its data unmodified, in which case the managers can safely roll back its image. */
+  /** Checks whether the task left its data unmodified, in which case the managers can safely roll back its image. */
   async #scanData(): Promise<void> {
     const { engine, clock } = this.#env;
     if (

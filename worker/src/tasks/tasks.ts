@@ -7,7 +7,6 @@ import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
 import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
 import { placeProblem } from "./places.ts";
-import { Servers } from "./servers.ts";
 import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { TaskRunner } from "./task.ts";
 import { ServiceThrottle } from "./throttle.ts";
@@ -31,7 +30,6 @@ export class Tasks {
     this.#env = {
       ...env,
       calls: new EngineCalls(env),
-      servers: new Servers(),
       throttle: new ServiceThrottle(),
       intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
       ownerOf: (containerId, taskId) =>

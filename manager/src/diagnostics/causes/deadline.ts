@@ -1,6 +1,6 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { awaitedPorts } from "../../orchestration/loops/updater/port-guard.ts";
+import { startWaits } from "../../orchestration/loops/readiness/start-waits.ts";
 import {
   hasFailed,
   isJob,
@@ -41,8 +41,9 @@ export function lastProgress(
     [
       ...firstAttempts.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
       ...stopping.map((task) => Math.min(now, endOfGrace(task))),
-      ...awaitedPorts(view, service).map(({ task, until }) => (task.runningSince ? Math.min(now, until) : 0)),
+      ...startWaits(view, service).map(({ kind, until }) => (kind === "port" ? Math.min(now, until) : 0)),
       ...stopped.map(({ updatedAt }) => updatedAt),
+      service.updateStatus?.completedAt ?? 0,
     ],
     since,
   );

@@ -1,5 +1,6 @@
 import type { WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { missingPorts } from "../../orchestration/loops/readiness/required-ports.ts";
 import {
   acceptsTraffic,
   conditionText,
@@ -30,6 +31,16 @@ export function portCauses(view: StoreView, service: Service): WhyCause[] {
       tasks: [taskName(view, task)],
     });
   });
+}
+
+/** Names a ready task that lacks a port. Undefined if all serve those that they should, or that their predecessors did. */
+export function portWarning(view: StoreView, service: Service): string | undefined {
+  const lost = observedTasks(view, service).flatMap((task) => {
+    const missing = task.specVersion === service.specVersion && missingPorts(view, service, task);
+    return missing ? { task, port: missing.ports[0] } : [];
+  });
+  const [first] = [...currentPortFailures(view, service), ...lost];
+  return first && `${taskName(view, first.task)} ${conditionText(first)}`;
 }
 
 function observedTasks(view: StoreView, { id }: Service): TaskRecord[] {

@@ -7,6 +7,7 @@ import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { expectedReplicas, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTasks,
+  acceptsTraffic,
   isAwaited,
   isJob,
   isLive,
@@ -61,7 +62,7 @@ export class Progress {
     this.stopping = all.filter((task) => !isWanted(task) && mayStillBeRunning(view, task));
     this.unconfirmedTask = this.tasks.find((task) => {
       const node = view.node(task.nodeId);
-      return node !== undefined && isAwaited(node) && isTaskReady(task);
+      return node !== undefined && isAwaited(node) && acceptsTraffic(task);
     });
   }
 
@@ -98,13 +99,8 @@ export class Progress {
   }
 
   #isReadyFor(task: TaskRecord, ms: Millis): boolean {
-    return this.#isComplete(task) || (isTaskReady(task) && this.#now - task.runningSince >= ms);
+    return this.#isComplete(task) || (acceptsTraffic(task) && this.#now - task.runningSince >= ms);
   }
-}
-
-/** Whether the task is running, should keep running, and reports no error. */
-export function isTaskReady(task: TaskRecord): boolean {
-  return isLive(task) && task.state === TaskState.TASK_STATE_RUNNING && task.err === "";
 }
 
 function wantedCount(view: StoreView, service: Service): number {

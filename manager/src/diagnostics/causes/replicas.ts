@@ -1,10 +1,12 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
+import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { endedWithin, exitedOnItsOwn, STARTUP_PERIOD } from "../../orchestration/loops/restart-policy.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
 import { expectedReplicas, sleepOf } from "../../state/feature-state/mod.ts";
 import {
+  acceptsTraffic,
   errorCodeOf,
   hasFailed,
   isFinished,
@@ -68,9 +70,9 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
     replicas.desired++;
     const failure = failureOf(service, slot, task, now);
     if (failure) replicas.failures.push(failure);
-    if (slot.some((each) => isRunningHealthy(view, each))) replicas.running++;
+    if (slot.some((each) => acceptsTraffic(each) && isReady(view.node(each.nodeId)))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
-    else replicas.missing.push(missingReplica(view, slot, task));
+    else replicas.missing.push(missingReplica(view, slot, task, now));
   }
   const mode = service.spec?.mode;
   if (mode?.$case === "replicatedJob") replicas.desired = mode.value.totalCompletions;
@@ -93,10 +95,6 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
   // ignore surplus tasks that the leader has not stopped yet
   replicas.running = Math.min(replicas.running, replicas.desired);
   return replicas;
-}
-
-function isRunningHealthy(view: StoreView, task: TaskRecord): boolean {
-  return task.state === TaskState.TASK_STATE_RUNNING && task.err === "" && isReady(view.node(task.nodeId));
 }
 
 /** Whether the task exited on its own and the restart policy leaves its slot empty. */
@@ -135,7 +133,7 @@ function failureOf(
     : undefined;
 }
 
-function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord): MissingReplica {
+function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord, now: Millis): MissingReplica {
   const { madeBy, nodeId } = task;
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
   const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
@@ -143,8 +141,9 @@ function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord): 
   const code = errorCodeOf(task);
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
   // An update creates the task at once, but its predecessor may run on for its whole grace period.
-  const stopped = isReplacement ? [] : slot.filter((each) => isFinished(each) && each.runningSince > 0);
-  const dueAt = stopped.reduce((latest, { updatedAt }) => Math.max(latest, updatedAt), task.createdAt);
+  const earlier = isReplacement ? [] : slot.filter((each) => !isWanted(each) && each.runningSince > 0);
+  const endOf = (each: TaskRecord): Millis => (mayStillBeRunning(view, each) ? now : each.updatedAt);
+  const dueAt = maxOf(earlier.map(endOf), task.createdAt);
   return {
     since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : dueAt,
     isStarting: !hasRun && !isReplacement && (code === undefined || STARTUP_WAITS.includes(code)),

@@ -10,6 +10,7 @@ import {
   hasFailed,
   isJob,
   isLive,
+  isNeverHealthy,
   isReplicated,
   isUpdating,
   type StoreView,
@@ -176,8 +177,8 @@ function updateCause(view: StoreView, { updateStatus: status }: Service): Verdic
   const task = status && view.record(failedTaskIdOf(status));
   if (task && status.failure && !exitedOnItsOwn(task)) {
     // the task was abandoned while running: it never became ready, its route could not reach it, or it returned errors
-    const code =
-      task.runningSince === 0 || status.portTrial?.taskId === task.id ? "unreachable" : "bad-answers";
+    const isUnreachable = task.runningSince === 0 || status.portTrial?.taskId === task.id;
+    const code = isNeverHealthy(task) ? "unhealthy" : isUnreachable ? "unreachable" : "bad-answers";
     return { code, text: `${taskName(view, task)} ${status.failure}`, task };
   }
   return task ? terminationCause(view, task) : { code: "update-failed", text: status?.message ?? "" };

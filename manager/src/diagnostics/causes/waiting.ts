@@ -2,9 +2,10 @@ import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
 import { memberWaits } from "../../orchestration/loops/member-stops.ts";
-import { awaitedPorts } from "../../orchestration/loops/updater/port-guard.ts";
+import { startWait } from "../../orchestration/loops/readiness/start-waits.ts";
 import { awaitedByJob } from "../../state/feature-state/mod.ts";
 import {
+  acceptsTraffic,
   errorCodeOf,
   isDown,
   isJob,
@@ -17,26 +18,24 @@ import {
 import type { VerdictCause } from "./cause.ts";
 import { failureText, nodeName, taskName } from "./format.ts";
 import { lacksAddress, unaddressedText } from "./members.ts";
-import { isTaskReady, type Progress } from "./progress.ts";
+import type { Progress } from "./progress.ts";
 import { awaitedPortText } from "./stuck.ts";
 
 /** Explains the wait of a converging service. A task with an error takes precedence over one that is merely slow. */
 export function waitingCause(view: StoreView, service: Service, progress: Progress): VerdictCause {
   const { tasks, outdated, stopping, unconfirmedTask, wanted } = progress;
-  const waiting = tasks.filter((task) => isLive(task) && !isTaskReady(task));
+  const waiting = tasks.filter((task) => isLive(task) && !acceptsTraffic(task));
   const task = waiting.findLast(errorCodeOf) ?? waiting.at(-1);
-  if (task) return taskWaitCause(view, task);
+  if (task) {
+    const [code, text] = describeWait(view, task);
+    const wait = startWait(view, service, task);
+    const advice = wait?.kind === "route" && isUpdating(service) ? wait.advice : "";
+    return { code, text: `${taskName(view, task)} ${text}${advice}${previousFailureSuffix(task)}`, task };
+  }
   if (unconfirmedTask) {
     const text = `${taskName(view, unconfirmedTask)} is on ${nodeName(view, unconfirmedTask.nodeId)}, which is not responding`;
     return { code: "node-down", text, task: unconfirmedTask };
   }
-  const [portFailure] = awaitedPorts(view, service);
-  if (portFailure)
-    return {
-      code: "unreachable",
-      text: `${taskName(view, portFailure.task)} cannot be reached: ${portFailure.reason}`,
-      task: portFailure.task,
-    };
   const port = awaitedPortText(view, service);
   if (port !== "") return { code: "port-taken", text: port };
   if (stopping.length > 0)
@@ -56,11 +55,6 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
   if (progress.readyFor(0) < wanted) return { code: "preparing", text: "creating tasks" };
   if (lacksAddress(view, service)) return { code: "no-member", text: unaddressedText(view, service) };
   return { code: isUpdating(service) ? "updating" : "settling", text: "verifying that the tasks are stable" };
-}
-
-function taskWaitCause(view: StoreView, task: TaskRecord): VerdictCause {
-  const [code, text] = describeWait(view, task);
-  return { code, text: `${taskName(view, task)} ${text}${previousFailureSuffix(task)}`, task };
 }
 
 /** A message suffix with the previous task's failure; empty if there was none, or if this task has its own error. */

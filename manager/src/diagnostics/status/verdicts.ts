@@ -4,7 +4,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { missingText, rosterOf } from "../../orchestration/loops/member-stops.ts";
 import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../../state/store/mod.ts";
-import { portCauses } from "../causes/ports.ts";
+import { portCauses, portWarning } from "../causes/ports.ts";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
 
 /** Selects the services to evaluate (all, if there are neither ids nor a stack) and the change to wait for. */
@@ -45,13 +45,15 @@ function serviceVerdict(
   const atMost = (count: number) => Math.min(count, progress.wanted);
   const roster = hasMembers(service) ? rosterOf(view, service) : undefined;
   const [unserved] = state === "converged" ? portCauses(view, service) : [];
+  const lost = expected && state === "converged" ? portWarning(view, service) : undefined;
+  const Warning = unserved ? `${unserved.tasks[0]} ${unserved.text}` : lost;
   return {
     ID: id,
     Name: spec?.name ?? id,
     Kind: hasSchedule(spec) ? "scheduled" : isJob(service) ? "job" : "service",
     State: state,
     Cause: cause && { Code: cause.code, Text: cause.text, TaskID: cause.task?.id },
-    ...(unserved && { Warning: `${unserved.tasks[0]} ${unserved.text}` }),
+    ...(Warning && { Warning }),
     Desired: progress.wanted,
     Ready: atMost(replicas.running),
     Completed: atMost(progress.completed),

@@ -31,6 +31,7 @@ export interface Round {
   isDryRun: boolean;
   /** Whether a later deployment of the stack waits. */
   isAwaited: boolean;
+  newId: LoopContext["newId"];
   actions: Action[];
   warnings: string[];
   wakeAt: Millis;

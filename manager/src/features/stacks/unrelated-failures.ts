@@ -13,6 +13,7 @@ import {
   errorCodeOf,
   hasFailed,
   isJob,
+  isNeverHealthy,
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
@@ -47,13 +48,15 @@ export function isRecovering(view: StoreView, deployment: Deployment, at: Millis
   return at < (lastNodeOutage(view, deployment) ?? -Infinity) + RECOVERY_MS;
 }
 
+const isFailing = (task: TaskRecord): boolean => hasFailed(task) || isNeverHealthy(task);
+
 const runTimeOf = ({ runningSince, updatedAt }: TaskRecord): Millis =>
   runningSince && updatedAt - runningSince;
 
 /** The service's last crash, unless a task has run clearly longer since. */
 export function ongoingCrash(view: StoreView, service: Service | undefined, now: Millis): Crash | undefined {
   const tasks = service && !isJob(service) ? currentTasks(view, service).sort(byAge) : [];
-  const crashed = tasks.findLast(hasFailed);
+  const crashed = tasks.findLast(isFailing);
   if (!crashed) return undefined;
   const ranFor = runTimeOf(crashed);
   const hasRecovered = tasks.some(
@@ -74,8 +77,10 @@ export function failsAsBefore(
   const { earlierCrash } = step;
   const isOldServing = rollout?.hasChecks && ready.old.length > 0;
   const task = cause?.task;
-  if (!earlierCrash || !task || !hasFailed(task) || isOldServing) return false;
-  const isSame = errorCodeOf(task) === earlierCrash.code && task.exitCode === earlierCrash.exitCode;
+  if (!earlierCrash || !task || !isFailing(task) || isOldServing) return false;
+  const isSame =
+    errorCodeOf(task) === earlierCrash.code &&
+    (isNeverHealthy(task) || task.exitCode === earlierCrash.exitCode);
   return isSame && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
 }
 

@@ -11,10 +11,8 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { createTasks } from "./actions.ts";
+import { DEADLINE_MS, startWait } from "./readiness/start-waits.ts";
 import { byAge, tasksInSlot } from "./slots.ts";
-
-/** A task keeps running for at most this long while its replacement starts on another node. */
-const HANDOVER_TIMEOUT = 120_000;
 
 /** The progress of replacing a task by one on another node. */
 export interface Handover {
@@ -53,7 +51,9 @@ export function handoverOf(
     .filter((t) => isWanted(t) || isOfThisAttempt(t))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
   if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };
-  const until = replacements[0].createdAt + HANDOVER_TIMEOUT;
+  const [first] = replacements;
+  const wait = startWait(view, service, first);
+  const until = wait && wait.kind !== "health" ? wait.until : first.createdAt + DEADLINE_MS.long;
   const readyState = replacementState(service);
   if (replacements.some((t) => t.state >= readyState && !isFinished(t)))
     return { replacements, state: "ready", until };

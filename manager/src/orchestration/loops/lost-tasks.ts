@@ -9,6 +9,7 @@ import { areRelated } from "@creel/shared/policy";
 import { addressedTasks, servingTasks } from "../../state/feature-state/mod.ts";
 import { isFenced } from "../../state/locations/mod.ts";
 import {
+  awaitsPorts,
   type ChangeSet,
   hasLeft,
   isDown,
@@ -25,6 +26,7 @@ import {
 import { hasDataElsewhere } from "../scheduler/mod.ts";
 import { ServiceBackends, tasksOf } from "./backends.ts";
 import { replacementState } from "./handover.ts";
+import { missingPorts } from "./readiness/required-ports.ts";
 import { byAge, tasksInSlot } from "./slots.ts";
 
 export type NodeCondition =
@@ -126,6 +128,14 @@ function isSafeToUse(view: StoreView, service: Service, lost: TaskRecord): boole
 export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
   const ready = addressedTasks(view, service);
   if (ready.length > 0) return ready;
+  // a replacement that lacks one of its ports keeps the others up
+  const servesSome = (task: TaskRecord): boolean =>
+    awaitsPorts(task) &&
+    isWanted(task) &&
+    !task.spec.members &&
+    !!missingPorts(view, service, task)?.isPartial;
+  const partial = servingTasks(view, service, servesSome);
+  if (partial.length > 0) return partial;
   return servingTasks(view, service, (task) => isLost(task) && lostTaskVerdict(view, task) === "fallback");
 }
 

@@ -45,22 +45,21 @@ export {
   findPortFailures,
   fixedPorts,
   hasListened,
+  isDeclaredWorker,
   mayServePort,
   type PortFailure,
-  type PortRegression,
-  portRegressions,
-  secondsToOpen,
-  targetChanges,
   targetPorts,
 } from "./serving.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";
 export {
+  awaitsPorts,
   couldNotStart,
   errorCodeOf,
   failedTaskIdOf,
   isMisdirected,
+  isNeverHealthy,
   lacksCommand,
   lacksImage,
 } from "./task-error.ts";
@@ -72,5 +71,6 @@ export {
   isLive,
   isWanted,
   occupiesNode,
+  writesData,
 } from "./task-state.ts";
 export { perView, type StoreView } from "./view.ts";

@@ -1,7 +1,7 @@
 // Derives port failures from tasks' port conditions. See shared/src/services/port-condition.ts.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { defaultPort, portCondition } from "@creel/shared/port-condition";
+import { portCondition } from "@creel/shared/port-condition";
 import type { TaskRecord } from "./task-row.ts";
 
 /** The start of Linux's default ephemeral port range. */
@@ -13,17 +13,6 @@ export interface PortFailure {
   port: number;
   /** Nothing suggests a wrong port or address, so the program may only be slow to start. */
   mayBeStarting: boolean;
-}
-
-/** A port that the previous version served. */
-export interface PortRegression extends PortFailure {
-  /** Its number in that version. */
-  oldPort: number;
-}
-
-/** How many seconds the task took to open the port, if its node observed that. Port 0 means the image's only exposed port. */
-export function secondsToOpen(task: TaskRecord, port: number): number | undefined {
-  return task.listeners?.openedAfter[port || defaultPort(task)];
 }
 
 /** Whether the task serves the port. Assumed true if its listeners are unknown. */
@@ -56,22 +45,6 @@ export function targetPorts(spec: ServiceSpec | undefined): Map<string, number> 
 }
 
 /**
- * Pairs each target port of `after` with the one it replaces. If exactly one published port is removed and one added, they are
- * paired.
- */
-export function targetChanges(
-  before: ServiceSpec | undefined,
-  after: ServiceSpec,
-): { from: number | undefined; to: number }[] {
-  const [earlier, targets] = [targetPorts(before), targetPorts(after)];
-  const onlyIn = (one: Map<string, number>, other: Map<string, number>): [string, number][] =>
-    [...one].filter(([key]) => !other.has(key) && !key.startsWith("route "));
-  const [removed, added] = [onlyIn(earlier, targets), onlyIn(targets, earlier)];
-  if (removed[0] && added[0] && removed.length + added.length === 2) earlier.set(added[0][0], removed[0][1]);
-  return [...targets].map(([key, to]) => ({ from: earlier.get(key), to }));
-}
-
-/**
  * The port failures of these running tasks, at most one per task. A port that no replica has ever opened is ignored if another
  * port is in use, since many services publish more ports than they need.
  */
@@ -96,41 +69,6 @@ export function findPortFailures(service: Service, tasks: TaskRecord[]): PortFai
 }
 
 /**
- * The ports that `old` tasks serve under the previous spec, and that `task` does not serve under the current one. Without published ports
- * and routes, a version may move to another port, but not to localhost or to none.
- */
-export function portRegressions(service: Service, old: TaskRecord[], task: TaskRecord): PortRegression[] {
-  const { listeners } = task;
-  const { spec, previousSpec } = service;
-  if (!listeners || isDeclaredWorker(service)) return [];
-  const targets = [...targetPorts(previousSpec).values()];
-  const changes = targetChanges(previousSpec, spec);
-  const regression = (port: number, oldPort: number): PortRegression => {
-    const usual = new Set(old.flatMap((each) => portsBefore(each, oldPort, targets)));
-    return { ...toPortFailure(task, port, usual), oldPort };
-  };
-  if (changes.length + targets.length > 0 || task.spec.networks.length === 0)
-    return changes
-      .filter(({ to, from = to }) => !serves(task, to) && old.some((each) => serves(each, from)))
-      .map(({ to, from = to }) => regression(to, from));
-  if (listeners.open.length > 0 && listeners.loopback.length === 0) return [];
-  return [...new Set(old.flatMap(fixedPorts))]
-    .filter((port) => listeners.open.length === 0 || portCondition(task, port) === "loopback")
-    .map((port) => regression(port, port));
-}
-
-/**
- * The ports that may be open while the program is still starting and `port` is closed: the target ports that this task opened
- * before `port`, and all its fixed ports that are not targets.
- */
-function portsBefore(task: TaskRecord, port: number, targets: number[]): number[] {
-  const seconds = secondsToOpen(task, port) ?? Number.POSITIVE_INFINITY;
-  return fixedPorts(task)
-    .filter((each) => each !== (port || defaultPort(task)))
-    .filter((each) => !targets.includes(each) || (secondsToOpen(task, each) ?? 0) < seconds);
-}
-
-/**
  * `usual` holds the ports of working replicas. A task with only those open may still be starting: a metrics port often opens
  * early.
  */
@@ -152,7 +90,7 @@ function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | u
 }
 
 /** The label `creel.role=worker` says that the service need not listen. */
-function isDeclaredWorker({ spec }: Service): boolean {
+export function isDeclaredWorker({ spec }: Service): boolean {
   const { kind, isGuess } = policyOf(spec).role;
   return kind === "worker" && !isGuess;
 }

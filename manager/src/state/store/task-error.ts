@@ -13,6 +13,9 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_UNREACHABLE]: "unreachable",
   [TaskError.TASK_ERROR_LISTENS_ELSEWHERE]: "unreachable",
   [TaskError.TASK_ERROR_UNROUTABLE]: "unreachable",
+  [TaskError.TASK_ERROR_NOT_LISTENING]: "unreachable",
+  [TaskError.TASK_ERROR_NEVER_HEALTHY]: "unhealthy",
+  [TaskError.TASK_ERROR_LISTENS_UNHEALTHY]: "unhealthy",
   [TaskError.TASK_ERROR_BAD_ANSWERS]: "bad-answers",
   [TaskError.TASK_ERROR_HOOK_FAILED]: "hook-failed",
   [TaskError.TASK_ERROR_NEIGHBOUR_ENDED]: "neighbour-ended",
@@ -64,6 +67,16 @@ export function couldNotStart(task: TaskRecord): boolean {
 /** Whether the proxy cannot reach the task because of a wrong port, address or network, rather than a slow start. */
 export function isMisdirected({ errCode }: TaskRecord): boolean {
   return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE || errCode === TaskError.TASK_ERROR_UNROUTABLE;
+}
+
+/** Whether the task is starting only because it lacks a port that its predecessor served. */
+export function awaitsPorts({ state, errCode }: TaskRecord): boolean {
+  return state === TaskState.TASK_STATE_STARTING && errCode === TaskError.TASK_ERROR_NOT_LISTENING;
+}
+
+/** Whether the task is still starting, although it has used up the retries of its health check. */
+export function isNeverHealthy({ errCode }: TaskRecord): boolean {
+  return errCode === TaskError.TASK_ERROR_NEVER_HEALTHY || errCode === TaskError.TASK_ERROR_LISTENS_UNHEALTHY;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { dataOf } from "@creel/shared/volume-mounts";
 import type { TaskRecord } from "./task-row.ts";
 
 /** Whether the task has ended, or will never start. */
@@ -16,7 +17,7 @@ export function isLive(task: TaskRecord): boolean {
   return isWanted(task) && !isFinished(task);
 }
 
-/** Whether the task accepts new connections: it runs, is not unhealthy and is not being stopped. */
+/** The one meaning of "ready": the task has finished starting, is not unhealthy and is not being stopped. */
 export function acceptsTraffic(task: TaskRecord): boolean {
   return (
     task.state === TaskState.TASK_STATE_RUNNING &&
@@ -33,4 +34,9 @@ export function occupiesNode(task: TaskRecord): boolean {
 /** Whether the task ended with an error. */
 export function hasFailed(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_FAILED || task.state === TaskState.TASK_STATE_REJECTED;
+}
+
+/** Whether the task can write to a volume or directory that holds data. */
+export function writesData({ spec }: Pick<TaskRecord, "spec">): boolean {
+  return dataOf(spec).length > 0;
 }

@@ -27,7 +27,6 @@ impl ServiceAddresses {
             _ if is_alone => &[],
             Resolution::Replicas if is_backend => &self.backends,
             Resolution::Replicas => &[],
-            Resolution::Balanced if !is_backend => &self.vips,
             Resolution::Balanced | Resolution::Fallback => return None,
         };
         let rest = usual
@@ -56,7 +55,8 @@ mod tests {
             (Replicas, "", "bo", "bo", Some("ob")),
             (Balanced, "v", "", "v", Some("o")),
             (Balanced, "v", "o", "v", Some("ov")),
-            (Balanced, "v", "b", "v", Some("ov")),
+            (Balanced, "v", "b", "v", None),
+            (Balanced, "", "b", "b", None),
             (Balanced, "v", "bo", "v", None),
             (Balanced, "", "", "", Some("o")),
             (Fallback, "v", "", "v", Some("o")),

@@ -19,7 +19,7 @@ pub struct OwnService {
 /// | | no other backends | only other backends | one of several backends |
 /// |---|---|---|---|
 /// | `Replicas` | own | own | own, other backends |
-/// | `Balanced` | own; as a backend also usual | own, usual | usual |
+/// | `Balanced` | own; as a backend also usual | usual | usual |
 /// | `Fallback` | own | usual | usual |
 /// | `Unchanged` | usual | usual | usual |
 ///
@@ -29,7 +29,7 @@ pub struct OwnService {
 pub enum Resolution {
     /// Real addresses, as under Docker Compose.
     Replicas,
-    /// Connections among ready backends are load-balanced, as in Swarm.
+    /// As in Swarm, a starting backend reaches the ready ones, so that it joins their cluster.
     Balanced,
     /// The balancer selects particular backends, such as a primary.
     Fallback,

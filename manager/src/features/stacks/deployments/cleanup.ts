@@ -63,7 +63,7 @@ function endedRollouts(view: StoreView, timer: Timer): Action[] {
     const deployment = view.of(DEPLOYMENTS).get(rollout.deployment);
     const name = view.service(rollout.id)?.spec.name;
     const state = deployment?.steps.find(({ service }) => service === name)?.state;
-    if (isOpen(deployment) && state !== "done" && state !== "failed") continue;
+    if (isOpen(deployment) && (rollout.plan.isHeld || (state !== "done" && state !== "failed"))) continue;
     if (rollout.phase === "keeping" && !isDue(timer, keptUntil(view, rollout))) continue;
     append(actions, stopKeptTask(view, rollout));
     actions.push(write([ROLLOUTS.remove(rollout.id, rollout.meta.version)]));

@@ -19,9 +19,16 @@ const hasWorkLeft = (each: Deployment): boolean =>
 export function deployments({ isDryRun, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
   const turns = (view: StoreView, context: LoopContext): Round[] => {
-    const { now } = context;
+    const { now, newId } = context;
     leadsSince ??= now;
-    const common = { view, now, leadsSince, isDryRun, requests: requestContext(view, context, checks) };
+    const common = {
+      view,
+      now,
+      newId,
+      leadsSince,
+      isDryRun,
+      requests: requestContext(view, context, checks),
+    };
     const open = view
       .list(DEPLOYMENTS)
       .filter(hasWorkLeft)

@@ -8,7 +8,7 @@ import { dependenciesOn, isUpdated, type Round, serviceIn } from "../round.ts";
 import { type Decision, decide, type Failure, type StackConditions } from "./decision.ts";
 import { propagateValues } from "./prepare.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
-import { abortRollout, undo, undoStep } from "./undo.ts";
+import { abortRollout, undo, undoSteps } from "./undo.ts";
 
 export function decisionFor(round: Round, interruption?: StackConditions["interruption"]): Decision {
   const { steps, immediate } = round.deployment;
@@ -58,7 +58,7 @@ export function applyDecision(round: Round, { action, reason, isolated }: Decisi
 function rollBackAlone(round: Round, step: DeploymentStep, reason: "optional" | "site-fixed"): void {
   step.isUndoneAlone = true;
   abortRollout(round, step);
-  const isRolledBack = undoStep(round, step);
+  const isRolledBack = undoSteps(round, [step]).length > 0;
   if (reason === "optional")
     round.warnings.push(
       `WARNING: optional service ${step.service} has failed${isRolledBack ? ", and is rolled back" : ""}; its dependents continue because they set required: false. It ${step.error}`,

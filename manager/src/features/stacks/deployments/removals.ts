@@ -134,8 +134,8 @@ export function restoreDisplaced(round: Round): boolean {
 /** Returns false if it takes another round. */
 function restore(round: Round, { spec, by }: DisplacedService): boolean {
   const { view, deployment, warnings } = round;
-  const hasSucceeded =
-    !deployment.undone && deployment.steps.some((s) => s.service === by && s.state === "done");
+  const step = deployment.steps.find(({ service }) => service === by);
+  const hasSucceeded = !deployment.undone && step?.state === "done";
   const last = deploymentsOf(view, deployment.stack).findLast(
     (each) => each.startedAt > 0 || !each.cancellation,
   );
@@ -150,7 +150,7 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
   const error = rejectionOf(() => {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
-    else if (isNew && !convertedData(view, deployment, successor, spec))
+    else if (isNew && step && !convertedData(round, { step, service: successor, before: spec }))
       round.actions.push(serviceRemoval(successor.id));
     else warnings.push(`service ${spec.name} was not restored: ${by} still uses its ${kept}`);
   });

@@ -22,6 +22,7 @@ import { rolloutWrites, setState } from "../rollout/state.ts";
 import { type Round, rejectionOf, request, requestUpdate, serviceIn, serviceRemoval } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
+import { awaitDataWriters } from "./data-writers.ts";
 import { freeCapacity } from "./free-capacity.ts";
 import { applyDecision, decisionFor } from "./outcome.ts";
 import { displace } from "./removals.ts";
@@ -39,6 +40,7 @@ export function rollOut(round: Round): boolean {
   const { view, deployment, now } = round;
   const { steps } = deployment;
   deployment.state = "running";
+  if (decisionFor(round).action === "roll-back") return rollBack(round);
   const all = observeAll(round);
   const probation = probationOf(round, [...all.values()]);
   deployment.probationUntil = probation.until;
@@ -57,8 +59,9 @@ export function rollOut(round: Round): boolean {
   });
 
   const decision = decisionFor(round);
+  if (decision.action === "roll-back") return rollBack(round);
   // in one write, so that all services pass together
-  if (decision.action !== "roll-back" && writes.length > 0) round.actions.push(write(writes));
+  if (writes.length > 0) round.actions.push(write(writes));
   applyDecision(round, decision);
   // one at a time, so that each spec is checked against those before it
   const due = steps.find(
@@ -66,6 +69,12 @@ export function rollOut(round: Round): boolean {
   );
   if (due && displace(round, due)) apply(round, due);
   return hasEnded(deployment);
+}
+
+/** Returns false while it waits for the new tasks that write to data. */
+function rollBack(round: Round): boolean {
+  if (round.isDryRun || !awaitDataWriters(round)) applyDecision(round, decisionFor(round));
+  return hasEnded(round.deployment);
 }
 
 function observeAll(round: Round): Observations {

@@ -1,50 +1,67 @@
 import { append } from "@creel/shared";
-import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  CauseKind,
+  type Service,
+  type ServiceSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { contentOf } from "@creel/shared/kinds/deployment";
 import { updateService } from "../../../control/services.ts";
+import { currentTasks } from "../../../diagnostics/causes/progress.ts";
+import { newCause, stopTasks } from "../../../orchestration/loops/actions.ts";
 import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
-import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { setState } from "../rollout/state.ts";
 import { type Round, rejectionOf } from "../round.ts";
-import { convertedData } from "./converted-data.ts";
+import {
+  convertedData,
+  type InheritedData,
+  inheritedData,
+  type UpdatedService,
+  updatedServices,
+} from "./converted-data.ts";
+import { startingWriter } from "./data-writers.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 
 /** Rolls back the services, secrets and configs that a failed deployment updated. */
 export function undo(round: Round): void {
-  for (const step of round.deployment.steps)
-    if (undoStep(round, step)) setState(step, { state: "undone" }, round.now);
+  for (const step of undoSteps(round, round.deployment.steps)) setState(step, { state: "undone" }, round.now);
   restoreValues(round);
   round.deployment.undone = true;
 }
 
-/** Rolls back the step's service if it was updated, and returns whether it did. Otherwise the step's note may say why not. */
-export function undoStep(round: Round, step: DeploymentStep): boolean {
-  const { view, deployment } = round;
-  const before = contentOf(view, deployment.before).services.find(({ spec }) => spec?.name === step.service);
-  const service = view.serviceByName(step.service);
-  if (!before?.spec || !service || step.attempts === 0 || isJob(service)) return false;
-  const isRollingBack = service.updateStatus?.state.startsWith("rollback");
-  const reason = isRollingBack
-    ? undefined
-    : (reasonToSkipRollback(round, step, service, before.spec) ??
-      rollBackService(round, service, before.spec));
-  const { keepsOld, traffic } = updatePlanOf(view, service);
-  // The old tasks can carry the load, so they get all of it at once.
-  if (reason === undefined && keepsOld && traffic !== "both")
-    append(round.actions, stopNewTasks(view, service, "all"));
-  step.note = reason ?? "";
-  return reason === undefined;
+/** Rolls back the updated services of these steps, and returns those steps. The note of another may say why it was not. */
+export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep[] {
+  const { view, actions } = round;
+  const data = inheritedData(round);
+  return updatedServices(round).flatMap((updated) => {
+    const { step, service, before } = updated;
+    if (!steps.includes(step)) return [];
+    const isRollingBack = service.updateStatus?.state.startsWith("rollback");
+    const reason = isRollingBack
+      ? undefined
+      : (reasonToSkipRollback(round, updated, data) ?? rollBackService(round, service, before));
+    step.note = reason ?? "";
+    if (reason !== undefined) return [];
+    const { keepsOld, traffic } = updatePlanOf(view, service);
+    // The old tasks can carry the load, so they get all of it at once.
+    if (keepsOld && traffic !== "both") append(actions, stopNewTasks(view, service, "all"));
+    // A waiting task of the new version would start before the updater replaces it.
+    const waiting = currentTasks(view, service).filter(
+      (task) => task.desiredState === TaskState.TASK_STATE_READY,
+    );
+    if (!isRollingBack) append(actions, stopTasks(waiting, newCause(CauseKind.CAUSE_ROLLBACK)));
+    return step;
+  });
 }
 
 function reasonToSkipRollback(
   round: Round,
-  step: DeploymentStep,
-  service: Service,
-  before: ServiceSpec,
+  updated: UpdatedService,
+  inherited: InheritedData[],
 ): string | undefined {
+  const { step, service } = updated;
   if (round.deployment.immediate) return "not rolled back, because it was deployed with --now";
   if (isChangedManually(round.view, round.deployment, step.service))
     return "not rolled back, because it was changed manually";
@@ -54,17 +71,25 @@ function reasonToSkipRollback(
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))
     return `not rolled back, because its failure_action is ${action}`;
-  const data = convertedData(round.view, round.deployment, service, before);
-  if (data === undefined) return undefined;
+  const data = convertedData(round, updated, inherited);
+  const rollback = `creel stack rollback ${round.deployment.stack}`;
+  if (data === undefined)
+    return isLeftStarting(round, service)
+      ? `not rolled back, because it is still starting and may be recovering or migrating its data. To stop it: ${rollback}`
+      : undefined;
   const reason = `not rolled back, because its new image may have converted the data in ${data}`;
   if (step.state !== "failed") return reason;
-  const rollback = `creel stack rollback ${round.deployment.stack}`;
   return [
     `${reason}. You can:`,
     "  keep the new image: fix the cause and run creel up",
     `  roll back, if the old image can read the data: ${rollback}`,
     `  restore the last backup: creel service scale ${step.service}=0, creel backup restore ${data}, ${rollback}`,
   ].join("\n");
+}
+
+/** Only a user's cancellation stops a task that is starting on its data. */
+function isLeftStarting({ view, deployment }: Round, service: Service): boolean {
+  return !deployment.cancellation && startingWriter(view, service) !== undefined;
 }
 
 /** Restores `spec`. Returns an error message on failure. */
@@ -85,10 +110,11 @@ function rollBackService(round: Round, { id, meta }: Service, spec: ServiceSpec)
 }
 
 /** Withdraws traffic from a failed deployment's new tasks. Call it before rolling the service back. */
-export function abortRollout({ view, actions }: Round, step: DeploymentStep): void {
+export function abortRollout(round: Round, step: DeploymentStep): void {
+  const { view, actions } = round;
   if (step.state === "running") step.note = "";
   const service = view.serviceByName(step.service);
   if (!service || !updatePlanOf(view, service).isSupervised) return;
-  if (service.spec.update?.failureAction === "continue") return;
+  if (service.spec.update?.failureAction === "continue" || isLeftStarting(round, service)) return;
   append(actions, stopNewTasks(view, service, step.state === "failed" ? "all" : "withheld"));
 }

@@ -1,10 +1,12 @@
 // Probes only send requests and store their results. The rollout state machine makes the decisions.
 import { isDeepStrictEqual } from "node:util";
 import { retryOutOfSequence } from "@creel/shared";
+import type { Check } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { portCondition, type TaskRecord } from "../../../state/store/mod.ts";
 import type { ProbeClient } from "./nodes.ts";
 import type { PageLoader } from "./page.ts";
 
@@ -24,6 +26,10 @@ export interface ProbeContext extends Pick<ControllerContext, "view" | "propose"
 /** Whether the step's service is already serving its target version. */
 export const isSettled = (step: DeploymentStep): boolean =>
   !step.changes || step.servingSince > 0 || isStepOver(step);
+
+/** Whether a task is ready without ever having opened this published port. That causes a warning, and needs no probe. */
+export const isUnusedPort = (task: TaskRecord | undefined, { isRoute, port }: Check): boolean =>
+  !isRoute && task !== undefined && portCondition(task, port) === "closed";
 
 /** Merges results into the latest version of a record, unless the record now belongs to another deployment. */
 export async function report<T extends Stored & { deployment: string }>(

@@ -27,7 +27,7 @@ import { dependenciesOf } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { isBroken, type LoadedPage, mayBeStarting, pageRegression, pageWarnings } from "./page-comparison.ts";
-import { GRACE_MS, isSettled, type ProbeContext, report, TICK_MS } from "./probe.ts";
+import { GRACE_MS, isSettled, isUnusedPort, type ProbeContext, report, TICK_MS } from "./probe.ts";
 import { probedTask, siteOf } from "./site-map.ts";
 import { type Period, SiteVisits } from "./site-visits.ts";
 import { readsOf, visitsOf, writesOf } from "./visits.ts";
@@ -103,6 +103,7 @@ export class SiteProbe {
     );
     if (!service || !check) return undefined;
     const task = probedTask(view, service);
+    if (isUnusedPort(task, check)) return undefined;
     return { service, check, site: task && siteOf(view, this.#context.nodes, service, task, check) };
   }
 

@@ -11,7 +11,7 @@ import { isRecovering, wasUnproven } from "../unrelated-failures.ts";
 import { CLEAN_SERIES, Comparison } from "./comparison.ts";
 import { INTERVAL_MS, type Site } from "./page.ts";
 import { CHECK_HINT, isBroken, pageError, pageRegression, pageWarnings } from "./page-comparison.ts";
-import { GRACE_MS, type ProbeContext } from "./probe.ts";
+import { GRACE_MS, isUnusedPort, type ProbeContext } from "./probe.ts";
 import { siteOf } from "./site-map.ts";
 
 /** If a task's node does not respond for this long, the task gets traffic unchecked. */
@@ -61,7 +61,7 @@ export class TaskCheck {
     const isHttp = this.#isHttp(state);
     // a published port may not speak HTTP, so it gets a single request
     const isDue = isHttp || (!before && (this.page ? !this.hasPassed : isLast));
-    if (!isDue || this.#check.path === "") {
+    if (!isDue || this.#check.path === "" || isUnusedPort(state.view.record(this.task.id), this.#check)) {
       this.result = { kind: "good" };
       return;
     }

@@ -34,7 +34,7 @@ export function conditionsOf(observed: Observation): Conditions {
     ...failures,
     wait: waitOf(observed, failures.stuck?.code),
     needsBaseline: !!rollout && !startsBeside(rollout) && baselineTasks(round.view, rollout).length > 0,
-    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting && observed.awaited.length === 0,
+    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting,
     hasConverged: hasConverged && !isLost,
     hasNothingToProve: hasNothingToProve(observed),
     canAbort:

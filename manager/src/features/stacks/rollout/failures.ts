@@ -1,6 +1,6 @@
 // Detects the failures of a service that is being deployed. The state machine decides which of them count.
 
-import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CheckFailure } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
@@ -9,9 +9,9 @@ import { terminationCause, type VerdictCause } from "../../../diagnostics/causes
 import { progressTimeoutOf } from "../../../diagnostics/causes/deadline.ts";
 import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
 import { STARTED_MS } from "../../../diagnostics/causes/progress.ts";
+import { type StartWait, startWaits } from "../../../orchestration/loops/readiness/start-waits.ts";
 import { endedWithin, exitedOnItsOwn, isRecycled } from "../../../orchestration/loops/restart-policy.ts";
-import { exceedsFailureRatio } from "../../../orchestration/loops/updater/failures.ts";
-import { listensElsewhere } from "../../../orchestration/loops/updater/port-guard.ts";
+import { exceedsFailureRatio, startWaitText } from "../../../orchestration/loops/updater/failures.ts";
 import {
   couldNotStart,
   errorCodeOf,
@@ -42,17 +42,15 @@ const withPrefix = (heading: string, cause: FailureCause): FailureCause =>
 export function detectFailures(observed: Observation): RolloutFailures {
   const { round, rollout, phase } = observed;
   const regression = regressionOf(observed);
-  const unready =
-    rollout && phase !== "finishing"
-      ? (unreachable(observed, rollout) ?? superseded(observed, rollout))
-      : undefined;
+  const isOpen = rollout !== undefined && phase !== "finishing";
+  const waits = startWaits(round.view, observed.service).filter(({ kind }) => isOpen || kind === "health");
   return {
     fatal: updateFailure(observed),
     regression: withPrefix(
       "failed during probation",
       regression && probeFailureCause(round.view, regression),
     ),
-    urgent: unready ?? awaitedCrash(observed),
+    urgent: missedDeadline(observed, waits) ?? superseded(observed, waits) ?? awaitedCrash(observed),
     stuck: stuck(observed),
     timedOut: timeout(observed),
   };
@@ -136,37 +134,31 @@ function updateFailure({ round: { view }, step, service, verdict }: Observation)
   );
 }
 
-/**
- * Detects a new task that does not serve a port. The deadline is the same as in `service update`, unless the deployment has its
- * own timeout. A task that is still starting gets the full timeout while old tasks serve, or if it is the first and may only be
- * slow.
- */
-function unreachable({ round, service, verdict, awaited }: Observation, { earlier }: Rollout): FailureCause {
-  const port = awaited.find(({ task, isDown, until }) => {
-    const isRunning = task.runningSince > 0;
-    if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
-    const isWrong = earlier.length === 0 && isMisdirected(task) && listensElsewhere(service, task);
-    const isUnroutable = task.errCode === TaskError.TASK_ERROR_UNROUTABLE;
-    return round.now >= until && (isRunning || isDown || isWrong || isUnroutable);
-  });
-  if (!port) return undefined;
-  const { task, reason } = port;
-  const text = `${taskName(round.view, task)} cannot be reached: ${reason}${portAdvice(task)}`;
-  const heading = earlier.length > 0 ? "could not be updated" : "cannot converge";
-  return withPrefix(heading, { code: "unreachable", text, task });
-}
-
-function portAdvice({ err, errCode }: TaskRecord): string {
-  if (err === "") return ". To deploy it anyway: creel up --now";
-  return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE
-    ? ". If it opens the port later, use a longer --timeout"
-    : "";
+/** A new task has missed the same deadline as in `service update`. For ports and routes, `--timeout` adds to it. */
+function missedDeadline({ round, step, service }: Observation, waits: StartWait[]): FailureCause {
+  const { view, deployment, now } = round;
+  // a service that is not being updated may be unhealthy only until its database is up
+  const mayAwaitOthers =
+    !isUpdating(service) &&
+    !isAwaitedAs(round, step.service, "healthy") &&
+    deployment.steps.some((other) => other !== step && other.changes);
+  const isOver = ({ kind, until }: StartWait): boolean => {
+    if (kind === "health") return now >= until && !mayAwaitOthers && !isRecovering(view, deployment, now);
+    return deployment.timeout >= 0 && now >= until + deployment.timeout;
+  };
+  const wait = waits.find((each) => each.failsUpdate && isOver(each));
+  if (!wait) return undefined;
+  const { task, kind } = wait;
+  const heading = isUpdating(service) ? "could not be updated" : "cannot converge";
+  const code = kind === "health" ? "unhealthy" : "unreachable";
+  return withPrefix(heading, { code, text: `${taskName(view, task)} ${startWaitText(wait)}`, task });
 }
 
 /** Fails early if waiting is probably futile and another deployment, which may be the fix, is queued. */
-function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): FailureCause {
-  const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + SUPERSEDE_AFTER_MS;
-  if (!round.isAwaited || !(isLate || awaited.some(({ task }) => isMisdirected(task)))) return undefined;
+function superseded({ round, step, verdict, rollout, phase }: Observation, waits: StartWait[]): FailureCause {
+  const waiting = phase === "finishing" ? undefined : rollout?.waiting;
+  const isLate = (waits.length > 0 || waiting) && round.now >= step.appliedAt + SUPERSEDE_AFTER_MS;
+  if (!round.isAwaited || !(isLate || waits.some(({ task }) => isMisdirected(task)))) return undefined;
   return withPrefix(SUPERSEDED, waiting ? probeFailureCause(round.view, waiting) : verdict.cause);
 }
 

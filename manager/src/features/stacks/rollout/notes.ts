@@ -6,19 +6,10 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
-import { taskName } from "../../../diagnostics/causes/format.ts";
-import { currentPortFailures } from "../../../diagnostics/causes/ports.ts";
+import { portWarning } from "../../../diagnostics/causes/ports.ts";
 import { isRecycled } from "../../../orchestration/loops/restart-policy.ts";
 import { fitsSpec } from "../../../orchestration/scheduler/mod.ts";
-import {
-  conditionText,
-  hasLeft,
-  isDown,
-  isDrained,
-  isPaused,
-  isPerNode,
-  type StoreView,
-} from "../../../state/store/mod.ts";
+import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../../state/store/mod.ts";
 import { CHECK_HINT } from "../probes/page-comparison.ts";
 import { hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
@@ -81,10 +72,10 @@ function unprovenNote({ round: { view }, service, verdict }: Observation, rollou
     return untested ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
-  const [portFailure] = currentPortFailures(view, service);
+  const unserved = portWarning(view, service);
   return [
     untested,
-    portFailure && `WARNING: ${taskName(view, portFailure.task)} ${conditionText(portFailure)}`,
+    unserved && `WARNING: ${unserved}`,
     verdict.progress.tasks.some((task) => isRecycled(service, task)) &&
       "a new task has exited and was restarted, which is normal only for a queue worker",
     wasAsked &&

@@ -2,7 +2,6 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../../diagnostics/causes/verdict.ts";
-import { type AwaitedPort, awaitedPorts } from "../../../orchestration/loops/updater/port-guard.ts";
 import { type ReadyTasks, readyTasks } from "../../../state/feature-state/mod.ts";
 import { acceptsTraffic, canProbeTasks, type TaskRecord } from "../../../state/store/mod.ts";
 import { isAwaitedAs, type Round } from "../round.ts";
@@ -27,8 +26,6 @@ export interface Observation {
   verdict: Verdict;
   /** Ids of the new tasks that have passed their checks or need none. Empty unless traffic is gated on the checks. */
   cleared: string[];
-  /** The new tasks that do not serve a port that the old version served. */
-  awaited: AwaitedPort[];
   ready: ReadyTasks;
   capacity: CapacityOutlook;
   /** New tasks that get a node only after the probation. */
@@ -53,14 +50,12 @@ export function observe(
   });
   const { tasks, outdated } = verdict.progress;
   const passed = new Set([...(rollout?.earlier ?? []), ...(rollout?.admitted ?? [])]);
-  const awaited = awaitedPorts(view, service);
   const cleared = (rollout?.plan.needsClearance && outdated.length > 0 ? tasks : [])
     .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canProbeTasks(view.node(task.nodeId))))
-    .filter((task) => !awaited.some((each) => each.task === task))
     .map(({ id }) => id);
   const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
   const deferred = capacity.deferred.filter(({ serviceId }) => serviceId === service.id);
-  return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, capacity, deferred };
+  return { round, step, service, rollout, phase, verdict, cleared, ready, capacity, deferred };
 }
 
 /** A dry run skips the probation. */

@@ -4,6 +4,7 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import {
   inBatches,
   isFinished,
+  isLive,
   isWanted,
   type StoreView,
   type TaskRecord,
@@ -13,6 +14,7 @@ import { servicesToReconcile } from "../changed-services.ts";
 import { lastRuns } from "../identity/containers.ts";
 import { identityOf } from "../identity/policy.ts";
 import type { Loop } from "../loop.ts";
+import { predecessorOf } from "../readiness/required-ports.ts";
 import { historyNeeded } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
@@ -50,7 +52,11 @@ function beyondHistory(view: StoreView, service: Service): string[] {
   for (const slot of slotsOf(view, service).values()) {
     if (slot.length <= limit) continue;
     const finished = slot.filter((t) => isFinished(t) && t.desiredState === TaskState.TASK_STATE_SHUTDOWN);
-    const needed = keepsContainers ? lastRuns(slot) : [];
+    const starting = slot.findLast((task) => isLive(task) && task.runningSince === 0);
+    const needed = [
+      ...(keepsContainers ? lastRuns(slot) : []),
+      starting && predecessorOf(view, service, starting),
+    ];
     for (const task of finished.slice(0, Math.max(0, finished.length - limit)))
       if (!needed.includes(task)) ids.push(task.id);
   }

@@ -12,7 +12,7 @@ import {
 import { newCause, stopTasks } from "../actions.ts";
 import { handoverOf, startHandover } from "../handover.ts";
 import type { Loop } from "../loop.ts";
-import { updateSettings } from "../updater/settings.ts";
+import { updateSettings } from "../update-settings.ts";
 
 /**
  * Moves the tasks selected by a rebalance like a drain does, with the parallelism of the service's updates. If a

@@ -3,6 +3,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
 import {
+  acceptsTraffic,
   findPortFailures,
   hasMembers,
   isReplicated,
@@ -101,13 +102,13 @@ function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
  */
 function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
   const notServing = new Set(
-    findPortFailures(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
+    findPortFailures(service, [...filled.values()].flat().filter(acceptsTraffic)).map(({ task }) => task),
   );
   const perNode = new Map<string, number>();
   const ranked = [...filled]
     .sort(([a], [b]) => a - b)
     .map(([slot, tasks]) => {
-      const serving = tasks.find((task) => isRunning(task) && !notServing.has(task));
+      const serving = tasks.find((task) => acceptsTraffic(task) && !notServing.has(task));
       if (!serving) return { slot, rank: Number.MAX_SAFE_INTEGER };
       const rank = (perNode.get(serving.nodeId) ?? 0) + 1;
       perNode.set(serving.nodeId, rank);
@@ -125,13 +126,9 @@ function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): TaskRec
   const surplus: TaskRecord[] = [];
   for (const tasks of filled.values()) {
     if (tasks.length < 2) continue;
-    const running = tasks.filter((t) => isRunning(t) && !isUnavailable(view.node(t.nodeId)));
+    const running = tasks.filter((t) => acceptsTraffic(t) && !isUnavailable(view.node(t.nodeId)));
     for (const same of Map.groupBy(running, ({ specVersion }) => specVersion).values())
       append(surplus, same.slice(0, -1));
   }
   return surplus;
-}
-
-function isRunning(task: TaskRecord): boolean {
-  return isWanted(task) && task.state === TaskState.TASK_STATE_RUNNING;
 }

@@ -21,7 +21,7 @@ import { changedTasks } from "../changed-services.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
 import { byAge, tasksInSlot } from "../slots.ts";
-import { updateSettings } from "../updater/settings.ts";
+import { updateSettings } from "../update-settings.ts";
 
 /** A task that is being stopped delays its replacement at most for its grace period plus this time. */
 const STOP_TIMEOUT = 60_000;
@@ -137,7 +137,9 @@ export function startTimeOf(view: StoreView, task: TaskRecord): Millis {
   if (!service) return Number.POSITIVE_INFINITY;
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
-  const { startFirst } = updateSettings(service, updatePlanOf(view, service));
+  const plan = updatePlanOf(view, service);
+  if (plan.isHeld && task.specVersion === service.specVersion) return Number.POSITIVE_INFINITY;
+  const { startFirst } = updateSettings(service, plan);
   for (const other of predecessorsOf(view, service, task)) {
     if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
       return Number.POSITIVE_INFINITY;

@@ -4,6 +4,7 @@ import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { joinedServices } from "@creel/shared/stack";
 import {
+  acceptsTraffic,
   type Change,
   type ChangeSet,
   changesOf,
@@ -75,7 +76,7 @@ function needsSpreading(view: StoreView, service: Service): boolean {
   const wanted = tasks.filter(isWanted);
   return (
     wanted.length > 1 &&
-    wanted.every(({ state, err }) => state === TaskState.TASK_STATE_RUNNING && err === "") &&
+    wanted.every(acceptsTraffic) &&
     tasks.some(
       ({ specVersion, madeBy }) => specVersion === service.specVersion && DISPLACING_CAUSES.has(madeBy?.kind),
     )

@@ -1,9 +1,21 @@
+import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { readyTasks } from "../../../state/feature-state/mod.ts";
-import { hasMembers, isLive, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import { readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import {
+  conditionText,
+  hasMembers,
+  isLive,
+  type StoreView,
+  type TaskRecord,
+  writesData,
+} from "../../../state/store/mod.ts";
 import { newCause, stopTasks } from "../actions.ts";
-import { updateSettings } from "./settings.ts";
+import { backendTasks } from "../lost-tasks.ts";
+import { unservedMovedPort } from "../readiness/moved-ports.ts";
+import type { StartWait } from "../readiness/start-waits.ts";
+import { type UpdateSettings, updateSettings } from "../update-settings.ts";
+import { hasFailedUpdate, type SlotState } from "./slot-state.ts";
 
 /** The task failure that fails an update. */
 export interface UpdateTaskFailure {
@@ -14,13 +26,50 @@ export interface UpdateTaskFailure {
   portError?: string;
   /** It was running before the update. */
   isKept?: boolean;
-  /** The update rolls back instead of pausing, since a port would stay down. */
-  mustRestore?: boolean;
+  /** Replaces the failure action. */
+  action?: "pause" | "rollback" | undefined;
 }
 
-/** The failure of a task that does not serve a port. */
-export function portFailure(task: TaskRecord, portError: string): UpdateTaskFailure {
-  return { task, text: `cannot be reached: ${portError}`, portError };
+/** Describes a task that is not ready, as a phrase that follows its name. */
+export function startWaitText({ kind, reason, advice }: StartWait): string {
+  return `${kind === "health" ? "is not ready" : "cannot be reached"}: ${reason}${advice}`;
+}
+
+/** Fails an update that points a route or published port to a port that its tasks do not serve. */
+export function failureOfKeptTasks(view: StoreView, service: Service): UpdateTaskFailure | undefined {
+  const unserved = unservedMovedPort(view, service);
+  if (!unserved) return undefined;
+  const { task, isDown } = unserved;
+  const portError = `it ${conditionText(unserved)}`;
+  const mayRestore = isDown && !writesData(task) && !updatePlanOf(view, service).isSupervised;
+  const action = mayRestore ? "rollback" : undefined;
+  return { task, text: `cannot be reached: ${portError}`, portError, isKept: true, action };
+}
+
+/** The first failure of a new task, if more slots have one than the settings allow. */
+export function failureOfSlots(
+  view: StoreView,
+  service: Service,
+  { monitor }: UpdateSettings,
+  slots: SlotState[],
+  now: Millis,
+): UpdateTaskFailure | undefined {
+  const failures = slots.flatMap((slot): UpdateTaskFailure[] => {
+    const { ended, wait } = slot;
+    if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
+    return wait && now >= wait.until ? [missedDeadline(view, service, wait)] : [];
+  });
+  return exceedsFailureRatio(service, failures.length, slots.length) ? failures[0] : undefined;
+}
+
+/** A rollback would stop a task that may be recovering or migrating its data. Without data, it ends an outage. */
+function missedDeadline(view: StoreView, service: Service, wait: StartWait): UpdateTaskFailure {
+  const { task, kind, reason } = wait;
+  const failure = { task, text: startWaitText(wait), ...(kind !== "health" && { portError: reason }) };
+  if (writesData(task)) return { ...failure, action: "pause" };
+  const hadData = writesData({ spec: service.previousSpec?.task ?? task.spec });
+  const isDown = backendTasks(view, service).every(({ listeners }) => listeners?.open.length === 0);
+  return { ...failure, action: isDown && !hadData && kind !== "health" ? "rollback" : undefined };
 }
 
 /** Whether new tasks have failed in more slots than the service's settings allow. */

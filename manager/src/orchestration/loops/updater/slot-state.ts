@@ -1,11 +1,18 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isFinished, isLive, isWanted, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import {
+  acceptsTraffic,
+  isFinished,
+  isLive,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
 import { mayStillBeRunning } from "../jobs/run.ts";
+import { type StartWait, startWait } from "../readiness/start-waits.ts";
 import { endedWithin, exitedOnItsOwn, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
-import type { AwaitedPort } from "./port-guard.ts";
-import type { UpdateSettings } from "./settings.ts";
+import type { UpdateSettings } from "../update-settings.ts";
 
 /** The update moves on to other slots after a new task has been unschedulable for this long. */
 const UNPLACED_TIMEOUT = 5_000;
@@ -17,16 +24,16 @@ export interface SlotState {
   old: TaskRecord[];
   /** The wanted task of the current spec version. */
   replacement: TaskRecord | undefined;
-  /** Whether the replacement is running, serves its ports and, in a supervised update, is cleared for traffic. */
+  /** Whether the replacement is ready and, in a supervised update, is cleared for traffic. */
   isReplaced: boolean;
-  /** A port that the replacement does not serve yet. */
-  awaited: AwaitedPort | undefined;
+  /** Why the replacement is not ready, if that fails the update at a deadline. */
+  wait: StartWait | undefined;
   /** The first task created during the update that exited on its own; a recycled worker only if there is no other. */
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
-  /** The corresponding deadline for an unreachable task. Infinite in a supervised update, which has its own timeout. */
-  unreachableUntil: Millis;
+  /** The deadline of `wait`. Infinite in a supervised update, whose deployment applies it. */
+  waitsUntil: Millis;
 }
 
 /** State shared by all slots of an update. */
@@ -34,7 +41,6 @@ export interface UpdateContext {
   service: Service;
   since: Millis;
   settings: UpdateSettings;
-  awaitedPorts: ReadonlyMap<TaskRecord, AwaitedPort[]>;
   /** In a supervised update: the new tasks that are ready and cleared. */
   cleared: ReadonlySet<TaskRecord> | undefined;
 }
@@ -42,7 +48,7 @@ export interface UpdateContext {
 /** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
 export function readSlot(
   view: StoreView,
-  { service, since, settings, cleared, awaitedPorts }: UpdateContext,
+  { service, since, settings, cleared }: UpdateContext,
   key: SlotKey,
   tasks: TaskRecord[],
 ): SlotState | undefined {
@@ -50,17 +56,18 @@ export function readSlot(
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
   const exited = current.filter((t) => isFinished(t) && exitedOnItsOwn(t) && t.createdAt >= since);
-  const awaited = replacement && awaitedPorts.get(replacement)?.[0];
+  const starting = replacement && startWait(view, service, replacement);
+  const wait = starting?.failsUpdate ? starting : undefined;
   return {
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
     isReplaced:
-      replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true) && !awaited,
-    awaited,
+      replacement !== undefined && acceptsTraffic(replacement) && (cleared?.has(replacement) ?? true),
+    wait,
     ended: exited.find((t) => !isRecycled(service, t)) ?? exited[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
-    unreachableUntil: awaited && !cleared ? awaited.until : Number.POSITIVE_INFINITY,
+    waitsUntil: wait && !cleared ? wait.until : Number.POSITIVE_INFINITY,
   };
 }
 
@@ -91,12 +98,12 @@ export function isIncomplete(slot: SlotState): boolean {
 
 /**
  * Until when the slot counts towards the update's parallelism: until `delay` after the new task started running, or
- * until it has failed once, or no node can run it, or it stays out of reach.
+ * until it has failed once, or no node can run it, or it misses its deadline.
  */
 export function busyUntil(slot: SlotState, delay: Millis, keepsOld = false): Millis {
   if (!slot.replacement) return 0;
   if ((slot.old.length === 0 || keepsOld) && slot.isReplaced) return slot.replacement.runningSince + delay;
-  return slot.ended ? 0 : Math.min(slot.unplacedUntil, slot.unreachableUntil);
+  return slot.ended ? 0 : Math.min(slot.unplacedUntil, slot.waitsUntil);
 }
 
 /** Whether the slot's new task ended within the update's monitoring period. */
@@ -105,7 +112,7 @@ export function hasFailedUpdate({ ended }: SlotState, monitor: Millis): boolean 
 }
 
 /**
- * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it runs (start-first). With
+ * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it is ready (start-first). With
  * stop-first they also stop if no node has capacity for the new task while they run.
  */
 export function mayStopOld(slot: SlotState, { startFirst, keepsOld }: UpdateSettings): boolean {

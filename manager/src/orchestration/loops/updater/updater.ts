@@ -23,20 +23,11 @@ import { adoptTasks, createTasks, newCause, rollBack, startedUpdate, stopTasks }
 import { servicesToReconcile } from "../changed-services.ts";
 import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-stops.ts";
+import { withoutPendingPorts } from "../readiness/moved-ports.ts";
 import { slotsOf } from "../slots.ts";
-import { exceedsFailureRatio, portFailure, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
-import { awaitedPorts, mustRestore } from "./port-guard.ts";
-import { failureOfTrial, withoutPendingPorts } from "./port-trial.ts";
-import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
-import {
-  busyUntil,
-  hasFailedUpdate,
-  isIncomplete,
-  mayStopOld,
-  needsUpdate,
-  readSlot,
-  type SlotState,
-} from "./slot-state.ts";
+import { isRollback, type UpdateSettings, updateSettings } from "../update-settings.ts";
+import { failureOfKeptTasks, failureOfSlots, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
+import { busyUntil, isIncomplete, mayStopOld, needsUpdate, readSlot, type SlotState } from "./slot-state.ts";
 import { findUnaffectedTasks } from "./unaffected-tasks.ts";
 
 const MIN_ROLLBACK_MS = { least: 2_000, usual: 4_500 };
@@ -80,8 +71,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const plan = updatePlanOf(view, service);
   const settings = updateSettings(service, plan);
   const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
-  const awaited = Map.groupBy(updating ? awaitedPorts(view, service) : [], ({ task }) => task);
-  const update = { service, since, settings, cleared, awaitedPorts: awaited };
+  const update = { service, since, settings, cleared };
   // A paused node keeps its task of a global service, since it could not get a replacement.
   const mustWait = (slot: SlotState) =>
     typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
@@ -103,9 +93,9 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   }
   if (plan.isHeld) return { actions: [] };
   const isMonitored = settings.failureAction !== "continue" && !plan.isSupervised;
-  // a port trial fails even with `continue`, since no later task could pass it
+  // kept tasks fail an update even with `continue`, since no later task could serve their port
   const failure =
-    failureOfTrial(view, service) ??
+    failureOfKeptTasks(view, service) ??
     (isMonitored ? failureOfSlots(view, service, settings, slots, context.now) : undefined);
   if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
   if (slots.some(({ old }) => old.length > 0)) return updateSlots(view, service, settings, slots, context);
@@ -120,23 +110,6 @@ function notServingFirst(service: Service, slots: SlotState[]): SlotState[] {
   const notServing = new Set(findPortFailures(service, oldTasks).map(({ task }) => task));
   const rank = ({ old }: SlotState): number => (old.some((task) => notServing.has(task)) ? 0 : 1);
   return slots.toSorted((a, b) => rank(a) - rank(b));
-}
-
-/** The first failure of a new task, if more slots have one than the settings allow. */
-function failureOfSlots(
-  view: StoreView,
-  service: Service,
-  { monitor }: UpdateSettings,
-  slots: SlotState[],
-  now: Millis,
-): UpdateTaskFailure | undefined {
-  const failures = slots.flatMap((slot): UpdateTaskFailure[] => {
-    const { ended, awaited } = slot;
-    if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
-    return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.reason)] : [];
-  });
-  const [first] = exceedsFailureRatio(service, failures.length, slots.length) ? failures : [];
-  return first && { ...first, mustRestore: first.portError !== undefined && mustRestore(view, service) };
 }
 
 /** Creates new tasks for as many slots as the parallelism allows, and stops old tasks whose replacements are ready. */
@@ -172,7 +145,7 @@ function updateSlots(
   const stop = slots.filter((s) => mayStopOld(s, settings) && hasTurn(s)).flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   const actions = [...createTasks(service.id, replacement, cause), ...stopTasks(stop, cause)];
-  const timeouts = slots.map((s) => s.unreachableUntil).filter((until) => until > now);
+  const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
   const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
   return { actions, wakeAt: next };
 }
@@ -190,7 +163,7 @@ function finish(
     slots.map((s) => busyUntil(s, monitor)),
     failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + minRollbackDuration(service) : 0,
   );
-  const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
+  const wakeAt = minOf([until, ...slots.map((s) => s.waitsUntil).filter((at) => at > now)]);
   if (until > now) return { actions: [], wakeAt };
   const rollback = isRollback(service);
   const status: UpdateStatus = {
@@ -214,7 +187,7 @@ function minRollbackDuration({ spec }: Service): Millis {
 function pauseOrRollBack(
   service: Service,
   { failureAction }: UpdateSettings,
-  { task: failed, text, portError, isKept, mustRestore }: UpdateTaskFailure,
+  { task: failed, text, portError, isKept, action }: UpdateTaskFailure,
 ): Action[] {
   const reason = text
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
@@ -222,7 +195,8 @@ function pauseOrRollBack(
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
   if (portError)
     status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle: portError };
-  const rollsBack = failureAction === "rollback" || (failureAction === "pause" && mustRestore);
+  const rollsBack =
+    failureAction !== "continue" && !isRollback(service) && (action ?? failureAction) === "rollback";
   if (!rollsBack || !service.previousSpec || status.restart) {
     const state = isRollback(service) ? "rollback_paused" : "paused";
     const message = `${isRollback(service) ? "rollback" : "update"} paused ${reason}`;

@@ -1,6 +1,6 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { hasMembers } from "../../../state/store/mod.ts";
+import { hasMembers } from "../../state/store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {

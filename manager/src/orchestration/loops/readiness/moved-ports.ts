@@ -1,5 +1,4 @@
-// Changing the target port of a route or published port replaces no task. A port trial checks that the existing tasks serve the
-// new port.
+// An update may change the target of a route or published port. Its status then lists the new ports, which its tasks must serve.
 
 import type { Millis } from "@creel/shared";
 import {
@@ -9,20 +8,18 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
-  conditionText,
   mayServePort,
   portCondition,
   type StoreView,
-  targetChanges,
+  type TaskRecord,
+  targetPorts,
 } from "../../../state/store/mod.ts";
 import { startedUpdate } from "../actions.ts";
-import { portFailure, type UpdateTaskFailure } from "./failures.ts";
 
 /** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
-export function withPortTrial(
+export function withMovedPorts(
   view: StoreView,
   service: Service,
   next: ServiceSpec,
@@ -51,8 +48,24 @@ export function withPortTrial(
 const routePorts = (spec: ServiceSpec): number[] =>
   policyOf(spec).routes.flatMap(({ redirect, port }) => (redirect === "" ? port : []));
 
-/** Returns a failure if no existing task serves one of the trial's ports. */
-export function failureOfTrial(view: StoreView, service: Service): UpdateTaskFailure | undefined {
+/** Pairs each target port of `after` with the one it replaces. So are one removed and one added published port. */
+function targetChanges(
+  before: ServiceSpec | undefined,
+  after: ServiceSpec,
+): { from?: number | undefined; to: number }[] {
+  const [earlier, targets] = [targetPorts(before), targetPorts(after)];
+  const onlyIn = (one: Map<string, number>, other: Map<string, number>): [string, number][] =>
+    [...one].filter(([key]) => !other.has(key) && !key.startsWith("route "));
+  const [removed, added] = [onlyIn(earlier, targets), onlyIn(targets, earlier)];
+  if (removed[0] && added[0] && removed.length + added.length === 2) earlier.set(added[0][0], removed[0][1]);
+  return [...targets].map(([key, to]) => ({ from: earlier.get(key), to }));
+}
+
+/** A new port that none of the tasks that the update keeps serves. `isDown`: they did serve the port that it replaces. */
+export function unservedMovedPort(
+  view: StoreView,
+  service: Service,
+): { task: TaskRecord; port: number; isDown: boolean } | undefined {
   const { portTrial, startedAt = 0 } = service.updateStatus ?? {};
   if (!portTrial) return undefined;
   const kept = view
@@ -65,14 +78,11 @@ export function failureOfTrial(view: StoreView, service: Service): UpdateTaskFai
   const isServed = (port: number): boolean => kept.some((each) => mayServePort(each, port));
   const port = portTrial.ports.find((each) => !isServed(each));
   if (!task || port === undefined) return undefined;
-  const isDown = targetChanges(service.previousSpec, service.spec).some(
-    ({ to, from = to }) => isServed(from) && !isServed(to),
-  );
-  const mustRestore = isDown && !updatePlanOf(view, service).isSupervised;
-  return { ...portFailure(task, `it ${conditionText({ task, port })}`), isKept: true, mustRestore };
+  const changes = targetChanges(service.previousSpec, service.spec);
+  return { task, port, isDown: changes.some(({ to, from = to }) => isServed(from) && !isServed(to)) };
 }
 
-/** Clears the trial's pending ports, for an update that has completed or is rolling back. */
+/** Clears the pending ports, for an update that has completed or is rolling back. */
 export function withoutPendingPorts(status: UpdateStatus): UpdateStatus {
   return status.portTrial ? { ...status, portTrial: { ...status.portTrial, ports: [] } } : status;
 }

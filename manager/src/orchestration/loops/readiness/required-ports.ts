@@ -1,0 +1,103 @@
+// The ports that a replacement must serve before it is ready. A task without a predecessor needs none.
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  acceptsTraffic,
+  fixedPorts,
+  isDeclaredWorker,
+  mayServePort,
+  portCondition,
+  type StoreView,
+  type TaskRecord,
+  targetPorts,
+} from "../../../state/store/mod.ts";
+import { slotsOf, tasksInSlot } from "../slots.ts";
+
+/** The ports that a task's predecessor served, and that the task does not. */
+export interface MissingPorts {
+  predecessor: TaskRecord;
+  /** A port that is open only on localhost comes first. */
+  ports: [number, ...number[]];
+  /** They are published or routed. Otherwise the predecessor merely listened on them, and the task listens on none. */
+  isDeclared: boolean;
+  /** The task serves another of the required ports. */
+  isPartial: boolean;
+}
+
+const hasBeenReady = ({ runningSince, desiredState }: TaskRecord): boolean =>
+  runningSince > 0 && desiredState !== TaskState.TASK_STATE_REMOVE;
+
+/** The last task of the slot that was ready, other than `task`. */
+export function predecessorOf(view: StoreView, service: Service, task: TaskRecord): TaskRecord | undefined {
+  return tasksInSlot(view, service, task).findLast((each) => each.id !== task.id && hasBeenReady(each));
+}
+
+/** Undefined if the task serves all required ports, or is not observed. */
+export function missingPorts(view: StoreView, service: Service, task: TaskRecord): MissingPorts | undefined {
+  const predecessor = task.listeners && predecessorOf(view, service, task);
+  if (!predecessor || isDeclaredWorker(service)) return undefined;
+  const replicas = replicasOf(view, service, predecessor.specVersion);
+  const declared = declaredPortsOf(service, replicas);
+  const isDeclared = declared.length > 0;
+  // in an active/standby service, only one replica listens
+  const isStandby = (port: number): boolean =>
+    portCondition(task, port) === "closed" &&
+    replicas.some((each) => portCondition(each, port) === "closed") &&
+    view.recordsOfService(service.id).some((each) => acceptsTraffic(each) && mayServePort(each, port));
+  const isReachable = task.spec.networks.length + targetPorts(service.spec).size > 0;
+  const undeclared = isReachable && fixedPorts(task).length === 0 ? fixedPorts(predecessor) : [];
+  const expected = isDeclared ? declared.filter((port) => !isStandby(port)) : undeclared;
+  const isLocal = (port: number): number => Number(portCondition(task, port) === "loopback");
+  const [first, ...others] = expected
+    .filter((port) => !mayServePort(task, port))
+    .sort((a, b) => isLocal(b) - isLocal(a));
+  if (first === undefined) return undefined;
+  return {
+    predecessor,
+    ports: [first, ...others],
+    isDeclared,
+    isPartial: others.length + 1 < expected.length,
+  };
+}
+
+/** Like {@link missingPorts}, unless the task is ready without them because it passes a health check. */
+export function awaitedPorts(view: StoreView, service: Service, task: TaskRecord): MissingPorts | undefined {
+  const missing = missingPorts(view, service, task);
+  if (!missing || !hasHealthCheck(task)) return missing;
+  const isLocal = portCondition(task, missing.ports[0]) === "loopback";
+  return missing.isDeclared && (!missing.isPartial || isLocal) ? missing : undefined;
+}
+
+/** Nodes before 0.7.0 do not report whether the image has a check. */
+function hasHealthCheck({ listeners, spec }: TaskRecord): boolean {
+  return listeners?.hasHealthCheck ?? (spec.container.healthcheck?.test[0] ?? "NONE") !== "NONE";
+}
+
+/** The declared TCP ports that these replicas served, under the same number or one that the update changes. */
+function declaredPortsOf(service: Service, replicas: TaskRecord[]): number[] {
+  const declared = new Set(targetPorts(service.spec).values());
+  if (declared.size === 0) return [];
+  const served = new Set(service.updateStatus?.portTrial?.ports);
+  for (const { listeners } of replicas) for (const port of listeners?.open ?? []) served.add(port);
+  // a program opens the ports of a range on demand, as for passive FTP
+  const isOnDemand = (port: number): boolean =>
+    [port - 2, port - 1, port].some((first) => {
+      const range = [first, first + 1, first + 2];
+      return range.every((each) => declared.has(each)) && !range.every((each) => served.has(each));
+    });
+  const used = [...declared].filter((port) => served.has(port));
+  const steady = used.filter((port) => !isOnDemand(port));
+  return steady.length > 0 ? steady : used;
+}
+
+const replicaCache = new WeakMap<StoreView, Map<string, TaskRecord[]>>();
+
+/** Each slot's last task of this version that was ready. */
+function replicasOf(view: StoreView, service: Service, version: number): TaskRecord[] {
+  return replicaCache
+    .getOrInsertComputed(view, () => new Map())
+    .getOrInsertComputed(`${service.id} ${version}`, () =>
+      [...slotsOf(view, service).values()].flatMap(
+        (slot) => slot.findLast((task) => task.specVersion === version && hasBeenReady(task)) ?? [],
+      ),
+    );
+}
