@@ -15,10 +15,12 @@ import { expandName, taskName } from "@creel/shared/task-template";
 import { type Cohort, ServiceBackends, tasksOf } from "../orchestration/loops/backends.ts";
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
+import { isComposeService } from "../orchestration/loops/identity/policy.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
+  awaitsPorts,
   type Change,
   type ChangeSet,
   changesOf,
@@ -73,6 +75,11 @@ function ownNames(record: TaskRecord, view: StoreView): string[] {
 
 function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;
+}
+
+/** As in Compose, services of `creel up` may need each other before their health checks pass. Others may before they listen. */
+function isReachableWhileStarting(view: StoreView, service: Service, task: TaskRecord): boolean {
+  return isStarting(task) && (awaitsPorts(task) || isComposeService(view, service));
 }
 
 /** Ids of the DNS-only balancers: one adds non-serving tasks to `tasks.NAME`, the other holds the members' names. */
@@ -247,27 +254,41 @@ export class Endpoints {
     this.#holds.delete(service.id);
     const networks = networksOf(service);
     if (networks.size === 0) return;
-    const candidates = candidateTasks(view, service);
-    const chosen = new ServiceBackends(service, candidates);
-    const serving = tasksOf(chosen.ofAllPorts());
-    // a task that does not listen keeps its names, which it or its peers may need in order to start
-    const notListening = new Set(candidates).difference(new Set(serving));
+    const ready = candidateTasks(view, service);
+    const isDown = ready.length === 0 && !hasMembers(service);
     // no hold for members: a starting member may probe the service's address to discover its peers
-    const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
+    const until = isDown ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;
     if (hold) this.#holds.set(service.id, until);
+    const tasks = view.recordsOfService(service.id);
+    const candidates =
+      isDown && !hold ? tasks.filter((task) => isReachableWhileStarting(view, service, task)) : ready;
+    const chosen = new ServiceBackends(service, candidates);
+    const serving = new Set(tasksOf(chosen.ofAllPorts()));
+    // a task that does not listen keeps its names, which it or its peers may need in order to start
+    const named = new Set([...candidates, ...tasks.filter((task) => isStarting(task) && awaitsPorts(task))]);
+    const notListening = named.difference(serving);
     const withStarting = policyOf(service.spec).resolvesStartingTasks;
     const withHealthy = hasMemberCheck(service);
     const isDnsOnly = (task: TaskRecord): boolean =>
-      notListening.has(task) || (withStarting && isStarting(task)) || (withHealthy && acceptsTraffic(task));
+      notListening.has(task) ||
+      (withStarting && isStarting(task) && !serving.has(task)) ||
+      (withHealthy && acceptsTraffic(task));
     const hasDnsOnly = withStarting || withHealthy || notListening.size > 0;
-    const dnsOnlyTasks = hasDnsOnly ? view.recordsOfService(service.id).filter(isDnsOnly) : undefined;
+    const dnsOnlyTasks = hasDnsOnly ? tasks.filter(isDnsOnly) : undefined;
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;
-      const balancer = balancerOf(service, networkId, chosen, view);
+      const isIngress = view.network(networkId)?.spec?.ingress;
+      // visitors never reach a starting task
+      const balancer = balancerOf(
+        service,
+        networkId,
+        isIngress && isDown ? new ServiceBackends(service, []) : chosen,
+        view,
+      );
       table.setBalancer({ ...balancer, ...(hold && { hold }) });
-      if (view.network(networkId)?.spec?.ingress) continue;
+      if (isIngress) continue;
       if (dnsOnlyTasks) {
         const backends = namedBackends(service, networkId, dnsOnlyTasks, view);
         const names = balancer.names.map((name) => `tasks.${name}`);
@@ -288,7 +309,9 @@ function affectsBalancers({ before, after }: Change<TaskRecord>, view: StoreView
   if (before.group !== after.group && acceptsTraffic(after)) return true;
   const service = view.service(after.serviceId);
   if (hasMembers(service)) return true;
-  return isStarting(before) !== isStarting(after) && policyOf(service?.spec).resolvesStartingTasks;
+  if (awaitsPorts(before) || awaitsPorts(after)) return true;
+  const showsStarting = policyOf(service?.spec).resolvesStartingTasks || isComposeService(view, service);
+  return isStarting(before) !== isStarting(after) && showsStarting;
 }
 
 function hasSameKey(before: Node | undefined, after: Node | undefined): boolean {

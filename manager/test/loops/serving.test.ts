@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import type { Service, ServiceSpec, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Service,
+  type ServiceSpec,
+  type TaskListeners,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { serviceHealth } from "../../src/diagnostics/status/services.ts";
 import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
 import { whyService } from "../../src/diagnostics/why/service.ts";
@@ -70,6 +75,51 @@ class Web extends ListeningCluster {
   }
 }
 
+/** The first name of each balancer of a network, and its number of backends. */
+function balancers(sim: ListeningCluster, network: string): string[] | undefined {
+  const endpoints = new Endpoints();
+  endpoints.apply(fullChange(0, sim.now), sim.view);
+  const { set } = endpoints.table(network)?.delta("a", undefined) ?? {};
+  return set?.map(({ names, backends, hold }) => `${names[0] ?? "ports"} ${hold ? "held" : backends.length}`);
+}
+
+describe("a service without a ready task", () => {
+  const options = { ...INTERNAL, ...publishing("80"), update: { order: "stop-first" } };
+  function starting(deploy: (sim: ListeningCluster) => unknown): ListeningCluster {
+    const sim = new ListeningCluster();
+    sim.apply(putNetwork(aNetwork("ingress", "ingress", true)), putNetwork(aNetwork("app", "app")));
+    deploy(sim);
+    const task = () => sim.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
+    while (!task()) sim.run(20, 20);
+    sim.stalled.add(task()!.id);
+    return sim;
+  }
+
+  it("of creel up lets other services reach its starting task, but no visitors", () => {
+    const sim = starting((sim) => sim.start([service("web", "web:1", options)]));
+    assert.deepEqual([balancers(sim, "app"), balancers(sim, "ingress")], [["s_web 1"], ["ports 0"]]);
+  });
+
+  it("holds connections instead while a replacement is awaited", () => {
+    const sim = starting((sim) => {
+      sim.up([service("web", "web:1", options)]);
+      sim.start([service("web", "web:2", options)]);
+    });
+    assert.deepEqual(balancers(sim, "app"), ["s_web held"]);
+    sim.run(60_000);
+    sim.nodes("d");
+    assert.deepEqual(balancers(sim, "app"), ["s_web 1"]);
+  });
+
+  it("has no backends if it is a Swarm service, or has members", () => {
+    const plain = starting((sim) => sim.service("w", service("web", "web:1", options).spec));
+    assert.deepEqual(balancers(plain, "app"), ["s_web 0"]);
+    const task = { ...options.task, members: {} };
+    const members = starting((sim) => sim.start([service("web", "web:1", { ...options, task })]));
+    assert.equal(balancers(members, "app")?.[0], "s_web 0");
+  });
+});
+
 describe("replicas that do not listen", () => {
   const [up, dead] = [{ open: [80] }, { stopped: [80] }];
   const cases: [string, Options, Partial<TaskListeners>[], backends: number, state: string][] = [
@@ -109,6 +159,12 @@ describe("replicas that do not listen", () => {
     assert.deepEqual(table(), ["s_web 2", "tasks.s_web 1"]);
     sim.listen(sim.live("w")[0]!, up);
     assert.deepEqual(table(), ["s_web 3"]);
+  });
+
+  it("keep their DNS names while they wait for their predecessors' ports", () => {
+    const sim = new Web({ ...INTERNAL, update: { parallelism: 1 } });
+    sim.change("silent", {}, 20_000);
+    assert.deepEqual(balancers(sim, "app"), ["s_web 2", "tasks.s_web 1"]);
   });
 
   it("converge at their creation, with a warning that says where they listen", () => {
