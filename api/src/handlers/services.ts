@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
 import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import type { ServiceNotes } from "@creel/shared/api/services";
@@ -6,6 +7,7 @@ import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
+import { hasSchedule } from "@creel/shared/schedule";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -147,7 +149,8 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
         },
       }),
     );
-    return notes(request, image, warnings);
+    const repeated = service.jobStatus ? repeatedJobWarnings(service, (await currentView()).service(id)) : [];
+    return notes(request, image, [...warnings, ...repeated]);
   });
 
   rest.add("POST /creel/services/:id/restart", "deploy:service", async (request, reply) => {
@@ -204,4 +207,13 @@ function existingAuth({ spec, previousSpec }: Service, from: string): RegistryAu
     throw invalid("service does not have a previous spec");
   }
   return previousSpec.task?.container?.registryAuth;
+}
+
+/** Swarm runs a job again after every update, even one that changes nothing. */
+function repeatedJobWarnings({ spec, jobStatus }: Service, after: Service | undefined): string[] {
+  const isSameRun =
+    after?.jobStatus?.iteration === jobStatus?.iteration && isDeepStrictEqual(after?.spec.mode, spec.mode);
+  return isSameRun && !hasSchedule(spec) && !hasSchedule(after?.spec)
+    ? [`job ${spec.name} does not run again, since its task is unchanged: use creel job run ${spec.name}`]
+    : [];
 }

@@ -6,7 +6,8 @@ import type { World } from "../world.ts";
 const WEB = "plain_web";
 const API = ["--network=plain", "--env=REDIS_URL=redis://plain_redis", "--env=RELEASE=1", "guestbook:1"];
 /** Like many entrypoint scripts, it outlives its server. */
-const WRAPPER = "node server.mjs & echo $! > /dev/shm/pid; trap exit TERM; busybox sleep 999999 & wait";
+const WRAPPER =
+  'eval "$PRELUDE"; node server.mjs & echo $! > /dev/shm/pid; trap exit TERM; busybox sleep 999999 & wait';
 const REMOVED_WITHIN_MS = 2_000;
 const REQUESTS = 60;
 
@@ -27,9 +28,36 @@ export async function createServices(world: World): Promise<void> {
   await world.deploy(version, ["service", "create", ...web, ...API, "sh", "-c", WRAPPER]);
 }
 
-export async function update(world: World): Promise<void> {
+export const update = (world: World): Promise<void> => updateWith(world);
+
+/** Deploys a good release with further options, which must exit with code 0 and stay. */
+async function updateWith(world: World, ...options: string[]): Promise<void> {
   const { version } = await world.checkOut();
-  await world.deploy(version, ["service", "update", `--env-add=RELEASE=${version}`, WEB]);
+  await world.deploy(version, ["service", "update", `--env-add=RELEASE=${version}`, ...options, WEB]);
+}
+
+export async function openMetricsFirst(world: World): Promise<void> {
+  await updateWith(
+    world,
+    "--env-add=PRELUDE=busybox httpd -p 9090; busybox sleep 25",
+    "--update-parallelism=2",
+  );
+  await updateWith(world, "--env-rm=PRELUDE", "--update-parallelism=1");
+}
+
+export async function turnDebuggerOff(world: World): Promise<void> {
+  const check = ["--health-cmd=busybox nc -z 127.0.0.1 8000", "--health-interval=2s"];
+  await updateWith(world, "--env-add=PRELUDE=busybox httpd -p 9229", "--publish-add=9229:9229", ...check);
+  await expectOutput(world, ["service", "update", "--env-rm=PRELUDE", WEB], 0, /Warning: .*not on port 9229/);
+  await updateWith(world, "--publish-rm=9229", "--no-healthcheck");
+}
+
+/** Restarts the only replica of a server that needs 40 s to listen. */
+export async function restartSlowServer(world: World): Promise<void> {
+  await updateWith(world, "--env-add=PRELUDE=busybox sleep 40", "--replicas=1", "--update-order=start-first");
+  await world.deploy(world.version, ["service", "update", "--force", WEB]);
+  await updateWith(world, "--env-rm=PRELUDE", "--replicas=3");
+  await world.ok(["service", "update", "--update-order=stop-first", WEB]);
 }
 
 export async function updateToLocalhost(world: World): Promise<void> {

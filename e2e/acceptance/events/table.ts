@@ -37,7 +37,15 @@ import {
   rollback,
   rotateSecret,
 } from "./releases.ts";
-import { createWithWrongPort, killServer, update, updateToLocalhost } from "./services.ts";
+import {
+  createWithWrongPort,
+  killServer,
+  openMetricsFirst,
+  restartSlowServer,
+  turnDebuggerOff,
+  update,
+  updateToLocalhost,
+} from "./services.ts";
 import { pushTwice } from "./workflows.ts";
 
 export interface Event {
@@ -69,6 +77,9 @@ const NODE_DOWN: Disruption = {
 
 const WITHOUT_STACK: Event[] = [
   { name: "release", run: update, weight: 2 },
+  { name: "release:metrics-first", run: openMetricsFirst, weight: 0.5 },
+  { name: "release:debugger-off", run: turnDebuggerOff, weight: 0.5 },
+  { name: "restart:slow", run: restartSlowServer, weight: 0.5 },
   { name: "bad-release:localhost", run: updateToLocalhost, breaks: true },
   { name: "wrong-target-port", run: createWithWrongPort, breaks: true },
   {

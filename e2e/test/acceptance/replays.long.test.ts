@@ -15,6 +15,7 @@ const FIXED = {
     plain,
     "server-dies,bad-release:localhost,wrong-target-port",
   ],
+  "unusual but good releases stay": [plain, "release:metrics-first,release:debugger-off,restart:slow"],
   "a published port serves again after a reboot": [plain, "reboot"],
   "an API behind nginx is judged by its new tasks": [
     guestbook,

@@ -115,7 +115,9 @@ describe("the names of a stack's containers", () => {
     const cli = docker(fixture.lab);
     const options =
       "--replicas=2 --network=shop_front --constraint=node.hostname==node1 --stop-signal=KILL --update-monitor=1ms";
-    await cli.ok(...`service create -q --name=plain ${options} -p 8090:80 server serve HOSTNAME:80`.split(" "));
+    await cli.ok(
+      ...`service create -q --name=plain ${options} -p 8090:80 server serve HOSTNAME:80`.split(" "),
+    );
     const [task = ""] = (await cli.ok("ps", "-q", "--filter", "name=plain")).split("\n");
     const answers = new Set<string | undefined>();
     await until(

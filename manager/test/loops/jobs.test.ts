@@ -168,3 +168,20 @@ describe("jobs", () => {
     assert.equal(sim.view.index, index);
   });
 });
+
+describe("a job that is scaled", () => {
+  it("forgets the completions that it no longer wants, and repeats only those", () => {
+    const sim = cluster();
+    const scale = (total: number): string[] => {
+      sim.service("job", job(total, 3));
+      sim.run(10_000);
+      return completed(sim).map(({ id }) => id);
+    };
+    const first = scale(3);
+    const kept = scale(1);
+    assert.ok(kept.length === 1 && first.includes(kept[0]!));
+    assert.deepEqual(scale(0), []);
+    const again = scale(2);
+    assert.ok(again.length === 2 && !again.some((id) => first.includes(id)));
+  });
+});

@@ -1,17 +1,10 @@
 // The one answer to "does this task serve this port?". Nodes watch the TCP listeners of their tasks, and report each change.
-//
-// | condition  | the task                                            | new connections   | may replace a task that serves |
-// |------------|-----------------------------------------------------|-------------------|--------------------------------|
-// | `serving`  | listens on the port                                 | yes               | yes                            |
-// | `unknown`  | is not observed: older node, host network, a job    | yes               | yes                            |
-// | `loopback` | listens on it, but only at localhost or on IPv6     | if no task serves | no                             |
-// | `stopped`  | has listened on it, and no longer does              | if no task serves | no                             |
-// | `closed`   | has never listened on it, however long it has run   | if no task serves | no                             |
+// docs/contributors/models.md has the table of conditions.
 import type { TaskListeners } from "../gen/creel/cluster/v1/objects.ts";
 
 const MAX_LISTED = 4;
 
-/** See the table above. */
+/** `unknown`: not observed. `loopback`: open only on localhost or IPv6. `stopped`: was open. `closed`: never was. */
 export type PortCondition = "serving" | "unknown" | "loopback" | "stopped" | "closed";
 
 /** The listener state of a task. */

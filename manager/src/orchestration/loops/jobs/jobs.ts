@@ -12,7 +12,7 @@ import {
   isWanted,
   type StoreView,
 } from "../../../state/store/mod.ts";
-import { createTasks, newCause, stopTasks } from "../actions.ts";
+import { createTasks, newCause, setDesiredState, stopTasks } from "../actions.ts";
 import { affectedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
@@ -54,9 +54,17 @@ function fill(view: StoreView, job: Service, context: LoopContext): Action[] {
   }
   const { mode } = job.spec;
   const total = mode?.$case === "replicatedJob" ? mode.value.totalCompletions : 0;
-  const surplus = [...slots.values()].flat().filter((task) => task.slot >= total && isActive(task));
+  const surplus = [...slots.values()].flat().filter((task) => task.slot >= total);
+  // a completion that is no longer wanted must not count if the job is scaled up again
+  const completed = surplus.filter((task) => task.state === TaskState.TASK_STATE_COMPLETE && isWanted(task));
+  const cause = newCause(CauseKind.CAUSE_MODE);
   return [
-    ...stopTasks(surplus, newCause(CauseKind.CAUSE_MODE)),
+    ...stopTasks(surplus.filter(isActive), cause),
+    ...setDesiredState(
+      completed.map(({ id }) => id),
+      TaskState.TASK_STATE_REMOVE,
+      cause,
+    ),
     ...fillSlots(job, empty.map(Number), (slot) => slots.get(slot), context),
   ];
 }
