@@ -251,6 +251,7 @@ impl Host {
                 tracing::warn!(%error, "cannot restore the node's interface on the ingress network");
             }
             controller.route_ingress();
+            controller.keep_return_routes_first();
             controller.update_vxlan_egress()?;
             controller.revive_tunnel()?;
             if controller.table.ingress_filter().has_listeners() {
@@ -309,6 +310,7 @@ impl Host {
     /// Called when the process ends and that of an earlier release follows, which needs the node's ingress address on its interface.
     pub fn prepare_downgrade(&self) -> Result<()> {
         let mut controller = self.controller();
+        controller.close_visitor_paths()?;
         let interfaces = Family::ALL.map(|family| controller.host_ingress(family)).concat();
         interfaces
             .iter()

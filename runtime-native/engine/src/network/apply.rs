@@ -121,15 +121,28 @@ fn pool(given: proto::Pool, published: usize) -> Result<Pool> {
 }
 
 fn ingress_port(given: &proto::PublishedPort) -> Result<IngressPort> {
-    Ok(IngressPort {
+    let everywhere = IngressPort {
         published: port(given.published_port)?,
         target: port(given.target_port)?,
         protocol: protocol(&given.protocol)?,
         ipv6: given.ipv6(),
-        address: match given.address.as_str() {
-            "" => None,
-            address => Some(parse_address(address)?),
-        },
+        ipv6_backends: given.ipv6_backends(),
+        address: None,
+        address6: None,
+    };
+    Ok(match (given.socket_address(), given.address.as_str()) {
+        ("", "") => everywhere,
+        ("", address) => everywhere.on(parse_address(address)?.into()),
+        (text, _) => {
+            let invalid = |_| EngineError::invalid(format!("invalid address and port: {text}"));
+            let at: std::net::SocketAddr = text.parse().map_err(invalid)?;
+            let published = at.port();
+            IngressPort {
+                published,
+                ..everywhere
+            }
+            .on(at.ip())
+        }
     })
 }
 

@@ -9,6 +9,7 @@ use crate::tables::sandbox_table::IngressEndpoint;
 use crate::types::address::{Family, Mac};
 use crate::types::error::{Error, Kind, Result};
 use crate::types::model::{Endpoint, Protocol};
+use crate::types::visitor::VisitorLink;
 use creel_failure::OrWarn;
 use std::net::IpAddr;
 
@@ -311,10 +312,14 @@ impl Controller {
 
     /// Rebuilds a sandbox's packet rules, if one of its networks needs any.
     pub(crate) fn rebuild_sandbox(&mut self, id: &str) -> Result<()> {
-        let ingress = self.ingress_endpoints(id);
+        let links = self.visitor_links(id);
+        let ingress = self.ingress_endpoints(id, &links);
         let Some(sandbox) = self.sandboxes.get_mut(id) else {
             return Ok(());
         };
+        if sandbox.visitor_links != links {
+            (sandbox.visitor_links, sandbox.table.ingress_guard) = (links, None);
+        }
         let endpoints = sandbox.record.endpoints.iter();
         let networks: Vec<_> = endpoints
             .filter_map(|e| self.networks.get(&e.network_id))
@@ -339,14 +344,15 @@ impl Controller {
         sandbox.redirect_to_listeners(&networks)?;
         if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
             sandbox.guard_ingress(network)?;
-            sandbox.answer_by_mark(network)?;
+            sandbox.answer_by_mark(network.record.spec.families())?;
             sandbox.update_return_routes(network)?;
         }
+        self.route_visitors(id);
         Ok(())
     }
 
-    /// A sandbox's endpoint on the ingress network, for each of its families.
-    fn ingress_endpoints(&self, id: &str) -> Vec<IngressEndpoint> {
+    /// A sandbox's endpoint on the ingress network, for each of its families, and its links for IPv6 visitors.
+    fn ingress_endpoints(&self, id: &str, links: &[VisitorLink]) -> Vec<IngressEndpoint> {
         let of_family = |spec: &Spec, family| {
             let Spec::Overlay(overlay) = spec else { return None };
             let sandbox = self.sandboxes.get(id)?;
@@ -364,6 +370,18 @@ impl Controller {
         let all = self
             .ingress()
             .flat_map(|n| Family::ALL.map(|family| of_family(&n.record.spec, family)));
-        all.flatten().collect()
+        let routed = self
+            .default_route(id, Family::V6, None)
+            .and_then(|(e, _)| e.address_of(Family::V6));
+        let on_paths = links.iter().map(|link| IngressEndpoint {
+            ifname: link.ifname.clone(),
+            address: link.address,
+            subnets: Vec::new(),
+            default_source: routed
+                .or(Some(links[0].address))
+                .filter(|source| *source != link.address),
+            zones: true,
+        });
+        all.flatten().chain(on_paths).collect()
     }
 }

@@ -15,8 +15,10 @@ mod restore;
 mod sandboxes;
 mod second_subnet;
 mod update;
+mod visitors;
 
 use crate::controller::record_store::RecordStore;
+use crate::controller::visitors::VisitorPaths;
 use crate::dns::Dns;
 use crate::firewall::HostFirewall;
 use crate::ingress::upgrade::remove_address;
@@ -47,6 +49,7 @@ pub(crate) struct Controller {
     pub(crate) spoof_guard: SpoofGuard,
     pub(crate) firewall: HostFirewall,
     pub(crate) ports: PortAllocator,
+    pub(crate) visitors: VisitorPaths,
     pub(crate) records: RecordStore,
     pub(crate) dns: Dns,
     pub(crate) conntrack: ConntrackFlusher,
@@ -83,6 +86,7 @@ impl Controller {
             spoof_guard: SpoofGuard::default(),
             firewall: HostFirewall::default(),
             ports: PortAllocator::new(&netns)?,
+            visitors: VisitorPaths::default(),
             netns,
             default_mtu: None,
             node_addresses: BTreeSet::new(),
@@ -106,7 +110,16 @@ impl Controller {
             None => controller.records.load("node")?.0.pop(),
         };
         controller.restore()?;
+        controller.close_visitor_paths()?;
         controller.rebuild_host_table()?;
+        // Their ports are served again already, so these do not wait for the next update.
+        for id in controller.sandbox_ids() {
+            if !controller.visitor_links(&id).is_empty() {
+                controller
+                    .rebuild_sandbox(&id)
+                    .or_warn("restore the path of IPv6 visitors");
+            }
+        }
         for interface in Family::ALL.map(|family| controller.host_ingress(family)).concat() {
             if let Err(error) = remove_address(&controller.netns, &mut controller.links, &interface) {
                 tracing::warn!(%error, "the ingress network's subnet stays in the node's routes");

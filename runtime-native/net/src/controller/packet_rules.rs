@@ -11,6 +11,7 @@ use crate::tables::vxlan_filter::VxlanFilter;
 use crate::types::address::Family;
 use crate::types::error::Result;
 use crate::types::model::Endpoint;
+use creel_failure::OrWarn;
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -30,6 +31,7 @@ impl Controller {
         self.table
             .rebuild(&families, endpoints, &backends, filter, vxlan)?;
         self.route_ingress();
+        self.reopen_visitor_paths();
         self.guard_bridges()?;
         (self.firewall.restricted, self.firewall.released) = (restricted(&families), false);
         self.firewall
@@ -57,12 +59,27 @@ impl Controller {
                 if family == Family::V4 {
                     self.node_addresses = addresses;
                 }
-                routes::update(&mut self.links, family, &interfaces, is_shared)
+                routes::update(
+                    &mut self.links,
+                    family,
+                    &interfaces,
+                    is_shared,
+                    self.visitors.is_any_open(),
+                )
             });
             // The kernel may have no IPv6.
             if let Some(error) = routed.err().filter(|_| !interfaces.is_empty()) {
                 tracing::warn!(%error, "cannot route packets to the ingress network");
             }
+        }
+    }
+
+    /// Does the same for the sandboxes' routes back to the nodes.
+    pub(crate) fn keep_return_routes_first(&mut self) {
+        for sandbox in self.sandboxes.values_mut() {
+            sandbox
+                .keep_return_routes_first()
+                .or_warn("move a sandbox's routing rules");
         }
     }
 
@@ -249,6 +266,7 @@ impl Controller {
             return Ok(());
         }
         self.firewall.release_firewall(&self.netns, self.table.nft())?;
+        self.close_visitor_paths()?;
         self.spoof_guard.clear(self.table.nft())?;
         self.table.clear()
     }

@@ -99,6 +99,11 @@ impl Controller {
     /// translation.
     pub(crate) fn flush_endpoint_connections(&self, endpoint: &Endpoint) {
         let network = self.networks.get(&endpoint.network_id);
+        // The container's successor may have taken over its address on another node.
+        let peer = network.and_then(|n| n.record.peers.get(&endpoint.address));
+        if peer.is_some_and(|peer| Some(peer.vtep) != self.underlay) {
+            return;
+        }
         let namespaces = match network.is_some_and(Network::is_overlay) {
             true => self.namespaces_on(&endpoint.network_id),
             false if endpoint.published.is_empty() => return,

@@ -4,13 +4,14 @@ use crate::controller::Controller;
 use crate::kernel::conntrack::UdpFlows;
 use crate::networks::balancing::withdrawn_from_udp;
 use crate::networks::network::{Devices, Network, NetworkRecord};
-use crate::tables::host_table::IngressTargets;
+use crate::tables::ingress_balancer::IngressTargets;
 use crate::tables::ingress_filter::IngressFilter;
 use crate::tables::vip_rules::Vip;
 use crate::types::address::Mac;
 use crate::types::error::{Error, Result};
 use crate::types::model::Protocol;
 use crate::types::update::Update;
+use crate::types::visitor::Path;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -100,11 +101,14 @@ impl Controller {
     /// Changes the guards and return routes in the sandboxes on the ingress network.
     fn update_ingress_sandboxes(&mut self, network: &str) -> Result<()> {
         for id in self.sandboxes_on(network) {
+            let links = self.visitor_links(&id);
             let sandbox = self.sandboxes.get_mut(&id).expect("was just listed");
+            sandbox.visitor_links = links;
             sandbox.guard_ingress(&self.networks[network])?;
             if sandbox.update_return_routes(&self.networks[network])? {
                 self.save_sandbox(&id)?;
             }
+            self.route_visitors(&id);
         }
         Ok(())
     }
@@ -123,6 +127,7 @@ impl Controller {
         if self.table.is_stale() || *self.table.ingress_filter() != filter {
             self.rebuild_host_table()
         } else {
+            self.balance_visitors();
             self.table.balance(&self.ingress_backends())
         }
     }
@@ -148,7 +153,11 @@ impl Controller {
             let withdrawn = withdrawn_from_udp(old, new, spec.is_ingress());
             flows
                 .backends
-                .extend(withdrawn.into_iter().flat_map(|address| spec.addresses(address)));
+                .extend(withdrawn.iter().flat_map(|address| spec.addresses(*address)));
+            if old.ports.iter().any(|port| port.ipv6_backends) {
+                let on_path = |address| IpAddr::V6(Path::Ingress.address(address));
+                flows.backends.extend(withdrawn.into_iter().map(on_path));
+            }
             changed.push(old);
         }
         if flows.backends.is_empty() {
@@ -299,7 +308,7 @@ impl Controller {
         let ports: Vec<_> = self.ingress().flat_map(Network::ports).copied().collect();
         let families: Vec<_> = self.ingress().flat_map(|n| n.record.spec.families()).collect();
         let listeners = self.ports.reserve_ingress(&self.netns, &families, &ports)?;
-        Ok(IngressFilter::new(&ports, &listeners))
+        Ok(IngressFilter::new(&listeners))
     }
 }
 

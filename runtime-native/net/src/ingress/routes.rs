@@ -1,13 +1,14 @@
 //! How the node reaches the ingress network without having its subnet: the node's own network may use the same addresses.
 //! The node has no address there, and the route is in a table of its own, which only marked packets and probes use.
 
-use crate::kernel::host_routes::INGRESS_TABLE;
+use crate::kernel::host_routes::{INGRESS_TABLE, VISITOR_TABLE};
 use crate::kernel::link::Links;
 use crate::kernel::netlink::Message;
-use crate::kernel::netlink::replies::{self, attribute};
+use crate::kernel::netlink::replies::attribute;
 use crate::types::address::{Family, Subnet};
 use crate::types::error::{Context, Result};
-use netlink_packet_route::RouteNetlinkMessage::{DelRule, GetRule, NewRule};
+use crate::types::visitor::PATHS;
+use netlink_packet_route::RouteNetlinkMessage::{DelRule, NewRule};
 use netlink_packet_route::route::RouteProtocol;
 use netlink_packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use std::net::{IpAddr, Ipv4Addr};
@@ -40,6 +41,9 @@ pub(crate) struct HostIngress {
 enum Kind {
     Marked,
     Probes,
+    /// The proxy's packets on the paths of IPv6 visitors, and the replies.
+    ToPaths,
+    FromPaths,
     /// Answers from the ingress network have the mark too, so that they pass the reverse-path filter, but they skip the table.
     SkipFrom(String),
     /// The kernel's rule for the node's own addresses.
@@ -56,12 +60,13 @@ struct Rule {
 }
 
 /// Sets the node's policy rules and routes for these interfaces, and removes those of others. `is_shared`: a task or node on the
-/// ingress network has an address that this node has too.
+/// ingress network has an address that this node has too. `has_paths`: there are paths of IPv6 visitors.
 pub(crate) fn update(
     links: &mut Links,
     family: Family,
     interfaces: &[HostIngress],
     is_shared: bool,
+    has_paths: bool,
 ) -> Result<()> {
     for interface in interfaces {
         let index = links.index(&interface.name)?;
@@ -93,6 +98,9 @@ pub(crate) fn update(
         wanted.push(rule(Kind::Marked, last - 1));
         wanted.extend((family == Family::V4).then(|| rule(Kind::Probes, last - 1)));
     }
+    if has_paths && family == Family::V6 {
+        wanted.extend([Kind::ToPaths, Kind::FromPaths].map(|kind| rule(kind, last - 1)));
+    }
     if present.iter().any(|rule| rule.kind == Kind::Local) {
         wanted.push(rule(Kind::Local, if is_shared { last } else { 0 }));
     }
@@ -114,10 +122,15 @@ pub(crate) fn update(
 
 impl Rule {
     fn message(&self, family: Family) -> RuleMessage {
-        use RuleAttribute::{FwMark, FwMask, Goto, Iifname, Priority, Protocol, Source, Table};
+        use RuleAttribute::{Destination, FwMark, FwMask, Goto, Iifname, Priority, Protocol, Source, Table};
         let mut rule = RuleMessage::default();
         rule.header.family = family.number().into();
-        rule.header.src_len = if self.kind == Kind::Probes { 32 } else { 0 };
+        (rule.header.src_len, rule.header.dst_len) = match self.kind {
+            Kind::Probes => (32, 0),
+            Kind::FromPaths => (PATHS.1, 0),
+            Kind::ToPaths => (0, PATHS.1),
+            _ => (0, 0),
+        };
         rule.header.action = match self.kind {
             Kind::SkipFrom(_) => RuleAction::Goto,
             Kind::GoOn => RuleAction::Nop,
@@ -129,16 +142,18 @@ impl Rule {
             Kind::SkipFrom(name) => vec![Iifname(name.clone()), Goto(self.priority + 2)],
             Kind::Marked => vec![FwMark(MARK), FwMask(MARK), Table(INGRESS_TABLE)],
             Kind::Probes => vec![Source(PROBE_ADDRESS.into()), Table(INGRESS_TABLE)],
+            Kind::ToPaths => vec![Destination(PATHS.0.into()), Table(VISITOR_TABLE)],
+            Kind::FromPaths => vec![Source(PATHS.0.into()), Table(VISITOR_TABLE)],
             Kind::Local => vec![Table(LOCAL)],
             Kind::GoOn | Kind::Foreign => Vec::new(),
         });
         rule
     }
 
-    fn parse(payload: &[u8]) -> Option<Self> {
+    fn parse(message: RuleMessage) -> Self {
         let RuleMessage {
             header, attributes, ..
-        } = replies::rule(payload)?;
+        } = message;
         let table = attribute!(attributes, RuleAttribute::Table).copied();
         let kind = match (
             header.action,
@@ -149,24 +164,19 @@ impl Rule {
             (RuleAction::Goto, _, Some(name)) if name.starts_with("ci") => Kind::SkipFrom(name.clone()),
             (RuleAction::ToTable, Some(INGRESS_TABLE), _) if header.src_len == 0 => Kind::Marked,
             (RuleAction::ToTable, Some(INGRESS_TABLE), _) => Kind::Probes,
+            (RuleAction::ToTable, Some(VISITOR_TABLE), _) if header.src_len == 0 => Kind::ToPaths,
+            (RuleAction::ToTable, Some(VISITOR_TABLE), _) => Kind::FromPaths,
             (RuleAction::ToTable, Some(LOCAL), None) => Kind::Local,
             (RuleAction::Nop, ..) => Kind::GoOn,
             _ => Kind::Foreign,
         };
         let priority = *attribute!(attributes, RuleAttribute::Priority).unwrap_or(&0);
-        Some(Self { kind, priority })
+        Self { kind, priority }
     }
 }
 
 fn rules(links: &mut Links, family: Family) -> Result<Vec<Rule>> {
-    let mut request = RuleMessage::default();
-    request.header.family = family.number().into();
-    let found = links.socket.query(Message::route(GetRule(request), 0), true);
-    let found = found.context(|| "list the routing rules".into())?;
-    let mut rules: Vec<_> = found
-        .iter()
-        .filter_map(|(_, payload)| Rule::parse(payload))
-        .collect();
+    let mut rules: Vec<_> = links.rules(family)?.into_iter().map(Rule::parse).collect();
     // If another program has moved the rule for the node's own addresses, it stays there.
     let own: Vec<_> = rules
         .iter()

@@ -7,6 +7,7 @@ use crate::kernel::netns::Netns;
 use crate::kernel::sock_diag::abort_connections;
 use crate::types::address::Family;
 use crate::types::error::{Context, Result};
+use crate::types::visitor::Path;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -349,6 +350,9 @@ impl Obsolete {
         let reply = entry.get(TUPLE_REPLY)?;
         let target = address(reply, IP_SOURCE)?;
         let sent_to = address(original, IP_DESTINATION)?;
+        let family = Family::of(target);
+        // A backend is known by its IPv4 address, also on the path of IPv6 visitors.
+        let [target, sent_to] = [target, sent_to].map(|ip| Path::ipv4_of(ip).map_or(ip, IpAddr::V4));
         let is_withdrawn = self.withdrawn.contains(&target) && udp_port(original).is_some();
         let is_removed = sent_to != target && (is_withdrawn || self.removed.contains(&target));
         let is_obsolete = if sent_to == target {
@@ -358,7 +362,7 @@ impl Obsolete {
             is_removed || self.silent.contains(&target) && !is_answered(&entry)
         };
         is_obsolete.then_some(Entry {
-            family: Family::of(target),
+            family,
             reply_tuple: reply.to_vec(),
             id: entry.get(ID)?.to_vec(),
             established: ends(original).filter(|_| tcp_state(&entry) == Some(TCP_ESTABLISHED)),

@@ -14,6 +14,8 @@ use std::net::Ipv4Addr;
 
 /// The routing table of the ingress network.
 pub(crate) const INGRESS_TABLE: u32 = 4789;
+/// That of the paths of IPv6 visitors.
+pub(crate) const VISITOR_TABLE: u32 = 4790;
 /// Routes to more than a class A network are parts of a default route, such as 0.0.0.0/1 and 128.0.0.0/1 of a VPN.
 const WIDEST: u8 = 8;
 /// An address for documentation, so only a default route leads there. Nothing is sent to it.

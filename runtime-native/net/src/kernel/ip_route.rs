@@ -6,7 +6,8 @@ use crate::kernel::netlink::replies::{self, attribute};
 use crate::types::address::{Family, Mac, Subnet};
 use crate::types::error::{Context, Result};
 use netlink_packet_route::RouteNetlinkMessage::{
-    DelAddress, DelNeighbour, DelRoute, DelRule, GetAddress, NewAddress, NewNeighbour, NewRoute, NewRule,
+    DelAddress, DelNeighbour, DelRoute, DelRule, GetAddress, GetRule, NewAddress, NewNeighbour, NewRoute,
+    NewRule,
 };
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope};
 use netlink_packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
@@ -15,16 +16,18 @@ use netlink_packet_route::route::{
 };
 use netlink_packet_route::rule::{RuleAction, RuleAttribute, RuleMessage, RulePortRange};
 use netlink_packet_route::{AddressFamily, IpProtocol};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 const REPLACE: i32 = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
 /// Priorities of rules: that of the local table has 0, that of the main table 32766.
-const BEFORE_MAIN: u32 = 1000;
+/// The first precedes those that VPN clients choose, such as 98 to 101 of gluetun.
+const BEFORE_OTHERS: u32 = 90;
 const AFTER_MAIN: u32 = 40000;
 
 /// The packets of a policy rule.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Selector {
     /// Those with this mark.
     Mark(u32),
@@ -115,9 +118,36 @@ impl Links {
             .context(|| format!("add a route to ::1 from link {index}"))
     }
 
+    /// Makes a table deliver all IPv6 packets for which it has no other route to this namespace.
+    pub(crate) fn add_local_default(&mut self, table: u32) -> Result<()> {
+        let m = Message::route(NewRoute(local_default(table)), REPLACE);
+        self.socket
+            .request(m)
+            .context(|| format!("add a local route to table {table}"))
+    }
+
+    /// Undoes [`Links::add_local_default`]; a missing route is no error.
+    pub(crate) fn delete_local_default(&mut self, table: u32) -> Result<()> {
+        match self
+            .socket
+            .request(Message::route(DelRoute(local_default(table)), 0))
+        {
+            Err(e) if e.raw_os_error() == Some(libc::ESRCH) => Ok(()),
+            done => done.context(|| format!("delete the local route of table {table}")),
+        }
+    }
+
     /// Routes the selected packets by `table`; an existing rule is no error.
     pub(crate) fn add_rule(&mut self, family: Family, selector: Selector, table: u32) -> Result<()> {
-        let mut rule = rule(family, selector);
+        let priority = match selector {
+            Selector::Mark(_) => BEFORE_OTHERS,
+            Selector::UnroutedUdp(_) => AFTER_MAIN,
+        };
+        self.add_rule_at(priority, family, selector, table)
+    }
+
+    fn add_rule_at(&mut self, priority: u32, family: Family, selector: Selector, table: u32) -> Result<()> {
+        let mut rule = rule(family, selector, Some(priority));
         rule.attributes.push(RuleAttribute::Table(table));
         let m = Message::route(NewRule(rule), libc::NLM_F_CREATE | libc::NLM_F_EXCL);
         match self.socket.request(m) {
@@ -128,8 +158,44 @@ impl Links {
 
     /// Deletes a rule of [`Links::add_rule`]; a missing one is no error.
     pub(crate) fn delete_rule(&mut self, family: Family, selector: Selector) -> Result<()> {
-        let m = Message::route(DelRule(rule(family, selector)), 0);
+        let m = Message::route(DelRule(rule(family, selector, None)), 0);
         ignore_missing(self.socket.request(m)).context(|| format!("delete the routing rule for {selector:?}"))
+    }
+
+    /// The policy rules of one family, in their order.
+    pub(crate) fn rules(&mut self, family: Family) -> Result<Vec<RuleMessage>> {
+        let mut request = RuleMessage::default();
+        request.header.family = family.number().into();
+        let found = self.socket.query(Message::route(GetRule(request), 0), true);
+        let found = found.context(|| "list the routing rules".into())?;
+        Ok(found
+            .iter()
+            .filter_map(|(_, payload)| replies::rule(payload))
+            .collect())
+    }
+
+    /// Keeps the rules that route these marks by the table of the same number ahead of other programs' rules. No fixed priority
+    /// does that: a rule that is added without one, as by wg-quick, gets the one before the first.
+    pub(crate) fn keep_marks_first(&mut self, family: Family, marks: &BTreeSet<u32>) -> Result<()> {
+        let (mut own, mut wanted) = (Vec::new(), BEFORE_OTHERS);
+        for RuleMessage { attributes, .. } in self.rules(family)? {
+            let Some(&priority) = attribute!(attributes, RuleAttribute::Priority) else {
+                continue;
+            };
+            let table = attribute!(attributes, RuleAttribute::Table).copied();
+            match attribute!(attributes, RuleAttribute::FwMark) {
+                Some(mark) if table == Some(*mark) && marks.contains(mark) => own.push((*mark, priority)),
+                // Arriving packets have the marks too, so the rule for local addresses must stay ahead.
+                _ if table == Some(libc::RT_TABLE_LOCAL.into()) => return Ok(()),
+                _ => wanted = wanted.min(priority.max(2) - 1),
+            }
+        }
+        for (mark, priority) in own.into_iter().filter(|(_, priority)| *priority != wanted) {
+            self.add_rule_at(wanted, family, Selector::Mark(mark), mark)?;
+            let m = Message::route(DelRule(rule(family, Selector::Mark(mark), Some(priority))), 0);
+            ignore_missing(self.socket.request(m)).context(|| "move a routing rule".into())?;
+        }
+        Ok(())
     }
 
     /// Adds or replaces a permanent neighbour entry: `address` is at `mac` behind the link.
@@ -237,13 +303,20 @@ fn route(family: AddressFamily, destination: Option<(IpAddr, u8)>, index: u32) -
     route
 }
 
-fn rule(family: Family, selector: Selector) -> RuleMessage {
+fn local_default(table: u32) -> RouteMessage {
+    const LOOPBACK: u32 = 1;
+    let mut route = route(AddressFamily::Inet6, None, LOOPBACK);
+    (route.header.protocol, route.header.kind) = (RouteProtocol::Static, RouteType::Local);
+    route.attributes.push(RouteAttribute::Table(table));
+    route
+}
+
+fn rule(family: Family, selector: Selector, priority: Option<u32>) -> RuleMessage {
     let mut rule = RuleMessage::default();
     (rule.header.family, rule.header.action) = (family.number().into(), RuleAction::ToTable);
     rule.attributes = match selector {
-        Selector::Mark(mark) => vec![RuleAttribute::Priority(BEFORE_MAIN), RuleAttribute::FwMark(mark)],
+        Selector::Mark(mark) => vec![RuleAttribute::FwMark(mark)],
         Selector::UnroutedUdp(port) => vec![
-            RuleAttribute::Priority(AFTER_MAIN),
             RuleAttribute::IpProtocol(IpProtocol::Udp),
             RuleAttribute::SourcePortRange(RulePortRange {
                 start: port,
@@ -251,6 +324,7 @@ fn rule(family: Family, selector: Selector) -> RuleMessage {
             }),
         ],
     };
+    rule.attributes.extend(priority.map(RuleAttribute::Priority));
     rule
 }
 

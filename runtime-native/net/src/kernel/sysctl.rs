@@ -70,6 +70,12 @@ pub(crate) fn enable_ipv6(netns: &Netns, interface: &str) -> Result<()> {
     )
 }
 
+/// The same, without a link-local address.
+pub(crate) fn enable_ipv6_without_address(netns: &Netns, interface: &str) -> Result<()> {
+    write(netns, &[(format!("ipv6/conf/{interface}/addr_gen_mode"), "1")])?;
+    enable_ipv6(netns, interface)
+}
+
 /// The same as [`disable_ipv6`] in the calling thread's namespace.
 pub(crate) fn disable_ipv6_here(interface: &str) -> Result<()> {
     write_if_present(&format!("ipv6/conf/{interface}/disable_ipv6"), "1")

@@ -1,7 +1,7 @@
 //! Turns a network's load balancers into the targets that this node uses.
 
 use crate::networks::network::Network;
-use crate::tables::host_table::IngressTargets;
+use crate::tables::ingress_balancer::IngressTargets;
 use crate::tables::nft_balancer::can_be_sticky;
 use crate::tables::targets::{Group, Targets, seed_of};
 use crate::tables::vip_rules::{Vip, VipTargets};

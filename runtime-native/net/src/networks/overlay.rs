@@ -416,8 +416,7 @@ fn add_vxlan(
     let vxlan = links.index(VXLAN)?;
     if spec.ipv6.is_some() {
         // Neighbour entries need IPv6 on the device, but no address.
-        sysctl::write(netns, &[(format!("ipv6/conf/{VXLAN}/addr_gen_mode"), "1")])?;
-        sysctl::enable_ipv6(netns, VXLAN)?;
+        sysctl::enable_ipv6_without_address(netns, VXLAN)?;
     }
     links.attach(vxlan, bridge)?;
     // Forwarding entries are static, as on the VXLAN device: a learned entry would stay for minutes after an address has

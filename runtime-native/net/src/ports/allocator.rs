@@ -2,28 +2,30 @@
 
 use crate::inspect::host_listeners::{HostListener, host_listeners};
 use crate::kernel::netns::Netns;
-use crate::ports::ipv6_proxy::{Ipv6Proxy, ProxiedPort, Scope};
+use crate::ports::ipv6_proxy::{Ipv6Proxy, ProxiedPort};
+use crate::ports::port::Scope;
+use crate::ports::sockets::{bind, bind_anywhere, is_unsupported, prepare_for_proxy};
+use crate::ports::upstream::Targets;
 use crate::tables::host_table::host_addresses;
 use crate::types::address::Family;
 use crate::types::error::{Error, Kind, Result};
 use crate::types::model::{Endpoint, IngressPort, Protocol, PublishedPort};
+use crate::types::visitor::Path;
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::os::fd::OwnedFd;
 
 const ATTEMPTS: usize = 16;
-/// A proxied connection is probed after this idle time, so that vanished clients do not use up the port's limit.
-const KEEPALIVE_SECONDS: i32 = 60;
 
 const LOOPBACK6: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
 
 /// Bound sockets. Only those of the proxy receive packets; the others' are translated before.
 pub(crate) struct PortAllocator {
     published: HashMap<(String, String), Reservation>,
-    ingress: HashMap<(Family, Protocol, u16), OwnedFd>,
+    ingress: HashMap<(Protocol, SocketAddr), OwnedFd>,
     /// None: the port could not be bound there.
-    proxied_ingress: HashMap<(Protocol, u16, Scope), Option<ProxiedPort>>,
+    proxied_ingress: HashMap<ProxiedIngress, Option<ProxiedPort>>,
     proxy: Ipv6Proxy,
 }
 
@@ -78,8 +80,10 @@ impl PortAllocator {
 
     /// Says whether a service or a program of the host has one of these ports.
     fn owner(&self, host: &Netns, ports: &[PublishedPort]) -> Option<String> {
-        let is_ingress =
-            |p: &PublishedPort| self.ingress.contains_key(&(Family::V4, p.protocol, p.host_port));
+        let is_ingress = |p: &PublishedPort| {
+            let mut reserved = self.ingress.keys();
+            reserved.any(|(protocol, at)| (*protocol, at.port()) == (p.protocol, p.host_port))
+        };
         if ports.iter().any(is_ingress) {
             return Some("a service of the cluster publishes it".into());
         }
@@ -90,9 +94,24 @@ impl PortAllocator {
     pub(crate) fn rename(&mut self, from: &Endpoint, to: &Endpoint) {
         if let Some(reserved) = self.published.remove(&key(from)) {
             for port in &reserved.proxied {
-                port.change_targets(|targets| *targets = targets_of(to, targets[0].port()));
+                port.change_targets(|targets| {
+                    (targets.plain, targets.direct) = (targets_of(to, targets.plain[0].port()), None);
+                });
             }
             self.published.insert(key(to), reserved);
+        }
+    }
+
+    /// Sets whether visitors of an endpoint's ports try its path first.
+    pub(crate) fn set_direct(&self, endpoint: &Endpoint, is_direct: bool) {
+        let address = is_direct.then(|| Path::Bridge.address(endpoint.address));
+        for port in self
+            .published
+            .get(&key(endpoint))
+            .iter()
+            .flat_map(|it| &it.proxied)
+        {
+            port.change_targets(|it| it.direct = address.map(|ip| (ip, it.plain[0].port()).into()));
         }
     }
 
@@ -109,29 +128,34 @@ impl PortAllocator {
         ports: &[IngressPort],
     ) -> Result<Vec<HostListener>> {
         // An ingress network with IPv6 is served by the kernel.
-        let proxied = ports
-            .iter()
-            .filter(|p| p.address.is_none() && families == [Family::V4]);
-        let mut proxied: HashSet<_> = proxied
-            .map(|p| (p.protocol, p.published, Scope::of(p.ipv6)))
-            .collect();
+        let proxied = ports.iter().filter(|_| families == [Family::V4]);
+        let mut proxied: HashSet<_> = proxied.filter_map(ProxiedIngress::of).collect();
         self.proxied_ingress.retain(|key, _| proxied.remove(key));
         let listeners = self.bind_ingress(host, families, ports)?;
-        proxied.retain(|&(protocol, port, _)| self.ingress.contains_key(&(Family::V4, protocol, port)));
+        // Otherwise the proxy would connect to the program that has the port.
+        proxied.retain(|it| self.ingress.contains_key(&(it.protocol, it.reserved)));
         if !proxied.is_empty() {
             let proxy = &self.proxy;
-            let served = |&(protocol, port, scope): &(Protocol, u16, Scope)| {
-                let socket = bind_proxy(protocol, port, scope);
-                let targets = vec![(Ipv4Addr::LOCALHOST, port).into()];
-                (
-                    (protocol, port, scope),
-                    socket.and_then(|socket| serve(proxy, protocol, socket, targets)),
-                )
+            let served = |it: &ProxiedIngress| {
+                let serve = |socket| serve(proxy, it.protocol, socket, vec![it.target.into()]);
+                (*it, it.bind().and_then(serve))
             };
             self.proxied_ingress
                 .extend(host.run(|| proxied.iter().map(served).collect::<Vec<_>>())?);
         }
         Ok(listeners)
+    }
+
+    /// Sets the ingress ports whose visitors try the path first.
+    pub(crate) fn set_direct_ingress<'a>(&self, ports: impl Iterator<Item = &'a IngressPort>) {
+        let direct: HashSet<_> = ports.map(|port| (port.protocol, balancer_of(port))).collect();
+        for (key, port) in &self.proxied_ingress {
+            let target = (Path::Ingress.address(*key.target.ip()), key.target.port()).into();
+            let is_direct = direct.contains(&(key.protocol, key.target));
+            if let Some(port) = port {
+                port.change_targets(|it| it.direct = is_direct.then_some(target));
+            }
+        }
     }
 
     fn bind_ingress(
@@ -140,36 +164,80 @@ impl PortAllocator {
         families: &[Family],
         ports: &[IngressPort],
     ) -> Result<Vec<HostListener>> {
-        let of_family = |family: &Family| {
-            ports
+        let wanted = ports.iter().flat_map(|port| {
+            let addresses = families
                 .iter()
-                .map(|p| (*family, p.protocol, p.published))
-                .collect::<Vec<_>>()
-        };
-        let mut missing: HashSet<_> = families.iter().flat_map(of_family).collect();
+                .filter_map(|family| reserved_address(port, *family));
+            addresses.map(|address| (port.protocol, address))
+        });
+        let mut missing: HashSet<_> = wanted.collect();
         self.ingress.retain(|key, _| missing.remove(key));
         if missing.is_empty() {
             return Ok(Vec::new());
         }
         self.ingress.extend(host.run(|| {
-            let bound = missing.iter().filter_map(|&(family, protocol, port)| {
-                let (socket, _) = bind(protocol, family.unspecified(), port).ok()?;
-                Some(((family, protocol, port), socket))
-            });
+            let bound = missing
+                .iter()
+                .filter_map(|key| Some((*key, bind_anywhere(key.0, key.1).ok()?)));
             bound.collect::<Vec<_>>()
         })?);
         missing.retain(|key| !self.ingress.contains_key(key));
         if missing.is_empty() {
             return Ok(Vec::new());
         }
+        let numbers: HashSet<_> = missing
+            .iter()
+            .map(|(protocol, at)| (*protocol, at.port()))
+            .collect();
         let mut listeners = host_listeners(host)?;
-        listeners.retain(|l| {
-            families
-                .iter()
-                .any(|family| missing.contains(&(*family, l.protocol, l.port)))
-        });
+        listeners.retain(|l| numbers.contains(&(l.protocol, l.port)));
         Ok(listeners)
     }
+}
+
+/// An ingress port that the proxy serves.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct ProxiedIngress {
+    protocol: Protocol,
+    /// None: all addresses that the scope allows.
+    address: Option<Ipv6Addr>,
+    scope: Scope,
+    target: SocketAddrV4,
+    /// The socket that keeps other programs from the target.
+    reserved: SocketAddr,
+}
+
+impl ProxiedIngress {
+    fn of(port: &IngressPort) -> Option<Self> {
+        (port.address.is_none() || port.address6.is_some()).then_some(Self {
+            protocol: port.protocol,
+            address: port.address6,
+            scope: Scope::of(port.ipv6 || port.address6.is_some()),
+            target: balancer_of(port),
+            reserved: reserved_address(port, Family::V4)?,
+        })
+    }
+
+    fn bind(&self) -> Option<(OwnedFd, Scope)> {
+        let port = self.target.port();
+        match self.address {
+            None => bind_proxy(self.protocol, port, self.scope),
+            Some(address) => Some((
+                bind_anywhere(self.protocol, (address, port).into()).ok()?,
+                self.scope,
+            )),
+        }
+    }
+}
+
+/// Where the proxy finds the balancer of a port.
+fn balancer_of(port: &IngressPort) -> SocketAddrV4 {
+    SocketAddrV4::new(port.address.unwrap_or(Ipv4Addr::LOCALHOST), port.published)
+}
+
+/// None if the port is on one address of the other family.
+fn reserved_address(port: &IngressPort, family: Family) -> Option<SocketAddr> {
+    Some((port.address_of(family)?, port.published).into())
 }
 
 fn key(endpoint: &Endpoint) -> (String, String) {
@@ -198,7 +266,7 @@ fn targets_of(endpoint: &Endpoint, port: u16) -> Vec<SocketAddr> {
 fn bound_addresses(endpoint: &Endpoint, port: &PublishedPort) -> Vec<IpAddr> {
     match port.host_ip {
         Some(LOOPBACK6) => vec![LOOPBACK6],
-        _ => host_addresses(endpoint, port),
+        _ => proxied_address(endpoint, port).map_or_else(|| host_addresses(endpoint, port), |ip| vec![ip]),
     }
 }
 
@@ -209,14 +277,29 @@ fn proxy_socket(
     endpoint: &Endpoint,
     bound: &mut Vec<OwnedFd>,
 ) -> Option<(OwnedFd, Scope)> {
-    let is_there = |ip: IpAddr| ip == LOOPBACK6 || ip == Ipv6Addr::UNSPECIFIED;
-    if port.protocol == Protocol::Sctp || !port.host_ip.is_none_or(is_there) {
+    if port.protocol == Protocol::Sctp {
+        return None;
+    }
+    if proxied_address(endpoint, port).is_some() {
+        return Some((bound.pop()?, Scope::Everyone));
+    }
+    if !port
+        .host_ip
+        .is_none_or(|ip| ip == LOOPBACK6 || ip == Ipv6Addr::UNSPECIFIED)
+    {
         return None;
     }
     match bound_addresses(endpoint, port).last()? {
         IpAddr::V6(_) => Some((bound.pop()?, Scope::Loopback)),
         IpAddr::V4(_) => bind_proxy(port.protocol, port.host_port, Scope::of(port.ipv6)),
     }
+}
+
+/// The one IPv6 address of the node on which a container without IPv6 has the port.
+fn proxied_address(endpoint: &Endpoint, port: &PublishedPort) -> Option<IpAddr> {
+    let is_proxied = endpoint.address6.is_none() && port.protocol != Protocol::Sctp;
+    port.host_ip
+        .filter(|ip| is_proxied && ip.is_ipv6() && !ip.is_unspecified() && !ip.is_loopback())
 }
 
 /// Falls back to `::1` if a program of the host has the port on another IPv6 address.
@@ -233,21 +316,10 @@ fn serve(
     proxy: &Ipv6Proxy,
     protocol: Protocol,
     (socket, scope): (OwnedFd, Scope),
-    targets: Vec<SocketAddr>,
+    plain: Vec<SocketAddr>,
 ) -> Option<ProxiedPort> {
-    match protocol {
-        Protocol::Sctp => return None,
-        Protocol::Udp => set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_RECVPKTINFO, true).ok()?,
-        Protocol::Tcp => {
-            set_option(&socket, libc::SOL_SOCKET, libc::SO_KEEPALIVE, true).ok()?;
-            set_option(&socket, libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, KEEPALIVE_SECONDS).ok()?;
-            // Its connections inherit this, so that the port can be bound again while they end.
-            set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, true).ok()?;
-            // SAFETY: a system call on an owned descriptor.
-            (unsafe { libc::listen(socket.as_raw_fd(), libc::SOMAXCONN) } == 0).then_some(())?;
-        }
-    }
-    Some(proxy.serve(protocol, socket, scope, targets))
+    prepare_for_proxy(protocol, &socket).ok()?;
+    Some(proxy.serve(protocol, socket, scope, Targets { plain, direct: None }))
 }
 
 /// Binds a port on the addresses of both families.
@@ -309,78 +381,5 @@ fn reserve_port(port: &mut PublishedPort, endpoint: &Endpoint) -> Result<Vec<Own
             ),
         )),
         Err(e) => Err(Error::system(format!("bind {address}:{}", port.host_port), e)),
-    }
-}
-
-fn bind(protocol: Protocol, address: IpAddr, port: u16) -> io::Result<(OwnedFd, u16)> {
-    let kind = match protocol {
-        Protocol::Tcp | Protocol::Sctp => libc::SOCK_STREAM,
-        Protocol::Udp => libc::SOCK_DGRAM,
-    };
-    let family = match address {
-        IpAddr::V4(_) => libc::AF_INET,
-        IpAddr::V6(_) => libc::AF_INET6,
-    };
-    let reuse = protocol == Protocol::Tcp && port != 0;
-    // SAFETY: plain system calls on a descriptor owned at once and structures of their own size.
-    unsafe {
-        let raw = libc::socket(family, kind | libc::SOCK_CLOEXEC, protocol.number().into());
-        if raw < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        let socket = OwnedFd::from_raw_fd(raw);
-        if family == libc::AF_INET6 {
-            set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, true)?;
-        }
-        if reuse {
-            // Allows a port on which earlier connections wait for their last packets (TIME_WAIT).
-            set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, true)?;
-        }
-        let mut name: libc::sockaddr_in6 = std::mem::zeroed();
-        let mut length = size_of::<libc::sockaddr_in6>() as libc::socklen_t;
-        name.sin6_family = family as libc::sa_family_t;
-        // Both families have the port at the same place.
-        name.sin6_port = port.to_be();
-        match address {
-            IpAddr::V4(v4) => name.sin6_flowinfo = u32::from_ne_bytes(v4.octets()),
-            IpAddr::V6(v6) => name.sin6_addr.s6_addr = v6.octets(),
-        }
-        if libc::bind(socket.as_raw_fd(), (&raw const name).cast(), length) < 0
-            || libc::getsockname(socket.as_raw_fd(), (&raw mut name).cast(), &mut length) < 0
-        {
-            return Err(io::Error::last_os_error());
-        }
-        if reuse {
-            // Other sockets may share the port with one that allows it, unless it has listened.
-            if libc::listen(socket.as_raw_fd(), 0) < 0
-                || libc::shutdown(socket.as_raw_fd(), libc::SHUT_RD) < 0
-            {
-                return Err(io::Error::last_os_error());
-            }
-            set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, false)?;
-        }
-        Ok((socket, u16::from_be(name.sin6_port)))
-    }
-}
-
-fn is_unsupported(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EPROTONOSUPPORT)
-}
-
-fn set_option(socket: &OwnedFd, level: i32, option: i32, value: impl Into<libc::c_int>) -> io::Result<()> {
-    let value: libc::c_int = value.into();
-    let length = size_of::<libc::c_int>() as libc::socklen_t;
-    // SAFETY: an integer and its size.
-    match unsafe {
-        libc::setsockopt(
-            socket.as_raw_fd(),
-            level,
-            option,
-            (&raw const value).cast(),
-            length,
-        )
-    } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
     }
 }

@@ -60,6 +60,7 @@ pub(super) async fn receive_request(socket: &UdpSocket) -> io::Result<(Vec<u8>, 
         // SAFETY: the header points to the envelope and the buffer, which outlive the call.
         let length = checked(unsafe { libc::recvmsg(socket.as_raw_fd(), &mut envelope.header(), 0) })?;
         bytes.truncate(length);
+        bytes.shrink_to_fit();
         let Envelope { remote, control, .. } = envelope;
         let (address, port) = (remote.sin6_addr.s6_addr.into(), u16::from_be(remote.sin6_port));
         let flow = Flow {
@@ -90,10 +91,18 @@ pub(super) async fn reply(socket: &UdpSocket, bytes: &[u8], flow: Flow) -> io::R
     socket.async_io(Interest::WRITABLE, attempt).await
 }
 
-/// The next datagram of a connected socket.
+/// The next datagram of a connected socket, or the error that an ICMP message has reported.
 pub(super) async fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     loop {
-        socket.readable().await?;
+        if socket
+            .ready(Interest::READABLE | Interest::ERROR)
+            .await?
+            .is_error()
+        {
+            return Err(socket
+                .take_error()?
+                .unwrap_or(io::ErrorKind::ConnectionRefused.into()));
+        }
         let mut bytes = Vec::with_capacity(u16::MAX.into());
         match socket.try_recv_buf(&mut bytes) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

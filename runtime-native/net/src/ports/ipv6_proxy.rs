@@ -1,60 +1,38 @@
 //! Serves published ports on `::1`, and on the node's other IPv6 addresses for targets that have only IPv4. The kernel cannot
-//! translate IPv6 to IPv4, nor route packets from `::1` to a bridge, so a thread copies the bytes.
+//! translate IPv6 to IPv4, nor route packets from `::1` to a bridge, so a thread copies the bytes. Its sockets are the
+//! host's, so the INPUT chain decides who reaches them.
 
 use crate::kernel::background::BackgroundThread;
 use crate::kernel::netns::Netns;
-use crate::ports::datagram::{self, Flow, receive};
+use crate::ports::port::{MAX_CLIENTS, Port, Scope};
+use crate::ports::udp_flows;
+use crate::ports::upstream::{NodeAddresses, Targets, Upstream};
 use crate::types::error::{Context, Result};
 use crate::types::model::Protocol;
-use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-/// Of one port; more connections wait, and datagrams of more clients are dropped.
-const MAX_CLIENTS: usize = 4096;
-/// A load balancer may hold the connection until it has a backend.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
-/// A UDP client is forgotten after so long without an answer.
-const UDP_IDLE: Duration = Duration::from_secs(90);
 /// After an error such as too many open files.
 const RETRY: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Targets = Arc<Mutex<Vec<SocketAddr>>>;
-
-/// Which clients a port accepts.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Scope {
-    Loopback,
-    Everyone,
-}
-
-impl Scope {
-    pub(crate) fn of(is_public: bool) -> Self {
-        if is_public { Self::Everyone } else { Self::Loopback }
-    }
-
-    fn admits(self, client: SocketAddr) -> bool {
-        self == Self::Everyone || client.ip() == Ipv6Addr::LOCALHOST
-    }
-}
-
 /// The thread for all ports.
 pub(crate) struct Ipv6Proxy {
     runtime: Handle,
+    node: Arc<NodeAddresses>,
     _thread: BackgroundThread,
 }
 
 /// A port that is served until this is dropped.
 pub(crate) struct ProxiedPort {
-    targets: Targets,
+    port: Arc<Port>,
     task: AbortHandle,
     closed: mpsc::Receiver<()>,
 }
@@ -69,21 +47,27 @@ impl Ipv6Proxy {
         let spawn = || BackgroundThread::spawn("creel-ipv6", stop, move || drop(runtime.block_on(stopped)));
         Ok(Self {
             runtime: handle,
+            node: Arc::default(),
             _thread: host.run(spawn)?.context(what)?,
         })
     }
 
-    /// Serves a socket that is bound and, for TCP, listens. Clients are connected to the first target that accepts them.
+    /// Serves a socket that is bound and, for TCP, listens. Clients are connected to the targets.
     pub(crate) fn serve(
         &self,
         protocol: Protocol,
         socket: OwnedFd,
         scope: Scope,
-        targets: Vec<SocketAddr>,
+        targets: Targets,
     ) -> ProxiedPort {
-        let targets = Arc::new(Mutex::new(targets));
+        let port = Arc::new(Port {
+            scope,
+            upstream: Upstream::default(),
+            node: self.node.clone(),
+        });
+        port.upstream.change_targets(|known| *known = targets);
         let (open, closed) = mpsc::channel();
-        let served = (serve(protocol, socket, scope, targets.clone()), open);
+        let served = (serve(protocol, socket, port.clone()), open);
         let task = self.runtime.spawn(async move {
             // Dropped in this order, also if the task has not begun: the socket is closed before that is reported.
             let served = served;
@@ -93,7 +77,7 @@ impl Ipv6Proxy {
             }
         });
         ProxiedPort {
-            targets,
+            port,
             task: task.abort_handle(),
             closed,
         }
@@ -102,8 +86,8 @@ impl Ipv6Proxy {
 
 impl ProxiedPort {
     /// Changes where new clients are connected to.
-    pub(crate) fn change_targets(&self, change: impl FnOnce(&mut Vec<SocketAddr>)) {
-        change(&mut self.targets.lock().unwrap_or_else(PoisonError::into_inner));
+    pub(crate) fn change_targets(&self, change: impl FnOnce(&mut Targets)) {
+        self.port.upstream.change_targets(change);
     }
 }
 
@@ -115,15 +99,11 @@ impl Drop for ProxiedPort {
     }
 }
 
-fn current(targets: &Targets) -> Vec<SocketAddr> {
-    targets.lock().unwrap_or_else(PoisonError::into_inner).clone()
-}
-
-async fn serve(protocol: Protocol, socket: OwnedFd, scope: Scope, targets: Targets) -> io::Result<()> {
+async fn serve(protocol: Protocol, socket: OwnedFd, port: Arc<Port>) -> io::Result<()> {
     if protocol == Protocol::Udp {
         let socket = std::net::UdpSocket::from(socket);
         socket.set_nonblocking(true)?;
-        return serve_udp(UdpSocket::from_std(socket)?, scope, targets).await;
+        return udp_flows::serve(UdpSocket::from_std(socket)?, port).await;
     }
     let listener = std::net::TcpListener::from(socket);
     listener.set_nonblocking(true)?;
@@ -132,7 +112,9 @@ async fn serve(protocol: Protocol, socket: OwnedFd, scope: Scope, targets: Targe
         tokio::select! {
             Some(_) = clients.join_next() => {}
             accepted = listener.accept(), if clients.len() < MAX_CLIENTS => match accepted {
-                Ok((client, from)) if scope.admits(from) => drop(clients.spawn(copy(client, current(&targets)))),
+                Ok((client, SocketAddr::V6(from))) if port.scope.admits(*from.ip()) => {
+                    clients.spawn(copy(client, *from.ip(), port.clone()));
+                }
                 Ok(_) => {}
                 Err(_) => sleep(RETRY).await,
             }
@@ -140,10 +122,10 @@ async fn serve(protocol: Protocol, socket: OwnedFd, scope: Scope, targets: Targe
     }
 }
 
-async fn copy(mut client: TcpStream, targets: Vec<SocketAddr>) -> io::Result<()> {
+async fn copy(mut client: TcpStream, from: Ipv6Addr, port: Arc<Port>) -> io::Result<()> {
     const BUFFER: usize = 16 << 10;
     let copied = async {
-        let mut server = timeout(CONNECT_TIMEOUT, TcpStream::connect(&targets[..])).await??;
+        let mut server = port.upstream.connect_tcp(port.node.visitor(from)).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         tokio::io::copy_bidirectional_with_sizes(&mut client, &mut server, BUFFER, BUFFER).await
@@ -153,44 +135,4 @@ async fn copy(mut client: TcpStream, targets: Vec<SocketAddr>) -> io::Result<()>
         // The client gets a reset, so that it does not take the failure for the end of the answer.
         Err(_) => client.set_zero_linger(),
     }
-}
-
-/// Each client has a socket of its own to the target, by which answers find it.
-async fn serve_udp(socket: UdpSocket, scope: Scope, targets: Targets) -> io::Result<()> {
-    let mut clients: HashMap<Flow, Arc<UdpSocket>> = HashMap::new();
-    let (answer, mut answers) = tokio::sync::mpsc::channel::<(Vec<u8>, Flow)>(64);
-    let mut readers = JoinSet::new();
-    loop {
-        tokio::select! {
-            Some(Ok(client)) = readers.join_next() => drop(clients.remove(&client)),
-            // A reply that cannot be sent is lost, as any datagram may be.
-            Some((bytes, client)) = answers.recv() => drop(datagram::reply(&socket, &bytes, client).await),
-            received = datagram::receive_request(&socket) => {
-                let (bytes, client) = received?;
-                if !clients.contains_key(&client)
-                    && clients.len() < MAX_CLIENTS
-                    && scope.admits(client.remote.into())
-                    && let Ok(server) = connect_udp(current(&targets)).await
-                {
-                    let (server, answer) = (clients.entry(client).or_insert(Arc::new(server)).clone(), answer.clone());
-                    readers.spawn(async move {
-                        while let Ok(Ok(bytes)) = timeout(UDP_IDLE, receive(&server)).await {
-                            let _ = answer.send((bytes, client)).await;
-                        }
-                        client
-                    });
-                }
-                if let Some(server) = clients.get(&client) {
-                    let _ = server.send(&bytes).await;
-                }
-            }
-        }
-    }
-}
-
-async fn connect_udp(targets: Vec<SocketAddr>) -> io::Result<UdpSocket> {
-    let target = *targets.first().ok_or(io::ErrorKind::NotFound)?;
-    let socket = UdpSocket::bind((crate::types::address::Family::of(target.ip()).unspecified(), 0)).await?;
-    socket.connect(target).await?;
-    Ok(socket)
 }

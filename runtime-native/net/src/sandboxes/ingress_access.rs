@@ -3,8 +3,10 @@
 use crate::networks::network::Network;
 use crate::sandboxes::sandbox::Sandbox;
 use crate::tables::ingress_guard::{self, IngressGuard};
+use crate::types::address::Family;
 use crate::types::error::Result;
 use crate::types::model::Endpoint;
+use crate::types::visitor::{Path, VisitorLink};
 
 impl Sandbox {
     /// Updates the rules, or removes them if the sandbox has left the ingress network.
@@ -15,7 +17,14 @@ impl Sandbox {
             return Ok(());
         }
         self.table.ingress_guard = None;
-        ingress_guard::write(&mut self.table.nft, spec.families(), wanted.as_ref())?;
+        let on_path = |link: &VisitorLink| link.path == Path::Ingress;
+        let has_path = self
+            .visitor_links
+            .iter()
+            .chain(&self.routed_visitor_links)
+            .any(on_path);
+        let families = spec.families().chain(has_path.then_some(Family::V6));
+        ingress_guard::write(&mut self.table.nft, families, wanted.as_ref())?;
         self.table.ingress_guard = wanted;
         Ok(())
     }

@@ -26,11 +26,15 @@ impl Sandbox {
         let mut wanted = Vec::new();
         for (network, arrival) in endpoints() {
             let from_node = network.record.spec.is_ingress() || !network.is_overlay();
+            let on_path = self.visitor_link(&arrival.network_id).map(|link| link.address);
             for &(is_ingress, is_private, target) in &targets {
                 let is_allowed = from_node || !(is_ingress || is_private);
                 if is_allowed && target.network_id != arrival.network_id {
                     wanted.extend(Family::ALL.into_iter().filter_map(|family| {
-                        let (from, to) = (arrival.address_of(family)?, target.address_of(family)?);
+                        let from = arrival
+                            .address_of(family)
+                            .or(on_path.filter(|_| family == Family::V6))?;
+                        let to = target.address_of(family)?;
                         Some(Redirect { from, to, from_node })
                     }));
                 }

@@ -12,13 +12,33 @@ use std::collections::BTreeSet;
 
 impl Sandbox {
     /// Makes the kernel's own answers, to a SYN and for a closed port, use the route of the request's mark.
-    pub(crate) fn answer_by_mark(&self, ingress: &Network) -> Result<()> {
+    pub(crate) fn answer_by_mark(&self, families: impl Iterator<Item = Family>) -> Result<()> {
         let mut settings = vec![("ipv4/tcp_fwmark_accept".to_owned(), "1")];
-        settings.extend(ingress.record.spec.families().map(|family| match family {
+        settings.extend(families.map(|family| match family {
             Family::V4 => ("ipv4/fwmark_reflect".to_owned(), "1"),
             Family::V6 => ("ipv6/fwmark_reflect".to_owned(), "1"),
         }));
         sysctl::write(&self.netns, &settings)
+    }
+
+    /// Keeps the rules ahead of those that a VPN client in the container adds, which would take the replies.
+    pub(crate) fn keep_return_routes_first(&mut self) -> Result<()> {
+        let senders = self.routed_visitor_links.iter().flat_map(|link| &link.senders);
+        let marks: BTreeSet<_> = self
+            .record
+            .nodes
+            .iter()
+            .chain(senders)
+            .map(|node| return_mark(*node))
+            .collect();
+        let has_ipv6 = self.record.endpoints.iter().any(|e| e.address6.is_some());
+        let families = Family::ALL
+            .into_iter()
+            .filter(|family| *family == Family::V4 || has_ipv6);
+        for family in families.filter(|_| !marks.is_empty()) {
+            self.links.keep_marks_first(family, &marks)?;
+        }
+        Ok(())
     }
 
     /// Updates the routes and rules, or removes them if the sandbox is not on the ingress network. Returns whether they changed.

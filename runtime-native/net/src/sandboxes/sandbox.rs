@@ -9,6 +9,7 @@ use crate::tables::listener_redirect::Redirect;
 use crate::tables::sandbox_table::SandboxTable;
 use crate::types::error::Result;
 use crate::types::model::{DnsConfig, Endpoint};
+use crate::types::visitor::VisitorLink;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -50,6 +51,9 @@ pub(crate) struct Sandbox {
     pub(crate) table: SandboxTable,
     /// Those that this process has written.
     pub(crate) redirects: Vec<Redirect>,
+    /// The endpoints by which IPv6 visitors arrive, and those for which this process has added routes.
+    pub(crate) visitor_links: Vec<VisitorLink>,
+    pub(crate) routed_visitor_links: Vec<VisitorLink>,
     /// The sockets of the DNS server, until it takes them.
     pub(crate) sockets: Option<DnsSockets>,
 }
@@ -130,6 +134,8 @@ impl Sandbox {
             links: netlink.links,
             table,
             redirects: Vec::new(),
+            visitor_links: Vec::new(),
+            routed_visitor_links: Vec::new(),
             sockets: Some(sockets),
         }
     }

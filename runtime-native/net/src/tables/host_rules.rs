@@ -5,7 +5,8 @@ use crate::kernel::nft::{Batch, Data, Element, Expr, Field, Hook, Map, Verdict, 
 use crate::tables::ingress_rules;
 use crate::types::address::{Family, Prefix, octets};
 use crate::types::model::Protocol;
-use std::net::IpAddr;
+use crate::types::visitor::{DERIVED, STAND_INS};
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The chain for new connections to the node's addresses.
 pub(crate) const PUBLISH: &str = "publish";
@@ -35,7 +36,6 @@ pub(crate) fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
         &[address, Field::Protocol, Field::Port],
         target,
     );
-    batch.set("ingress", &PORT_KEY, Map::Verdicts);
     let name_element = |interface: &HostInterface| Element {
         key: rules::interface_key(&interface.name),
         data: Data::None,
@@ -123,6 +123,9 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool, ingress: &[Ho
     batch.chain("output", hook("nat", Hook::OUTPUT, -100));
     batch.chain("forward", hook("filter", Hook::FORWARD, 0));
     batch.chain("postrouting", hook("nat", Hook::POSTROUTING, 100));
+    if family == Family::V4 {
+        batch.rule("postrouting", derive_visitors());
+    }
     ingress_rules::write(batch, ingress);
 
     for name in ["prerouting", "output"] {
@@ -176,6 +179,25 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool, ingress: &[Ho
         "postrouting",
         then([&own[..], &away[..]].concat(), Expr::Masquerade),
     );
+}
+
+/// Gives the proxy's connections for IPv6 visitors their derived source, before other loopback addresses become the node's.
+fn derive_visitors() -> Vec<Expr> {
+    let stand_ins = Prefix::new(STAND_INS.network, STAND_INS.prefix);
+    let load = |into, address: Ipv4Addr| Expr::Value {
+        into,
+        value: address.octets().to_vec(),
+    };
+    [
+        &rules::masked(rules::source(Family::V4, 0), &stand_ins, true)[..],
+        &rules::interface_in(meta::OIFNAME, "bridges", false),
+        &[
+            load(0, DERIVED.network),
+            load(1, DERIVED.broadcast()),
+            Expr::SnatPrefix { first: 0 },
+        ],
+    ]
+    .concat()
 }
 
 /// Drops packets that are forwarded between foreign interfaces. Frames within a foreign bridge are accepted: with

@@ -1,21 +1,16 @@
 //! The nf_tables of the node's own namespace, one table for each version of IP in use, and their changes.
 
 use crate::ingress::routes::HostIngress;
-use crate::kernel::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
+use crate::kernel::nft::{Batch, Data, Element, Nft, TABLE};
 use crate::tables::host_rules::{self, HostInterface, PUBLISH, address_and_port_key, port_key};
+use crate::tables::ingress_balancer::{IngressBalancer, IngressTargets};
 use crate::tables::ingress_filter::IngressFilter;
-use crate::tables::ingress_rules;
-use crate::tables::nft_balancer::{NftBalancer, Plan};
-use crate::tables::targets::Targets;
 use crate::tables::vxlan_filter::VxlanFilter;
 use crate::types::address::{Family, octets};
 use crate::types::error::Result;
-use crate::types::model::{Endpoint, IngressPort, PublishedPort};
+use crate::types::model::{Endpoint, PublishedPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-
-/// The verdict map from a published port to its chain.
-const INGRESS: &str = "ingress";
 
 /// What the table of one version of IP is made from.
 pub(crate) struct FamilyRules {
@@ -29,18 +24,11 @@ pub(crate) struct FamilyRules {
     pub(crate) blocked: Vec<IpAddr>,
 }
 
-/// Published ports of the cluster that share their protocol, address and backends.
-pub(crate) struct IngressTargets {
-    pub(crate) family: Family,
-    pub(crate) ports: Vec<IngressPort>,
-    pub(crate) targets: Targets<IpAddr>,
-}
-
 /// The node's tables and their content.
 pub(crate) struct HostTable {
     nft: Nft,
     /// An entry for each table.
-    ingress: BTreeMap<Family, NftBalancer>,
+    ingress: BTreeMap<Family, IngressBalancer>,
     filter: IngressFilter,
     vxlan: VxlanFilter,
     /// The kernel's handles of the tables that were written.
@@ -82,14 +70,9 @@ impl HostTable {
             host_rules::chains(&mut batch, wanted.restrict_forwarding, &wanted.ingress);
             host_rules::block_new_connections(&mut batch, &wanted.blocked);
             filter.write(&mut batch, PUBLISH);
-            let balance = Expr::LookupVerdict { set: INGRESS, key: 0 };
-            batch.rule(PUBLISH, rules::protocol_and_port(0).into_iter().chain([balance]));
-            write_ingress(
-                &mut batch,
-                ingress.entry(wanted.family).or_default(),
-                backends,
-                &filter,
-            );
+            let mut balancer = IngressBalancer::create(&mut batch, PUBLISH);
+            balancer.update(&mut batch, backends, |port| !filter.is_taken(port));
+            ingress.insert(wanted.family, balancer);
         }
         vxlan.write(batch.select(Family::V4));
         endpoints.for_each(|endpoint| write_ports(&mut batch, endpoint, true));
@@ -121,7 +104,9 @@ impl HostTable {
     pub(crate) fn balance(&mut self, backends: &[IngressTargets]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
         for (family, balancer) in &mut self.ingress {
-            write_ingress(batch.select(*family), balancer, backends, &self.filter);
+            balancer.update(batch.select(*family), backends, |port| {
+                !self.filter.is_taken(port)
+            });
         }
         let done = self.nft.commit(batch, "write the ingress ports");
         self.stale = done.is_err();
@@ -220,25 +205,4 @@ fn write_ports(batch: &mut Batch, endpoint: &Endpoint, open: bool) {
             }
         }
     }
-}
-
-fn write_ingress(
-    batch: &mut Batch,
-    balancer: &mut NftBalancer,
-    backends: &[IngressTargets],
-    filter: &IngressFilter,
-) {
-    let mut plan = Plan::default();
-    for IngressTargets { ports, targets, .. } in backends.iter().filter(|b| b.family == batch.ip_family()) {
-        let Some(first) = ports.first() else { continue };
-        let address = first
-            .address
-            .map(|address| format!("-{address}"))
-            .unwrap_or_default();
-        let chain = format!("{}-{}{address}", first.protocol.name(), first.published);
-        let open = ports.iter().filter(|port| !filter.is_taken(port));
-        let keys = open.map(|port| (INGRESS, port_key(port.protocol, port.published)));
-        plan.add(chain, keys, first.protocol, targets.clone());
-    }
-    balancer.change(batch, &ingress_rules::mark_connection(), plan);
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod host_rules;
 pub(crate) mod host_table;
+pub(crate) mod ingress_balancer;
 pub(crate) mod ingress_filter;
 pub(crate) mod ingress_guard;
 pub(crate) mod ingress_rules;
@@ -12,5 +13,6 @@ pub(crate) mod shared_balancer;
 pub(crate) mod spoof_guard;
 pub(crate) mod targets;
 pub(crate) mod vip_rules;
+pub(crate) mod visitor_table;
 pub(crate) mod vxlan_egress;
 pub(crate) mod vxlan_filter;

@@ -8,3 +8,4 @@ pub(crate) mod model;
 pub(crate) mod own_service;
 pub(crate) mod peer_keys;
 pub(crate) mod update;
+pub(crate) mod visitor;

@@ -3,6 +3,7 @@
 use crate::types::address::{Family, Mac, Prefix, Subnet};
 use crate::types::own_service::OwnService;
 use crate::types::peer_keys::{PresharedKey, PublicKey};
+use crate::types::visitor::alias;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -326,9 +327,39 @@ pub struct IngressPort {
     /// The only address of the node on which the port is published; none: all.
     #[serde(default)]
     pub address: Option<Ipv4Addr>,
+    /// Or the only IPv6 address; see [`IngressPort::on`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address6: Option<Ipv6Addr>,
     /// Whether "all" includes the node's IPv6 addresses if the ingress network has no IPv6.
     #[serde(default)]
     pub ipv6: bool,
+    /// Whether all backends have IPv6 on another network, so that they can see the addresses of IPv6 visitors.
+    #[serde(default)]
+    pub ipv6_backends: bool,
+}
+
+impl IngressPort {
+    /// The same port on only this address. For one of IPv6, `address` is a loopback address at which the proxy finds the balancer.
+    pub fn on(self, address: IpAddr) -> Self {
+        let (address, address6) = match address {
+            IpAddr::V4(address) => (Some(address), None),
+            IpAddr::V6(address) => (Some(alias(address)), Some(address)),
+        };
+        Self {
+            address,
+            address6,
+            ..self
+        }
+    }
+
+    /// The address of this family on which it is published; unspecified stands for all.
+    pub(crate) fn address_of(&self, family: Family) -> Option<IpAddr> {
+        match (self.address, family) {
+            (None, _) => Some(family.unspecified()),
+            (Some(address), Family::V4) => Some(address.into()),
+            (Some(_), Family::V6) => self.address6.map(IpAddr::V6),
+        }
+    }
 }
 
 /// A network of another program.

@@ -157,6 +157,8 @@ fn published(ports: Vec<IngressPort>, tasks: &[u8]) -> Balancer {
 
 fn port(published: u16, target: u16, protocol: Protocol) -> IngressPort {
     IngressPort {
+        address6: None,
+        ipv6_backends: false,
         published,
         target,
         protocol,

@@ -42,6 +42,8 @@ fn assert_new_connections_survive(node: &Node, client: &Netns, address: Ipv4Addr
     });
     let serve_by = |n| {
         let published = IngressPort {
+            address6: None,
+            ipv6_backends: false,
             ipv6: false,
             published: 8080,
             target: 80,

@@ -26,6 +26,8 @@ fn only_published_ports_pass_between_tasks() {
     }
     serve_udp(&server, 80, "server");
     let port = |target, address| IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published: 8000 + target,
         target,

@@ -7,8 +7,8 @@ use creel_net::{Ipv6Gateway, Protocol, PublishedPort};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 
-const OUTSIDE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 9);
-const NODE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 1);
+pub const OUTSIDE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 9);
+pub const NODE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 1);
 
 fn inside(net: u16, last: u16) -> Ipv6Addr {
     Ipv6Addr::new(0xfd30, net, 0, 0, 0, 0, 0, last)
@@ -44,7 +44,7 @@ fn is_unreachable(netns: &Netns, ip: Ipv6Addr, port: u16) -> bool {
         .is_err()
 }
 
-fn add_outer_address(netns: &Netns, address: Ipv6Addr) {
+pub fn add_outer_address(netns: &Netns, address: Ipv6Addr) {
     shell(netns, "echo 0 >/proc/sys/net/ipv6/conf/uplink/disable_ipv6");
     let mut links = Links::open(netns).unwrap();
     let index = links.index("uplink").unwrap();

@@ -17,6 +17,8 @@ fn task(n: u32) -> Ipv4Addr {
 
 fn web(tasks: impl Iterator<Item = u32>) -> Vec<Balancer> {
     let port = IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published: PORT,
         target: 80,

@@ -21,3 +21,4 @@ mod rulesets;
 mod sctp;
 mod spoofing;
 mod virtual_addresses;
+mod visitors;

@@ -32,6 +32,8 @@ fn the_ingress_network_hides_nothing_of_the_same_subnet() {
         tasks.push(task);
     }
     let port = |published, target, protocol| IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published,
         target,
@@ -108,6 +110,8 @@ fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
         .unwrap();
     serve_tcp(&task, 80, "task");
     let port = IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published: 8080,
         target: 80,

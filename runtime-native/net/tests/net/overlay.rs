@@ -268,6 +268,8 @@ fn a_node_that_does_not_answer_gets_no_new_connections() {
             (1..=3).map(move |n| peer(of(n + offset), machine_address(n), false))
         };
         let port = IngressPort {
+            address6: None,
+            ipv6_backends: false,
             ipv6: false,
             published: 8080,
             target: 80,
@@ -361,6 +363,8 @@ fn any_node_answers_and_the_client_keeps_its_address() {
         tasks.push(netns);
     }
     let port = |published, protocol| IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         address: None,
         published,

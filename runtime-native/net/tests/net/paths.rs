@@ -57,6 +57,8 @@ fn published_ports_outlast_changes_to_forwarding_and_to_the_ingress_interface() 
     nodes[0].host().connect(end).unwrap();
     serve_tcp(&task, 80, "task");
     let port = IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published: 8080,
         target: 80,

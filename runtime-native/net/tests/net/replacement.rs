@@ -40,6 +40,8 @@ fn service(world: &World) -> (Node, [(Netns, Ipv4Addr); 4]) {
 
 fn set_backend(node: &Node, backend: Option<u8>, hold: bool) {
     let ports = [Protocol::Tcp, Protocol::Udp].map(|protocol| IngressPort {
+        address6: None,
+        ipv6_backends: false,
         ipv6: false,
         published: 80,
         target: 80,

@@ -163,6 +163,10 @@ pub(crate) enum Expr {
     Snat {
         address: u32,
     },
+    /// Moves the source into the subnet whose first and last address are in this register and the next.
+    SnatPrefix {
+        first: u32,
+    },
     Masquerade,
     Ct {
         key: u32,
@@ -221,7 +225,7 @@ impl Expr {
             Self::Lookup { .. } | Self::LookupVerdict { .. } | Self::MapInPlace { .. } => "lookup",
             Self::AddTo { .. } => "dynset",
             Self::Value { .. } | Self::Verdict(_) => "immediate",
-            Self::Dnat { .. } | Self::Snat { .. } => "nat",
+            Self::Dnat { .. } | Self::Snat { .. } | Self::SnatPrefix { .. } => "nat",
             Self::Masquerade => "masq",
             Self::Ct { .. } | Self::SetCtMark { .. } | Self::SetOriginalZone { .. } => "ct",
             Self::AddressType { .. } => "fib",
@@ -272,6 +276,13 @@ impl Expr {
             Self::Snat { address } => {
                 m.be32(1, 0).be32(2, family.number().into());
                 m.be32(3, register(*address)).be32(4, register(*address));
+            }
+            Self::SnatPrefix { first } => {
+                const NETMAP: u32 = 1 << 6;
+                m.be32(1, 0).be32(2, family.number().into());
+                m.be32(3, register(*first))
+                    .be32(4, register(first + 1))
+                    .be32(7, NETMAP);
             }
             Self::Payload { from, into } => {
                 m.be32(1, register(*into))

@@ -1,0 +1,32 @@
+//! A port of the proxy, as its clients see it.
+
+use crate::ports::upstream::{NodeAddresses, Upstream};
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+
+/// Of one port. More connections wait, and a new UDP client takes the place of the one that has been idle longest.
+pub(super) const MAX_CLIENTS: usize = 4096;
+
+/// Which clients a port accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Scope {
+    Loopback,
+    Everyone,
+}
+
+impl Scope {
+    pub(crate) fn of(is_public: bool) -> Self {
+        if is_public { Self::Everyone } else { Self::Loopback }
+    }
+
+    pub(super) fn admits(self, client: Ipv6Addr) -> bool {
+        self == Self::Everyone || client.is_loopback()
+    }
+}
+
+/// What the clients of a port share.
+pub(super) struct Port {
+    pub(super) scope: Scope,
+    pub(super) upstream: Upstream,
+    pub(super) node: Arc<NodeAddresses>,
+}
