@@ -1,4 +1,5 @@
 import { type Millis, minOf } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
 import {
   type Network,
   type Node,
@@ -16,6 +17,7 @@ import { type Cohort, ServiceBackends, tasksOf } from "../orchestration/loops/ba
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../orchestration/loops/identity/policy.ts";
+import { usesAddresses } from "../orchestration/loops/kept-addresses.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
 import {
@@ -36,6 +38,7 @@ import { AnnouncementKeyIssuer } from "./announcement-keys.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 import { memberBackends } from "./member-names.ts";
 import { ingressLayout, virtualLayout } from "./pools.ts";
+import { withAddresses } from "./port-addresses.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
 function macOf(address: string): string {
@@ -157,6 +160,8 @@ export class Endpoints {
     for (const [id, { before, after }] of changes.nodes) {
       this.#setNode(id, after, view);
       this.#setAttachments(before, after, view);
+      if (before && after && levelOf(before) !== levelOf(after))
+        for (const { serviceId } of view.recordsOnNode(id)) services.add(serviceId);
       const hasOtherTunnel = before?.dataPathAddr !== after?.dataPathAddr || !hasSameKey(before, after);
       if (hasOtherTunnel || isDown(before) !== isDown(after)) {
         for (const task of view.recordsOnNode(id)) {
@@ -241,9 +246,8 @@ export class Endpoints {
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
       const fixedMac = driverOptionsOf(task.spec, networkId)[MAC_ADDRESS];
-      // the service's tasks share a fixed MAC address, so a task that is not started yet or whose node is down gets no FDB entry
-      const isWithheld =
-        fixedMac !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
+      // the service's tasks share a fixed MAC address, so a task whose node is down gets no FDB entry
+      const isWithheld = !usesAddresses(task) || (fixedMac !== undefined && isDown(node));
       const peer = { address, mac: fixedMac ?? macOf(address), vtep, node: false, key };
       const peers = vtep === "" || address === "" || isWithheld ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
@@ -287,7 +291,8 @@ export class Endpoints {
         isIngress && isDown ? new ServiceBackends(service, []) : chosen,
         view,
       );
-      table.setBalancer({ ...balancer, ...(hold && { hold }) });
+      const ports = withAddresses(balancer.ports, candidates, view);
+      table.setBalancer({ ...balancer, ports, ...(hold && { hold }) });
       if (isIngress) continue;
       if (dnsOnlyTasks) {
         const backends = namedBackends(service, networkId, dnsOnlyTasks, view);

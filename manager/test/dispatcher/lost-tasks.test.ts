@@ -17,6 +17,7 @@ import { reportOf } from "../../src/features/connectivity/prober.ts";
 import { withReachability } from "../../src/features/connectivity/reachability.ts";
 import { RoutingTable } from "../../src/features/sites/table.ts";
 import { adoptVolume } from "../../src/features/volumes/requests.ts";
+import { usesAddresses } from "../../src/orchestration/loops/kept-addresses.ts";
 import {
   type LostTaskVerdict,
   lostTaskVerdict,
@@ -66,7 +67,9 @@ class Cluster extends Sim {
       .recordsOfService("app")
       .filter(
         (task) =>
-          occupiesNode(task) && backends.some(({ address }) => address === task.attachments()[0]?.address),
+          occupiesNode(task) &&
+          usesAddresses(task) &&
+          backends.some(({ address }) => address === task.attachments()[0]?.address),
       );
     const route = this.#routing.entries.get("backends/app")?.kind;
     const proxied = route?.$case === "backends" ? route.value.tasks.map(({ id }) => id) : [];

@@ -5,6 +5,7 @@ import {
   type ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { usesAddresses } from "../../src/orchestration/loops/kept-addresses.ts";
 import { isFinished, isLive, isWanted, type StoreView } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
@@ -27,7 +28,13 @@ function checkAddresses(view: StoreView) {
     for (const vip of service.virtualIps) take(vip.networkId, vip.address, service.id);
   }
   for (const task of view.records()) {
-    if (!isFinished(task)) for (const a of task.attachments()) take(a.networkId, a.address, task.id);
+    if (isFinished(task)) continue;
+    // a task that has not been started may have the addresses of another in its slot
+    const slot = `${task.serviceId}.${task.slot || task.nodeId}`;
+    for (const { networkId, address } of task.attachments()) {
+      if (taken.get(`${networkId} ${address}`) !== slot) take(networkId, address, slot);
+      if (usesAddresses(task)) take(`${networkId}, in use:`, address, task.id);
+    }
   }
 }
 

@@ -51,6 +51,15 @@ export const STANDBY: Feature = { what: "a task on standby", level: 4, everywher
 /** `PortConfig.ipv6` */
 export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 };
 
+/** A waiting task that has the addresses of its predecessor. An older leader would route them to the wrong one. */
+export const KEPT_ADDRESSES: Feature = { what: "keeping a replica's address through an update", level: 6 };
+
+/** `NodeFirewall.InspectIpv6`, and the records of its results. */
+export const IPV6_FIREWALLS: Feature = { what: "checking firewall rules for IPv6", level: 6 };
+
+/** Tasks that accept IPv6 visitors over an ingress network without IPv6. Only a task's node needs it. */
+export const VISITOR_PATHS: Feature = { what: "keeping the addresses of IPv6 visitors", level: 6 };
+
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 
@@ -83,6 +92,21 @@ export const FAILOVER: Feature = {
   service: (spec) => policyOf(spec).failover,
 };
 
+/** Ports on single IPv6 addresses, and one number on several addresses. */
+export const PORT_ADDRESSES: Feature = {
+  what: "publishing a port on an IPv6 address or on several addresses",
+  level: 6,
+  everywhere: true,
+  service: ({ endpoint }) => {
+    const bound = (endpoint?.ports ?? []).filter(({ hostIp }) => hostIp);
+    // earlier releases accept a number twice if the modes differ
+    const keys = bound.flatMap((port) =>
+      port.publishedPort ? `${port.publishMode === "host"} ${port.publishedPort}/${port.protocol}` : [],
+    );
+    return bound.some(({ hostIp }) => hostIp.includes(":")) || new Set(keys).size < keys.length;
+  },
+};
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {
@@ -95,6 +119,7 @@ const FEATURES: readonly Feature[] = [
   ),
   { what: "the label creel.standby", level: 4, everywhere: true, service: (spec) => policyOf(spec).standby },
   FAILOVER,
+  PORT_ADDRESSES,
   {
     what: "the label creel.role or creel.depends-on",
     level: 5,

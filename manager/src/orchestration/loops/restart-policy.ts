@@ -138,3 +138,12 @@ export function historyNeeded(service: Service): number {
 function policyDelay(policy: RestartPolicy | undefined): Millis {
   return policy && (policy.delaySet || policy.delay > 0) ? policy.delay : DEFAULT_DELAY;
 }
+
+/** A task that is being stopped delays its replacement at most for its grace period plus this time. */
+const STOP_TIMEOUT = 60_000;
+const DEFAULT_GRACE = 10_000;
+
+/** When the replacement of a task that is being stopped no longer waits for it. */
+export function stopDeadline({ updatedAt, spec }: TaskRecord): Millis {
+  return updatedAt + (spec.container?.stopGracePeriod || DEFAULT_GRACE) + STOP_TIMEOUT;
+}

@@ -11,7 +11,8 @@ import {
 } from "../../../state/store/mod.ts";
 
 interface AddressPool {
-  used: Set<number>;
+  /** How many objects have each address: a waiting task may have that of its predecessor. */
+  used: Map<number, number>;
   /** Where the search for the next address starts, so that released addresses are not reused immediately. */
   last: number;
 }
@@ -46,7 +47,7 @@ export class AddressPools {
       this.rebuild(view);
       return;
     }
-    for (const { pool, address } of this.tentative) pool.used.delete(address);
+    for (const { pool, address } of this.tentative) count(pool, address, -1);
     this.tentative = [];
     // release all addresses first, since one may have moved to another object
     for (const side of ["before", "after"] as const) {
@@ -70,7 +71,7 @@ export class AddressPools {
     for (let i = 0; i < hosts; i++) {
       const address = addressAt(spans, (start + i) % hosts);
       if (pool.used.has(address)) continue;
-      pool.used.add(address);
+      count(pool, address, 1);
       pool.last = address;
       this.tentative.push({ pool, address });
       return address;
@@ -78,11 +79,11 @@ export class AddressPools {
     return undefined;
   }
 
-  /** Takes the requested address; false if it is used or not in a subnet of the network. */
-  claim(network: Network, address: string): boolean {
+  /** Takes the requested address; false if it is not in a subnet of the network, or has other holders than the `known` ones. */
+  claim(network: Network, address: string, known = 0): boolean {
     const ip = parseIp(address);
     if (ip === undefined || positionOf(spansOf(network, ""), ip) < 0) return false;
-    if (this.poolOf(network.id).used.has(ip)) return false;
+    if ((this.poolOf(network.id).used.get(ip) ?? 0) > known) return false;
     this.reserve(network.id, address);
     return true;
   }
@@ -91,7 +92,7 @@ export class AddressPools {
     const spans = spansOf(network);
     const { used } = this.poolOf(network.id);
     const inRange = network.spec?.ipRange
-      ? [...used].filter((ip) => positionOf(spans, ip) >= 0).length
+      ? [...used.keys()].filter((ip) => positionOf(spans, ip) >= 0).length
       : used.size;
     return { used: inRange, total: countOf(spans) };
   }
@@ -101,7 +102,7 @@ export class AddressPools {
     const ip = parseIp(address);
     if (ip === undefined) return;
     const pool = this.poolOf(networkId);
-    pool.used.add(ip);
+    count(pool, ip, 1);
     this.tentative.push({ pool, address: ip });
   }
 
@@ -150,14 +151,18 @@ export class AddressPools {
   }
 
   private set(networkId: string, ip: number, taken: boolean) {
-    const { used } = this.poolOf(networkId);
-    if (taken) used.add(ip);
-    else used.delete(ip);
+    count(this.poolOf(networkId), ip, taken ? 1 : -1);
   }
 
   private poolOf(networkId: string): AddressPool {
-    return this.pools.getOrInsertComputed(networkId, () => ({ used: new Set(), last: 0 }));
+    return this.pools.getOrInsertComputed(networkId, () => ({ used: new Map(), last: 0 }));
   }
+}
+
+function count({ used }: AddressPool, address: number, change: 1 | -1): void {
+  const holders = (used.get(address) ?? 0) + change;
+  if (holders > 0) used.set(address, holders);
+  else used.delete(address);
 }
 
 /** Consecutive addresses. */

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { append } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type {
   Action,
   AllocateNetwork,
@@ -28,6 +28,7 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { changedServices } from "../changed-services.ts";
+import { keptAddress } from "../kept-addresses.ts";
 import type { Loop } from "../loop.ts";
 import { addressOwner } from "./address-owner.ts";
 import { AddressPools, isNearlyFull } from "./address-pools.ts";
@@ -40,9 +41,9 @@ import { PortPool } from "./ports.ts";
  */
 export function allocator(): Loop {
   const pool = new AddressPools();
-  return (view, changed) => {
+  return (view, changed, { now }) => {
     pool.sync(view, changed);
-    return { actions: new AllocationRound(view, pool).run(changed) };
+    return { actions: new AllocationRound(view, pool, now).run(changed) };
   };
 }
 
@@ -50,6 +51,7 @@ export function allocator(): Loop {
 class AllocationRound {
   private readonly view: StoreView;
   private readonly pool: AddressPools;
+  private readonly now: Millis;
   private readonly ports: PortPool;
   /** Networks that have a subnet, including this round's allocations. */
   private readonly networks = new Map<string, Network>();
@@ -57,7 +59,8 @@ class AllocationRound {
   private readonly grown = new Map<string, AllocateNetwork | undefined>();
   private readonly ingress: string | undefined;
 
-  constructor(view: StoreView, pool: AddressPools) {
+  constructor(view: StoreView, pool: AddressPools, now: Millis) {
+    this.now = now;
     this.view = view;
     this.pool = pool;
     this.ports = new PortPool(view);
@@ -201,11 +204,19 @@ class AllocationRound {
   private attach(service: Service, task: TaskRecord): TaskAttachment[] | string {
     const attachments: TaskAttachment[] = [];
     for (const { networkId, aliases } of this.networksOf(service, task.spec)) {
-      const address = this.take(networkId);
+      const address = this.keep(service, task, networkId) ?? this.take(networkId);
       if (address === undefined) return this.noAddress(networkId);
       attachments.push({ networkId, address, aliases });
     }
     return attachments;
+  }
+
+  /** Takes the address of the task's predecessor. No name resolves to one on the ingress network. */
+  private keep(service: Service, task: TaskRecord, networkId: string): string | undefined {
+    const network = this.networks.get(networkId);
+    if (!network || networkId === this.ingress) return undefined;
+    const kept = keptAddress(this.view, service, task, networkId, this.now);
+    return kept && this.pool.claim(network, kept.address, kept.holders) ? kept.address : undefined;
   }
 
   /** The networks of a task spec, and the ingress network if the service publishes a port there. */

@@ -18,14 +18,19 @@ import {
 import { fitsSpec } from "../../scheduler/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { changedTasks } from "../changed-services.ts";
+import { sharesAddress } from "../kept-addresses.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
+import {
+  backoffAfter,
+  mayRestart,
+  restartDelay,
+  restartsBefore,
+  stopDeadline,
+  wasStopped,
+} from "../restart-policy.ts";
 import { byAge, tasksInSlot } from "../slots.ts";
 import { updateSettings } from "../update-settings.ts";
 
-/** A task that is being stopped delays its replacement at most for its grace period plus this time. */
-const STOP_TIMEOUT = 60_000;
-const DEFAULT_GRACE = 10_000;
 const MAY_BE_SURPLUS: ReadonlySet<CauseKind | undefined> = new Set([
   CauseKind.CAUSE_RESTART,
   CauseKind.CAUSE_NODE_DRAINED,
@@ -92,11 +97,18 @@ function waitingTasks(view: StoreView, now: Millis) {
   let next = Number.POSITIVE_INFINITY;
   for (const task of view.recordsWaiting()) {
     const at = startTimeOf(view, task);
-    if (at <= now) ready.push(task);
+    if (at <= now && needsOwnAddress(view, task)) surplus.push(task.id);
+    else if (at <= now) ready.push(task);
     else if (isSurplus(view, task)) surplus.push(task.id);
     else next = Math.min(next, at);
   }
   return { ready, surplus, next };
+}
+
+/** Whether the task has the address of a predecessor for which it no longer waits. The slot then gets another task. */
+function needsOwnAddress(view: StoreView, task: TaskRecord): boolean {
+  const service = view.service(task.serviceId);
+  return service !== undefined && sharesAddress(task, predecessorsOf(view, service, task));
 }
 
 /**
@@ -150,8 +162,7 @@ export function startTimeOf(view: StoreView, task: TaskRecord): Millis {
       if (startFirst && other.specVersion !== task.specVersion) continue;
       return Number.POSITIVE_INFINITY;
     }
-    const grace = other.spec.container?.stopGracePeriod || DEFAULT_GRACE;
-    at = Math.max(at, other.updatedAt + grace + STOP_TIMEOUT);
+    at = Math.max(at, stopDeadline(other));
   }
   return at;
 }
