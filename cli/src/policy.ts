@@ -13,7 +13,7 @@ interface ApiSpec {
 }
 
 /** The merged service and container labels of an API spec. */
-function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
+export function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
   return effectiveLabels({
     labels: Labels ?? {},
     task: { container: { labels: TaskTemplate?.ContainerSpec?.Labels ?? {} } },

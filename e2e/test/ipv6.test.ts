@@ -17,9 +17,13 @@ describe("published ports of containers without IPv6", () => {
   const answers = (host: string, port: number) => succeeds("node2", `curl -gfsm3 http://${host}:${port}/`);
   const run = (line: string) => creel(fixture.lab).ok(...line.split(" "));
 
-  it("serve TCP and UDP on each IPv6 address of the node, unless they name 0.0.0.0", async () => {
-    const { lab } = fixture;
-    await loadTestImages(lab);
+  const create = "service create -q --update-monitor=1ms --constraint";
+  /** The body of a response to a request from a node. */
+  const get = (node: string, url: string): Promise<string> =>
+    until(url, async () => fixture.lab.exec(node, ["curl", "-gfsm3", `http://${url}`]).stdout || undefined);
+
+  before(async () => {
+    await loadTestImages(fixture.lab);
     for (const [node, address] of [
       ["node1", "fd77::1"],
       ["node1", "fd77::11"],
@@ -31,7 +35,10 @@ describe("published ports of containers without IPv6", () => {
           `echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip address add ${address}/64 dev eth0 nodad`,
         ),
       );
-    const create = "service create -q --update-monitor=1ms --constraint";
+  });
+
+  it("serve TCP and UDP on each IPv6 address of the node, unless they name 0.0.0.0", async () => {
+    const { lab } = fixture;
     await run(
       `${create} node.hostname==node2 --name web -p 8080:8080 -p 8080:8080/udp -p 0.0.0.0:9080:8080 whoami`,
     );
@@ -52,10 +59,51 @@ describe("published ports of containers without IPv6", () => {
       }
     };
     await check();
+    for (const port of [8080, 8081, 8082])
+      assert.match(await get("node2", `[fd77::1]:${port}`), /^client: 240\./m);
+    assert.match(await run("service inspect --pretty web"), /Families: IPv4, IPv6\n.*Families: IPv4\n/s);
     await killProgram(lab, "node1", "engine");
     await check();
     await run("service update -d --publish-rm 8080 --publish-add [::]:9080:8080 web");
     await until("the port opens", async () => answers("[fd77::1]", 9080));
+  });
+
+  it("show the visitor's address to a task with IPv6, and `status` reports a rule that covers only IPv4", async () => {
+    assert.ok(
+      succeeds("node2", "iptables -N DOCKER-USER; iptables -A DOCKER-USER -p tcp --dport 8080 -j DROP"),
+    );
+    await run("network create -d overlay --ipv6 six");
+    await run(`${create} node.hostname==node2 --name six --network six -p 8084:8080 whoami`);
+    assert.match(await get("node2", "[fd77::1]:8084"), /^client: \[fd77::2\]:/m);
+    await until("the risk is reported", async () => {
+      const { stdout } = await creel(fixture.lab).run(["status"]);
+      return /DOCKER-USER rules of node2 do not cover IPv6.*8084\/tcp/.test(stdout);
+    });
+    assert.ok(succeeds("node2", "iptables -F DOCKER-USER"));
+  });
+
+  it("belong to an address, so services can share a number", async () => {
+    const ports = {
+      first: "-p 127.0.0.1:8085:8080 -p [::1]:8085:8080",
+      second: `-p ${fixture.lab.node("node1").address}:8085:8080 -p [fd77::1]:8085:8080`,
+    };
+    await Promise.all(
+      Object.entries(ports).map(([name, flags]) =>
+        run(`${create} node.hostname==node2 --name ${name} -e NAME=${name} ${flags} whoami`),
+      ),
+    );
+    await run("run -d -e NAME=third -p [fd77::11]:8085:8080 whoami");
+    for (const [node, host, name] of [
+      ["node1", "127.0.0.1", "first"],
+      ["node1", "[::1]", "first"],
+      ["node2", fixture.lab.node("node1").address, "second"],
+      ["node2", "[fd77::1]", "second"],
+      ["node2", "[fd77::11]", "third"],
+    ] as const)
+      assert.equal((await get(node, `${host}:8085/env/NAME`)).trim(), name);
+    assert.ok(!answers("[fd77::2]", 8085) && !answers(fixture.lab.node("node2").address, 8085));
+    const { stderr } = await creel(fixture.lab).fails(..."service create -d -p 8085:80 whoami".split(" "));
+    assert.match(stderr, /8085.* already in use/);
   });
 });
 

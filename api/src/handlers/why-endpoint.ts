@@ -1,6 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import type { Cause, Explanation } from "@creel/shared/api/why";
 import { type Network, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostPortName } from "@creel/shared/host-ports";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { taskName } from "@creel/shared/task-template";
@@ -77,10 +78,7 @@ function summarize({ service, network, tasks }: Found): string {
   const vip = addressesOn(network, service.virtualIps).join(", ");
   const ports = service.ports
     .filter(({ publishMode, publishedPort }) => publishMode !== "host" && publishedPort !== 0)
-    .map(
-      ({ publishedPort, protocol, targetPort }) =>
-        `port ${publishedPort}/${protocol || "tcp"} of every node → ${targetPort}`,
-    );
+    .map((port) => `port ${hostPortName(port)} of every node → ${port.targetPort}`);
   const through = network.spec?.ingress ? ports.join(", ") : vip || "the addresses of its tasks";
   const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
   return `${service.spec?.name} on network ${network.spec?.name}: ${through} → ${count}`;

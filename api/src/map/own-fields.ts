@@ -1,5 +1,6 @@
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { HostPorts } from "@creel/shared/host-ports";
 import { factsIn, labelsFor } from "@creel/shared/service-facts";
 import { keepOwnContainerFields } from "./service-container.ts";
 
@@ -15,10 +16,17 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   // a policy that the client gives takes its place
   if (existing?.mayEnd && spec.task?.restart?.condition === existing.task?.restart?.condition)
     spec.mayEnd = true;
-  for (const [i, port] of (spec.endpoint?.ports ?? []).entries()) {
-    if ("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {})) continue;
-    const same = existing?.endpoint?.ports.find((other) => isSamePort(other, port));
-    if (same) port.hostIp = same.hostIp;
+  keepAddresses(spec.endpoint?.ports ?? [], body, existing?.endpoint?.ports ?? []);
+}
+
+/** Each address is given out once, since a port may be published on several. */
+function keepAddresses(ports: PortConfig[], body: ServiceBody, existing: PortConfig[]): void {
+  const omitted = new Set(ports.filter((_, i) => !("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {}))));
+  const sent = new HostPorts(ports.filter((port) => port.publishedPort !== 0 && !omitted.has(port)));
+  const left = existing.filter(({ hostIp }) => hostIp !== "");
+  for (const port of omitted) {
+    const n = left.findIndex((other) => isSamePort(other, port) && !sent.conflictsWith(other));
+    port.hostIp = left.splice(n, n < 0 ? 0 : 1)[0]?.hostIp ?? "";
   }
 }
 

@@ -7,6 +7,7 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withMembers } from "@creel/shared/members";
+import { canonicalAddress } from "@creel/shared/public-address";
 import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
 import { restOfMillis, toMillis } from "./nanoseconds.ts";
@@ -95,7 +96,7 @@ function endpointOf(spec: ServiceBody["EndpointSpec"]): EndpointSpec | undefined
       targetPort: port.TargetPort ?? 0,
       publishedPort: port.PublishedPort ?? 0,
       publishMode: port.PublishMode || "ingress",
-      hostIp: port.HostIP ?? "",
+      hostIp: canonicalAddress(port.HostIP ?? "") ?? port.HostIP ?? "",
       ipv6: port.IPv6 ?? undefined,
     })),
   };

@@ -10,6 +10,7 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isOpenOnIpv6 } from "@creel/shared/host-ports";
 import { addressesOf, isInSubnet } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
 import { nonEmpty, nonEmptyMap } from "./empty.ts";
@@ -41,6 +42,10 @@ export function toService(
 ): Api.Service {
   const { spec, updateStatus: update } = service;
   const published = spec?.endpoint?.ports.length || service.virtualIps.length;
+  const ingressHasIpv6 = service.virtualIps.some(({ networkId }) => {
+    const { ingress, ipv6 } = networkOf(networkId)?.spec ?? {};
+    return ingress && ipv6;
+  });
   return {
     ID: service.id,
     Version: { Index: service.meta?.version ?? 0 },
@@ -50,7 +55,9 @@ export function toService(
     PreviousSpec: service.previousSpec && toServiceSpec(service.previousSpec, defaults),
     Endpoint: {
       Spec: published ? toEndpointSpec(spec?.endpoint) : {},
-      Ports: nonEmpty(service.ports.map(toPort)),
+      Ports: nonEmpty(
+        service.ports.map((port) => ({ ...toPort(port), IPv6: isOpenOnIpv6(port, ingressHasIpv6) })),
+      ),
       VirtualIPs: nonEmpty(
         service.virtualIps.flatMap(({ networkId, address }) =>
           withPrefixes(address, networkOf(networkId)).map((Addr) => ({ NetworkID: networkId, Addr })),

@@ -1,3 +1,4 @@
+import { firstConflict, hostPortName } from "@creel/shared/host-ports";
 import {
   cyclicDependencies,
   JOINING_KEYS,
@@ -159,8 +160,12 @@ function checkService(path: string, service: Service, fail: Fail): void {
 }
 
 function checkDuplicates(path: string, { ports }: Service, fail: Fail): void {
-  const published =
-    ports?.flatMap((port) => (port.published ? [`${port.published}/${port.protocol}`] : [])) ?? [];
-  const duplicatePort = published.find((port, i) => published.indexOf(port) !== i);
-  if (duplicatePort !== undefined) fail(`${path}.ports`, `port ${duplicatePort} is published twice`);
+  const twice = firstConflict(
+    (ports ?? []).map(({ published = 0, protocol, host_ip }) => ({
+      publishedPort: published,
+      protocol,
+      hostIp: host_ip,
+    })),
+  );
+  if (twice) fail(`${path}.ports`, `port ${hostPortName(twice)} is published twice`);
 }

@@ -1,3 +1,5 @@
+import { isWildcard } from "@creel/shared/host-ports";
+import { canonicalAddress } from "@creel/shared/public-address";
 import { InvalidArgumentError } from "commander";
 
 /** One published port. */
@@ -84,10 +86,5 @@ function parsePort(text: string, invalidPort: () => Error): number {
 /** The API's fields for the address of a service's port: `0.0.0.0` means only IPv4, and `::` also IPv6. */
 export function addressFields(hostIp = ""): { HostIP?: string; IPv6?: boolean } {
   if (isWildcard(hostIp)) return hostIp === "" ? {} : { IPv6: hostIp === "::" };
-  return { HostIP: hostIp };
-}
-
-/** Whether a port's address means more than one address of the node. */
-export function isWildcard(hostIp = ""): boolean {
-  return ["", "0.0.0.0", "::"].includes(hostIp);
+  return { HostIP: canonicalAddress(hostIp) ?? hostIp };
 }

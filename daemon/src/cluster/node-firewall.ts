@@ -1,5 +1,5 @@
 import { unary } from "@creel/shared";
-import { forwardingProblem, inspectFirewall } from "@creel/shared/firewall";
+import { forwardingProblem, inspectFirewall, inspectIpv6 } from "@creel/shared/firewall";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type InspectFirewallReply,
@@ -9,6 +9,7 @@ import {
 import { isPublic } from "@creel/shared/public-address";
 import { isReachable, type NodeServer } from "@creel/shared/tls";
 import { machineAddresses } from "./addresses.ts";
+import { hasIpv6Address } from "./public-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -27,8 +28,9 @@ export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
   });
   const service: NodeFirewallServer = {
     inspect: unary((request) => inspect(request.ports)),
+    inspectIpv6: unary(async ({ ports }) => ({ ports: hasIpv6Address() ? await inspectIpv6(ports) : [] })),
     probe: unary(async (request) => ({ open: await reachable(request.addrs, String) })),
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
-  server.add(NodeFirewallService, service, { inspect: managers, probe: managers });
+  server.add(NodeFirewallService, service, { inspect: managers, inspectIpv6: managers, probe: managers });
 }

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
 import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canonicalAddress, isPublic } from "@creel/shared/public-address";
@@ -14,6 +15,15 @@ export function publicAddresses(): Pick<NodeDescription, "publicIpv4" | "publicI
     publicIpv4: machineAddresses().find(isPublic),
     publicIpv6: existsSync(IPV6_TABLE) ? stableIpv6(readFileSync(IPV6_TABLE, "utf8")) : undefined,
   };
+}
+
+/** Whether other machines can reach this one by IPv6, from anywhere or from a private network. */
+export function hasIpv6Address(): boolean {
+  return Object.entries(networkInterfaces()).some(
+    ([name, addresses = []]) =>
+      !isContainerInterface(name) &&
+      addresses.some(({ family, internal, scopeid }) => family === "IPv6" && !internal && !scopeid),
+  );
 }
 
 /** The lowest global address in the kernel's table that is neither temporary nor a container network's. */

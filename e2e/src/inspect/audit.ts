@@ -75,8 +75,9 @@ function publishedPorts({ services, tasks }: ClusterState): Map<string, string[]
       .flatMap((task) => addressOn(task, ({ Spec }) => Spec.Ingress === true) ?? []);
     for (const port of Endpoint.Ports ?? []) {
       if (port.PublishMode === "host" || backends.length === 0) continue;
-      const backendAddresses = backends.map((address) => `${address}:${port.TargetPort}`).sort();
-      expected.set(`${port.PublishedPort}/${port.Protocol}`, backendAddresses);
+      const backendAddresses = backends.map((address) => `${address}:${port.TargetPort}`);
+      const name = `${port.PublishedPort}/${port.Protocol}`;
+      expected.set(name, [...(expected.get(name) ?? []), ...backendAddresses].sort());
     }
   }
   return expected;

@@ -46,16 +46,17 @@ class Table {
   }
 }
 
-/** The backends of published ports in a node's rules: `port/protocol` → `address:port`. */
+/** The backends of published ports in a node's rules, on all of its addresses together: `port/protocol` → `address:port`. */
 export function balancerOf(lab: Lab, node: string): Map<string, string[]> {
   const table = new Table(lab, node, [], "creel");
-  const ports = table
-    .elements("ingress")
-    .map(([[protocol = "", port], chain]): [string, string[]] => [
-      `${port}/${PROTOCOLS[protocol]}`,
-      table.backends(chain, port),
-    ]);
-  return new Map(ports.filter(([, backends]) => backends.length > 0));
+  const ports = new Map<string, string[]>();
+  for (const [key, chain] of ["ingress", "ingress_by_address"].flatMap((map) => table.elements(map))) {
+    const [protocol = "", port] = key.slice(-2);
+    const name = `${port}/${PROTOCOLS[protocol]}`;
+    const backends = [...(ports.get(name) ?? []), ...table.backends(chain, port)];
+    if (backends.length > 0) ports.set(name, backends.sort());
+  }
+  return ports;
 }
 
 /** The backends of virtual addresses that a container uses: those of its networks' tables, unless it has its own. */

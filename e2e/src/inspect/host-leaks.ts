@@ -12,23 +12,24 @@ interface DaemonState {
   /** The number of network endpoints of running containers. */
   endpoints: number;
   /** The cluster's published ports, with their number of backends. */
-  mesh: Map<number, number>;
+  mesh: Map<string, number>;
 }
 
 interface Service {
   ID: string;
-  Endpoint?: { Ports?: { PublishMode?: string; PublishedPort: number }[] };
+  Endpoint?: { Ports?: { PublishMode?: string; PublishedPort: number; Protocol: string }[] };
 }
 
 /** Published ports as a manager reports them. */
-async function meshOf(lab: Lab): Promise<Map<number, number>> {
+async function meshOf(lab: Lab): Promise<Map<string, number>> {
   const rest = lab.rest(lab.nodes[0]!.name);
-  const mesh = new Map<number, number>();
+  const mesh = new Map<string, number>();
   for (const { ID, Endpoint } of await rest.get<Service[]>("/services").catch(() => [])) {
     for (const port of Endpoint?.Ports ?? []) {
       if (port.PublishMode === "host") continue;
       const backends = (await runningTasks(lab, lab.nodes[0]!.name, ID)).length;
-      if (backends > 0) mesh.set(port.PublishedPort, backends);
+      const name = `${port.PublishedPort}/${port.Protocol}`;
+      if (backends > 0) mesh.set(name, (mesh.get(name) ?? 0) + backends);
     }
   }
   return mesh;

@@ -14,7 +14,10 @@ export function withAwaitedPorts(id: string, spec: ServiceSpec, view: StoreView)
   const ports = endpoint.ports.map((port): PortConfig => {
     if (!isIngress(port)) return port;
     const singlePortSpec = { ...spec, endpoint: { ...endpoint, ports: [port] } };
-    const clash = findPortClash(view.services(), id, singlePortSpec, { ingressOnly: false });
+    const clash = findPortClash(view.services(), id, singlePortSpec, {
+      ingressOnly: false,
+      nodes: view.nodes(),
+    });
     const owner = clash && view.serviceByName(clash.service);
     if (!clash || stackOf(owner) !== stack) return port;
     warnings.push(

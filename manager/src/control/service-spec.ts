@@ -11,9 +11,11 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Healthcheck, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { firstConflict } from "@creel/shared/host-ports";
 import { parseReference } from "@creel/shared/image-reference";
+import { canonicalAddress } from "@creel/shared/public-address";
 import { parseConstraint } from "../orchestration/scheduler/mod.ts";
-import { isJob, parseIp } from "../state/store/mod.ts";
+import { isIngress, isJob, parseIp } from "../state/store/mod.ts";
 import { checkReferences } from "./references.ts";
 import { checkSpecLimits } from "./spec-limits.ts";
 import { checkName, checkTemplate } from "./validation.ts";
@@ -210,25 +212,27 @@ function checkUpdate(what: "update" | "rollback", config: UpdateConfig | undefin
 
 function checkEndpoint(endpoint: EndpointSpec): void {
   checkChoice("EndpointSpec: unknown mode", endpoint.mode, ["vip", "dnsrr"]);
-  const published = new Set<string>();
   for (const port of endpoint.ports) {
     checkPort(port);
     const ingress = port.publishMode !== "host";
     if (ingress && endpoint.mode === "dnsrr") {
       throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
     }
-    if (port.publishedPort === 0) continue;
-    const key = `${port.publishMode || "ingress"} ${port.publishedPort}/${port.protocol || "tcp"}`;
-    if (published.has(key)) throw invalid("EndpointSpec: duplicate published ports provided");
-    published.add(key);
   }
+  for (const ofMode of Map.groupBy(endpoint.ports, isIngress).values())
+    if (firstConflict(ofMode)) throw invalid("EndpointSpec: duplicate published ports provided");
+}
+
+/** Not an IPv6 address that needs an interface, nor one for groups or for IPv4. */
+function isHostAddress(address: string): boolean {
+  return canonicalAddress(address) === address && !/^(::$|::ffff:|fe[89ab].:|ff..:)/.test(address);
 }
 
 function checkPort(port: PortConfig): void {
   checkChoice("EndpointSpec: unknown protocol", port.protocol, ["tcp", "udp", "sctp"], "tcp or udp");
   checkChoice("EndpointSpec: unknown publish mode", port.publishMode, ["ingress", "host"]);
-  if (port.hostIp !== "" && parseIp(port.hostIp) === undefined) {
-    throw invalid(`EndpointSpec: ${port.hostIp} is not an IPv4 address of the nodes`);
+  if (port.hostIp !== "" && parseIp(port.hostIp) === undefined && !isHostAddress(port.hostIp)) {
+    throw invalid(`EndpointSpec: ${port.hostIp} is not an address on which a port can be published`);
   }
   if (!(port.targetPort >= 1 && port.targetPort <= 65_535)) {
     throw invalid(`EndpointSpec: target port must be between 1 and 65535, got ${port.targetPort}`);

@@ -13,7 +13,7 @@ import { withMovedPorts } from "../orchestration/loops/readiness/moved-ports.ts"
 import { unfitOf } from "../orchestration/scheduler/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
-  findPortClash,
+  checkPortClash,
   isIngress,
   listenersOn,
   portName,
@@ -181,7 +181,7 @@ function checkPublishedPorts(id: string, spec: ServiceSpec, view: StoreView): vo
   if (spec.endpoint?.ports.some(isIngress) && !view.ingressNetwork()) {
     throw invalid("service needs ingress network, but no ingress network is present");
   }
-  const clash = findPortClash(view.services(), id, spec, { ingressOnly: false });
+  const clash = checkPortClash(view.services(), id, spec, view.nodes());
   if (clash) throw new CreelError("published_port_taken", clash);
   checkListeners(id, spec, view);
 }

@@ -98,8 +98,17 @@ const TABLE: [string, Scene, string?][] = [
   ["has given its GPU to another task", { ...gpu, tasks: 1 }, "devices"],
   ["has just enough memory", { ...memory, tasks: 1 }],
   ["has reserved all its memory", { ...memory, tasks: 2 }, "resources"],
-  ["has its host port free", { needs: { hostPorts: ["80/tcp"] } }],
-  ["has given its host port to another task", { needs: { hostPorts: ["80/tcp"] }, tasks: 1 }, "host-port"],
+  ["has its host port free", { needs: { hostPorts: [{ publishedPort: 80 }] } }],
+  [
+    "has given its host port to another task",
+    { needs: { hostPorts: [{ publishedPort: 80 }] }, tasks: 1 },
+    "host-port",
+  ],
+  [
+    "has given its host port to another task, on the same address",
+    { needs: { hostPorts: [{ publishedPort: 80, hostIp: "::1" }] }, tasks: 1 },
+    "host-port",
+  ],
   ["has fewer replicas than allowed", { ...twoPerNode, tasks: 1 }],
   ["has as many replicas as allowed", { ...twoPerNode, tasks: 2 }, "max-replicas"],
 ];

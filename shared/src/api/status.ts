@@ -77,6 +77,7 @@ export type RiskKind =
   | "two-managers"
   | "shared-hostname"
   | "closed-ports"
+  | "unfiltered-ipv6"
   | "overlapping-network"
   | "full-network"
   | "ineffective-setting"

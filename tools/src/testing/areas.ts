@@ -113,9 +113,9 @@ export const AREAS: Record<string, Area> = {
     longNeeds: [...DATABASE, ...BACKUPS, ...SSH, "conntrack", "strace", "sudo"],
   },
   network: {
-    paths: ["addresses", "clouds", "ipv6", "overlay"],
+    paths: ["addresses", "clouds", "ipv6", "overlay", "visitors"],
     needs: ["iptables"],
-    longNeeds: DOCKERD,
+    longNeeds: [...DOCKERD, "nginx", "postfix"],
   },
   firewalls: {
     paths: ["firewall", "providers/firewalls"],

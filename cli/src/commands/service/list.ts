@@ -1,4 +1,4 @@
-import type { PortConfig, Service, ServiceSpec } from "@creel/shared/api/services";
+import type { Service, ServiceSpec } from "@creel/shared/api/services";
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -12,6 +12,7 @@ import {
   listOptions,
 } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
+import { addressOf } from "../../output/ports.ts";
 
 export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "id, label, mode, name")).action(
@@ -51,12 +52,6 @@ function modeOf(spec: ServiceSpec): string {
   if (spec.Mode.Global) return "global";
   if (spec.Mode.ReplicatedJob) return "replicated job";
   return spec.Mode.GlobalJob ? "global job" : "replicated";
-}
-
-/** The host address that a published port is bound to, or `*` for all. */
-function addressOf({ HostIP }: PortConfig): string {
-  if (!HostIP) return "*";
-  return HostIP.includes(":") ? `[${HostIP}]` : HostIP;
 }
 
 function replicas(service: Service): string {

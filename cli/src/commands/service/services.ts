@@ -9,6 +9,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { unlessOlderDaemon } from "../../error.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { policyLine } from "../../output/policy.ts";
+import { familiesOf } from "../../output/ports.ts";
 import { Lines } from "../../output/pretty.ts";
 import { policyOfSpec } from "../../policy.ts";
 import { clientWithAuth } from "../image/pull.ts";
@@ -183,7 +184,16 @@ export function inspect(command: Command, bind: Bind): void {
     const facts = await context.client
       .call("GET /creel/services/:id/policy", { params: { id: service.ID } })
       .catch(unlessOlderDaemon);
-    return { ...service, Policy: new Lines(facts?.map(policyLine) ?? []) };
+    const Ports = service.Endpoint.Ports?.map((port) => ({
+      ...port,
+      IPv6: undefined,
+      Families: familiesOf(port),
+    }));
+    return {
+      ...service,
+      Endpoint: { ...service.Endpoint, Ports },
+      Policy: new Lines(facts?.map(policyLine) ?? []),
+    };
   });
   examples(command, "creel service inspect web", "creel service inspect -f '{{json .Spec.Mode}}' web");
 }

@@ -182,7 +182,10 @@ function parseAttachment(text: string): Attachment {
 function portsOf(before: PortConfig[] | undefined, o: SpecOptions): PortConfig[] | undefined {
   if (o.publish === undefined && o.publishAdd === undefined && o.publishRm === undefined) return undefined;
   const matches = (port: PublishedPort) => (config: PortConfig) =>
-    config.TargetPort === port.target && config.Protocol === port.protocol;
+    config.TargetPort === port.target &&
+    config.Protocol === port.protocol &&
+    // with an address, the port stays on its other ones
+    (!config.HostIP || config.HostIP === (addressFields(port.hostIp).HostIP ?? config.HostIP));
   const kept = (before ?? []).filter((config) => !(o.publishRm ?? []).some((port) => matches(port)(config)));
   return [...kept, ...portConfigs(o.publish ?? o.publishAdd ?? [])];
 }

@@ -6,6 +6,7 @@ import { filterOption, filterQuery } from "../../options/filters.ts";
 import { capitalize, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
+import { addressOf } from "../../output/ports.ts";
 
 /** Options of commands that list tasks. */
 export interface TaskListOptions extends ListOptions {
@@ -71,7 +72,7 @@ function view(o: ListOptions): ListView<Row> {
       Error: (task) => (task.Status.Err ? `"${shorten(task.Status.Err, 30, o)}"` : ""),
       Ports: (task) =>
         (task.Status.PortStatus?.Ports ?? [])
-          .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
+          .map((port) => `${addressOf(port)}:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
           .join(","),
     },
     columns: ["ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"],

@@ -300,7 +300,8 @@ function portOf({ target, published, protocol = "tcp", mode = "ingress", host_ip
 const byPort = (a: PortSpec, b: PortSpec) =>
   a.TargetPort - b.TargetPort ||
   (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0) ||
-  a.Protocol.localeCompare(b.Protocol);
+  a.Protocol.localeCompare(b.Protocol) ||
+  (a.PublishedPort ? (a.HostIP ?? "").localeCompare(b.HostIP ?? "") : 0);
 
 const optional = (key: string, value: object | undefined) => (value === undefined ? {} : { [key]: value });
 

@@ -1,4 +1,5 @@
-import { isWildcard, parsePorts } from "../../options/ports.ts";
+import { isWildcard } from "@creel/shared/host-ports";
+import { parsePorts } from "../../options/ports.ts";
 import type { Port } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { integer, object, oneOf, optional, type Reader, type Scope, text } from "./schema.ts";

@@ -72,7 +72,10 @@ export function stuckCause(
 /** Describes the published port that another service has yet to release; empty if none. */
 export function awaitedPortText(view: StoreView, { id, spec }: Service): string {
   if (!spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return "";
-  const clash = findPortClash(view.services(), id, withRequestedPorts(spec), { ingressOnly: false });
+  const clash = findPortClash(view.services(), id, withRequestedPorts(spec), {
+    ingressOnly: false,
+    nodes: view.nodes(),
+  });
   return clash
     ? `port ${clash.port} is published by service ${clash.service}: one of them needs another port`
     : "";

@@ -9,10 +9,15 @@ import { isReady } from "../../state/store/mod.ts";
 import { ConnectivityController } from "./controller.ts";
 import { connectivityCauses, openPortsAdvice, quorumWarning } from "./describe.ts";
 import { tryPaths } from "./doctor.ts";
+import { unfilteredPortRisks, unfilteredPortsWatch } from "./unfiltered-ports.ts";
 
-/** Monitors network connectivity between the nodes. */
+/** Monitors network connectivity between the nodes, and their firewall rules for IPv6. */
 export const paths = {
-  controllers: ({ raft }) => ({ paths: new ConnectivityController(raft) }),
+  controllers: ({ raft, peers }) => ({
+    paths: new ConnectivityController(raft),
+    "unfiltered ports": unfilteredPortsWatch(peers),
+  }),
+  risks: unfilteredPortRisks,
   nodeCauses: connectivityCauses,
   firstProblems: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),

@@ -25,7 +25,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { checkSpecLimits } from "../../control/spec-limits.ts";
-import { findPortClash, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { checkPortClash, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { checkDeploymentIsolation } from "../environments/isolation.ts";
 import { checkTarget } from "../environments/target.ts";
 import { checkNotBeingRemoved } from "../removals/requests.ts";
@@ -293,7 +293,7 @@ function checkPorts(view: StoreView, deployed: StackService[], remove: string[])
   const replaced = new Set([...deployed.map(nameOf), ...remove]);
   const after = view.services().filter((service) => !replaced.has(nameOf(service)));
   for (const { spec, origin } of deployed) {
-    const clash = findPortClash(after, "", spec, { ingressOnly: false });
+    const clash = checkPortClash(after, "", spec, view.nodes());
     const text = clash && messageOf(new CreelError("published_port_taken", clash));
     if (text)
       throw CreelError.withText(

@@ -1,5 +1,6 @@
 import { isTooOld, levelOf } from "@creel/shared/features";
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostPortName } from "@creel/shared/host-ports";
 import { canEncrypt } from "@creel/shared/network-encryption";
 import { hasPlugin } from "@creel/shared/plugins";
 import { OLDEST_PEER } from "@creel/shared/version";
@@ -119,7 +120,7 @@ export const filters: readonly Filter[] = [
     stable: false,
     passes: (requirements, info) => info.hasFreePorts(requirements),
     short: onNodes("host-mode port already in use"),
-    detail: ({ hostPorts }) => `needs the host's port ${hostPorts.join(", ")}`,
+    detail: ({ hostPorts }) => `needs the host's port ${hostPorts.map(hostPortName).join(", ")}`,
   },
   {
     name: "max-replicas",

@@ -1,6 +1,7 @@
 import type { Millis } from "@creel/shared";
 import { isDeviceKind } from "@creel/shared/devices";
 import type { GenericResource, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type HostPort, HostPorts } from "@creel/shared/host-ports";
 import { couldNotStart, hasFailed, isWanted, occupiesNode, type TaskRecord } from "../../state/store/mod.ts";
 import { amountOn } from "./devices.ts";
 import { type Requirements, type Reservation, type ResourceAmount, reservationOf } from "./requirements.ts";
@@ -24,7 +25,7 @@ export class NodeInfo {
   /** Created on demand, as most nodes have none of these. */
   private taken: Map<string, number> | undefined;
   private takenNames: Map<string, Set<string>> | undefined;
-  private hostPorts: Map<string, number> | undefined;
+  private hostPorts: HostPorts | undefined;
   /** By service id and task id. */
   private failures: Map<string, Map<string, { at: Millis; weight: number }>> | undefined;
 
@@ -91,14 +92,14 @@ export class NodeInfo {
 
   hasFreePorts(requirements: Requirements): boolean {
     for (const port of requirements.hostPorts)
-      if (this.hostPorts?.has(port) || this.hasListener(port)) return false;
+      if (this.hostPorts?.conflictsWith(port) || this.hasListener(port)) return false;
     return true;
   }
 
-  /** Whether a program of the node listens on the port, such as `8080/tcp`. */
-  private hasListener(port: string): boolean {
+  /** Whether a program of the node listens on the port, on all addresses. */
+  private hasListener({ publishedPort, protocol }: HostPort): boolean {
     const listeners = this.node.description?.listeners ?? [];
-    return listeners.some((l) => l.address === "" && `${l.port}/${l.protocol}` === port);
+    return listeners.some((l) => l.address === "" && l.port === publishedPort && l.protocol === protocol);
   }
 
   /** The weight of the service's recent failures here if it reaches the limit, otherwise 0. */
@@ -128,8 +129,8 @@ export class NodeInfo {
       add(this.taken, resource, sign * count);
     }
     for (const port of hostPorts) {
-      this.hostPorts ??= new Map();
-      add(this.hostPorts, port, sign);
+      this.hostPorts ??= new HostPorts();
+      this.hostPorts.add(port, sign);
     }
     for (const { kind, count, names } of generic) {
       for (const name of names) this.takeName(kind, name, sign);

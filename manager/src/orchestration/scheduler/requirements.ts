@@ -2,8 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import { isDeviceKind } from "@creel/shared/devices";
 import { type Feature, featuresOfTask } from "@creel/shared/features";
 import { type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { HostPort } from "@creel/shared/host-ports";
 import { policyOf } from "@creel/shared/policy";
-import { isIngress, portName, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
+import { isIngress, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
 
 /** An amount of `cpu` (in billionths), `memory` (in bytes) or a kind of generic resource. */
@@ -21,8 +22,8 @@ export interface Reservation {
   amounts: ResourceAmount[];
   /** Likewise devices, whose kind and number may depend on the node. */
   devices: ResourceAmount[];
-  /** Host-mode ports with a fixed number, such as `8080/tcp`. */
-  hostPorts: string[];
+  /** Host-mode ports with a fixed number. */
+  hostPorts: HostPort[];
 }
 
 /** The nodes that have a task's data, with an explanation for the user. */
@@ -115,7 +116,7 @@ export function reservationOf(group: TaskTemplate): Reservation {
     return {
       amounts: all.filter((amount) => !devices.includes(amount)),
       devices,
-      hostPorts: group.ports.filter((port) => !isIngress(port) && port.publishedPort !== 0).map(portName),
+      hostPorts: group.ports.filter((port) => !isIngress(port) && port.publishedPort !== 0),
     };
   });
 }

@@ -109,7 +109,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   }
   const missing = findMissingReference(tx.tables, spec);
   if (missing) return missing;
-  const clash = findPortClash(others, service.id, spec, { ingressOnly: true });
+  const clash = findPortClash(others, service.id, spec, { ingressOnly: true, nodes: tx.tables.nodes });
   if (clash) return deny("published_port_taken", clash);
 
   if (!existing) {

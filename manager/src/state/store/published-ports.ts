@@ -1,4 +1,6 @@
-import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { nodesWithout, PORT_ADDRESSES, requireFeatures } from "@creel/shared/features";
+import type { Node, PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { HostPorts } from "@creel/shared/host-ports";
 
 /** Whether the port is published through the routing mesh on every node; otherwise only where a task runs (host mode). */
 export function isIngress(port: PortConfig): boolean {
@@ -19,32 +21,48 @@ export interface PortClash extends Record<string, string | number> {
 }
 
 /**
- * Finds a port of `spec` that another service already publishes. The routing mesh needs a port on every node, so an
+ * Finds a port of `spec` that another service already publishes on the same address. The routing mesh needs a port on every node, so an
  * ingress port clashes with any other; two host-mode ports do not clash, as the scheduler separates their tasks.
  *
  * `ingressOnly` ignores host-mode ports. The store has to: earlier releases apply entries in which an ingress port
  * meets a host-mode port, so refusing them would make the replicas of neighbouring releases differ. `Control` therefore
- * checks all ports on the leader, one request at a time.
+ * checks all ports on the leader, one request at a time. For the same reason, and since such nodes would mix the two
+ * services, a number belongs to all addresses while one of the `nodes` runs a release before 0.7.0.
  */
 export function findPortClash(
   services: Iterable<Service>,
   serviceId: string,
   spec: ServiceSpec,
-  { ingressOnly }: { ingressOnly: boolean },
+  { ingressOnly, nodes }: { ingressOnly: boolean; nodes: Iterable<Node> },
 ): PortClash | undefined {
   const fixed = (spec.endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
-  const ingress = new Set(fixed.filter(isIngress).map(portName));
-  const all = ingressOnly ? ingress : new Set(fixed.map(portName));
-  if (all.size === 0) return undefined;
+  const ingress = new HostPorts(fixed.filter(isIngress));
+  const all = ingressOnly ? ingress : new HostPorts(fixed);
+  if (fixed.length === 0) return undefined;
+  const clashes = (own: HostPorts, port: PortConfig): boolean =>
+    own.conflictsWith(port) || (own.hasNumber(port) && nodesWithout(PORT_ADDRESSES, [...nodes]).length > 0);
   for (const other of services) {
     if (other.id === serviceId) continue;
     const used = other.ports.length > 0 ? other.ports : (other.spec?.endpoint?.ports ?? []);
     const port = used.find((port) =>
-      isIngress(port) ? all.has(portName(port)) : !ingressOnly && ingress.has(portName(port)),
+      isIngress(port) ? clashes(all, port) : !ingressOnly && clashes(ingress, port),
     );
     if (port) return { port: port.publishedPort, service: other.spec?.name ?? other.id };
   }
   return undefined;
+}
+
+/** The clash that keeps a request from publishing its ports. Throws if only the release of some nodes is in the way. */
+export function checkPortClash(
+  services: Service[],
+  serviceId: string,
+  spec: ServiceSpec,
+  nodes: Node[],
+): PortClash | undefined {
+  if (!findPortClash(services, serviceId, spec, { ingressOnly: false, nodes })) return undefined;
+  const clash = findPortClash(services, serviceId, spec, { ingressOnly: false, nodes: [] });
+  if (!clash) requireFeatures([PORT_ADDRESSES], nodes);
+  return clash;
 }
 
 /** The port with its protocol: `80/tcp`. */

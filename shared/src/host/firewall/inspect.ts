@@ -3,7 +3,9 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import type { ForwardedPort } from "../../gen/creel/cluster/v1/site_ports.ts";
 import { iptablesAccess } from "./iptables.ts";
+import { unfilteredOnIpv6 } from "./ipv6.ts";
 import { chainsAt, nftablesAccess } from "./nftables.ts";
 import {
   firewalldNodeRules,
@@ -12,7 +14,7 @@ import {
   nftablesNodeRules,
   ufwNodeRules,
 } from "./node-rules.ts";
-import type { Access, SimulatedPacket } from "./rules.ts";
+import type { Access, Run, SimulatedPacket } from "./rules.ts";
 
 export { PING_ADVICE, ufwNodeRules } from "./node-rules.ts";
 
@@ -37,9 +39,6 @@ interface Firewall {
   nodeRules(traffic: NodeTraffic): string;
 }
 
-/** Runs a program on a machine. Returns its output, which is empty if it is missing or fails. */
-type Run = (program: string, ...args: string[]) => Promise<string>;
-
 /** Evaluates the firewall rules for the ports. Needs root; unreadable rules are assumed to block nothing. */
 export async function inspectFirewall(ports: number[]): Promise<FirewallReport> {
   const uplink = uplinkName();
@@ -57,6 +56,14 @@ export async function inspectFirewall(ports: number[]): Promise<FirewallReport> 
     restricted: portsWith("restricted"),
     ...(first?.closed && { firewall: first.firewall.name, command: first.firewall.command(first.closed) }),
   };
+}
+
+/** The ports that this host restricts in `DOCKER-USER`, but leaves open to everybody on IPv6. */
+export function inspectIpv6(ports: ForwardedPort[]): Promise<ForwardedPort[]> {
+  return unfilteredOnIpv6(outputOf, ports, {
+    uplink: uplinkName(),
+    interfaces: Object.keys(networkInterfaces()),
+  });
 }
 
 /** Names the first firewall of a machine that may block other nodes, with the command that allows their traffic. */

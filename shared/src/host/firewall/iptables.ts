@@ -4,9 +4,11 @@ import {
   evaluateChain,
   interfaceMatch,
   type Match,
+  mayDrop,
   negated,
   type Rule,
   type SimulatedPacket,
+  sourceMatch,
 } from "./rules.ts";
 
 /** Terminating targets. With others, such as LOG, the packet continues to the next rule. */
@@ -20,6 +22,19 @@ const TARGETS: Record<string, Rule["action"]> = {
 
 /** Evaluates the INPUT chain for a packet, from the output of `iptables -S`. */
 export function iptablesAccess(listing: string, packet: SimulatedPacket): Access {
+  return evaluateChain(
+    chainsIn(listing, packet),
+    "INPUT",
+    /^-P INPUT DROP/m.test(listing) ? "drop" : "accept",
+  );
+}
+
+/** Whether the operator's chain for forwarded packets may drop this one. */
+export function dockerUserMayDrop(listing: string, packet: SimulatedPacket): boolean {
+  return mayDrop(chainsIn(listing, packet), "DOCKER-USER");
+}
+
+function chainsIn(listing: string, packet: SimulatedPacket): Map<string, Rule[]> {
   const chains = new Map<string, Rule[]>();
   for (const line of listing.split("\n")) {
     const [command, chain = "", ...words] = line.match(/"(?:\\.|[^"\\])*"|\S+/g) ?? [];
@@ -28,7 +43,7 @@ export function iptablesAccess(listing: string, packet: SimulatedPacket): Access
     if (!chains.has(chain)) chains.set(chain, []);
     chains.get(chain)?.push(rule);
   }
-  return evaluateChain(chains, "INPUT", /^-P INPUT DROP/m.test(listing) ? "drop" : "accept");
+  return chains;
 }
 
 function parseRule(words: string[], packet: SimulatedPacket): Rule | undefined {
@@ -52,22 +67,24 @@ function matchOf(option: string, value: string, packet: SimulatedPacket): Match 
     case "--comment":
       return "yes";
     case "-p":
-      return certain(["tcp", "6", "all"].includes(value));
+      return certain([packet.protocol ?? "tcp", "all"].includes(value === "6" ? "tcp" : value));
     case "-i":
       return interfaceMatch(values, packet);
     case "-s":
     case "--src-range":
     case "--match-set":
-      return "some";
+      return sourceMatch(packet);
     case "--state":
     case "--ctstate":
       return certain(values.includes("NEW"));
     case "--dst-type":
       return certain(values.includes("LOCAL"));
     case "--dport":
-    case "--dports": {
+    case "--dports":
+    case "--ctorigdstport": {
+      const port = (option === "--ctorigdstport" && packet.originalPort) || packet.port;
       const ranges = values.map((range) => range.split(":").map(Number));
-      return ranges.some(([from = 0, to = from]) => from <= packet.port && packet.port <= to) ? "port" : "no";
+      return ranges.some(([from = 0, to = from]) => from <= port && port <= to) ? "port" : "no";
     }
     default:
       return "maybe";

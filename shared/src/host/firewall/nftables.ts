@@ -8,6 +8,7 @@ import {
   negated,
   type Rule,
   type SimulatedPacket,
+  sourceMatch,
 } from "./rules.ts";
 
 /** A chain in a listing. */
@@ -58,12 +59,17 @@ function itemsOf(listing: string): Item[] {
   }
 }
 
-/** The chains that filter IPv4 packets at a hook, from `nft -j list chains`. */
-export function chainsAt(wanted: "input" | "forward", listing: string): NftChain[] {
+/** The chains that filter packets of one family at a hook, from `nft -j list chains`. */
+export function chainsAt(
+  wanted: "input" | "forward",
+  listing: string,
+  wantedFamily: "ip" | "ip6" = "ip",
+): NftChain[] {
   return itemsOf(listing)
     .flatMap(({ chain }) => chain ?? [])
     .filter(
-      ({ family, type, hook }) => hook === wanted && type === "filter" && ["ip", "inet"].includes(family),
+      ({ family, type, hook }) =>
+        hook === wanted && type === "filter" && [wantedFamily, "inet"].includes(family),
     );
 }
 
@@ -106,11 +112,13 @@ function parseRule(statements: Statement[], packet: SimulatedPacket, before: Mat
 
 function matchOf({ meta, ct, payload }: Field, right: Value, packet: SimulatedPacket): Match {
   const field = meta?.key ?? (ct ? `ct ${ct.key}` : `${payload?.protocol} ${payload?.field}`);
-  if (/^(udp|sctp|icmp|icmpv6|igmp|ip6) /.test(field)) return "no";
+  const [ip, transport] = [packet.isIpv6 ? "ip6" : "ip", packet.protocol ?? "tcp"];
+  const header = /^(tcp|udp|sctp|icmp|icmpv6|igmp|ip|ip6) /.exec(field)?.[1];
+  if (header && header !== ip && header !== transport) return "no";
   if (packet.isForwarded && field !== "ct state") return "maybe";
-  if (field === "ip saddr") return "some";
+  if (field === `${ip} saddr`) return sourceMatch(packet);
   const values = Array.isArray(right) ? right : (typeof right === "object" && right.set) || [right];
-  if (field === "tcp dport" || field === "th dport") return portMatch(values, packet);
+  if (field === `${transport} dport` || field === "th dport") return portMatch(values, packet);
   if (values.some((value) => typeof value !== "string" || value.startsWith("@"))) return "maybe";
   switch (field) {
     case "iif":
@@ -118,11 +126,12 @@ function matchOf({ meta, ct, payload }: Field, right: Value, packet: SimulatedPa
       return interfaceMatch(values.map(String), packet);
     case "l4proto":
     case "ip protocol":
-      return certain(values.includes("tcp"));
+    case "ip6 nexthdr":
+      return certain(values.includes(transport));
     case "nfproto":
-      return certain(values.includes("ipv4"));
+      return certain(values.includes(packet.isIpv6 ? "ipv6" : "ipv4"));
     case "protocol":
-      return certain(values.includes("ip"));
+      return certain(values.includes(ip));
     case "ct state":
       return certain(values.includes("new"));
     case "ct status":

@@ -1,8 +1,14 @@
 // Simulates a connection's first packet against firewall rules. If the result is uncertain, the port counts as open.
 
-/** The first packet of an IPv4 TCP connection from an unknown client. */
+/** The first packet of a connection from an unknown client. By default, of TCP over IPv4. */
 export interface SimulatedPacket {
   port: number;
+  protocol?: string;
+  isIpv6?: boolean;
+  /** The port to which it was sent, if that has been translated. */
+  originalPort?: number;
+  /** No rule names the client's address. */
+  isStranger?: boolean;
   /** The packet is being forwarded to an arbitrary published container port. */
   isForwarded?: boolean;
   /** The interface of the default route. */
@@ -27,8 +33,23 @@ export type Access = "open" | "restricted" | "closed";
 
 type Outcome = "accept" | "accept-port" | "restricted" | "drop" | "return";
 
-/** Collects every possible outcome of a base chain with this default policy, and returns the most permissive one. */
+/** The most permissive outcome of a base chain with this default policy. */
 export function evaluateChain(chains: Map<string, Rule[]>, base: string, policy: "accept" | "drop"): Access {
+  const outcomes = [...outcomesIn(chains, base)].map((each) => (each === "return" ? policy : each));
+  if (outcomes.includes("accept") || outcomes.includes("accept-port")) return "open";
+  return outcomes.includes("restricted") ? "restricted" : "closed";
+}
+
+/** Whether a rule of the chain may drop the packet. */
+export function mayDrop(chains: Map<string, Rule[]>, base: string): boolean {
+  return outcomesIn(chains, base).has("drop");
+}
+
+/** A condition on the client's address. */
+export const sourceMatch = ({ isStranger }: SimulatedPacket): Match => (isStranger ? "no" : "some");
+
+/** Collects every possible outcome of a chain. */
+function outcomesIn(chains: Map<string, Rule[]>, base: string): Set<Outcome> {
   const memo = new Map<string, Set<Outcome>>();
 
   function outcomesOf({ action }: Rule, namesPort: boolean): Outcome[] {
@@ -56,9 +77,7 @@ export function evaluateChain(chains: Map<string, Rule[]>, base: string, policy:
     return possible.add("return");
   }
 
-  const outcomes = [...walk(base, false)].map((each) => (each === "return" ? policy : each));
-  if (outcomes.includes("accept") || outcomes.includes("accept-port")) return "open";
-  return outcomes.includes("restricted") ? "restricted" : "closed";
+  return walk(base, false);
 }
 
 /** A condition whose result is certain. */
@@ -78,3 +97,6 @@ export function interfaceMatch(names: string[], { uplink, interfaces }: Simulate
   if (isNamed(uplink)) return "yes";
   return interfaces.some(isNamed) ? "some" : "no";
 }
+
+/** Runs a program on a machine. Returns its output, which is empty if it is missing or fails. */
+export type Run = (program: string, ...args: string[]) => Promise<string>;

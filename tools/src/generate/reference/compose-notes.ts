@@ -60,7 +60,8 @@ export const SERVICE_NOTES: Record<string, Note> = {
   network_mode: `With \`host\` (the node's network) or \`none\`, \`ports\` are not published. ${JOINS} \`container:x\` can name a service of another stack by its \`container_name\`.`,
   networks: "The service's name resolves on each network.",
   "networks.NAME.gw_priority": ["ignored", "All networks share one default gateway."],
-  "networks.NAME.ipv4_address": "The virtual IP address of a new service.",
+  "networks.NAME.ipv4_address":
+    "The virtual IP address of a new service. Its containers [cannot bind it](../networking/networks.md#static-ip-addresses).",
   "networks.NAME.ipv6_address":
     "The IPv6 address is derived from the IPv4 address: both have the same offset in their subnets.",
   "networks.NAME.link_local_ips": "Further addresses of the interface, which other nodes cannot reach.",
@@ -69,7 +70,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   ports: "Published on every node; with `mode: host`, on the nodes that run a task.",
   "ports.app_protocol": ONLY_DESCRIBES,
   "ports.host_ip":
-    "As in `127.0.0.1:8085:80`: published only on this address of each node. `0.0.0.0` leaves out IPv6. A port cannot be published on two specific addresses.",
+    "As in `127.0.0.1:8085:80`: published only on this address of each node. `0.0.0.0` leaves out IPv6. One number can be published on [several addresses](../networking/networks.md#publish-a-port-on-specific-addresses).",
   "ports.name": ONLY_DESCRIBES,
   post_start:
     "Runs in each container after it starts, and again if creeld restarts during the hook. The task is running once its hooks finish. It fails if a hook fails, or after 30 minutes. `privileged` in a hook needs host access.",

@@ -161,6 +161,8 @@ const RISKS: Record<RiskKind, string> = {
     "the last refresh of a [standby copy](../data/failover.md#the-cost-of-a-refresh) paused its service for over a second",
   "near-memory-limit": "a task stays near its [memory limit](../cluster/resources.md#out-of-memory-oom)",
   "shared-hostname": "several nodes have the same host name",
+  "unfiltered-ipv6":
+    "a node restricts a published port in `DOCKER-USER`, but [not on IPv6](../networking/firewall.md#restrict-a-port-on-ipv6)",
   "closed-ports":
     "a [firewall](../networking/firewall.md#if-a-firewall-blocks-your-site) blocks port 80 or 443 of a node",
   "overlapping-network":

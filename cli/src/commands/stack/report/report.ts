@@ -2,6 +2,7 @@
 
 import type { StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
+import { hostPortName } from "@creel/shared/host-ports";
 import { clientClock } from "../../../clock.ts";
 import type { Context } from "../../../context.ts";
 import { Exit, errorText } from "../../../error.ts";
@@ -93,7 +94,7 @@ export async function withReport<O extends Options>(
     if (!isUnchanged)
       progress.milestone(`${name} of stack ${stack} is complete (${elapsedText(clock.now() - start)})`);
     for (const { url } of sites) (o.json ? context : given).print(url);
-    const ports = state && sites.length === 0 ? portsOf(state) : [];
+    const ports = state ? portsOf(state) : [];
     if (ports.length > 0) progress.milestone(portsLine(ports));
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     printResult({ Result: isDetached ? "started" : "deployed", ...(state && endpointsOf(state)) });
@@ -138,9 +139,10 @@ function endpointsOf(state: StackState): Partial<DeployResult> {
 }
 
 function portsLine(ports: PublishedPort[]): string {
-  const shown = ports
-    .slice(0, MAX_PORTS)
-    .map(({ Port, Protocol, Service }) => `${Port}/${Protocol} (${Service})`);
+  const shown = ports.slice(0, MAX_PORTS).map(({ Port, Protocol, HostIP, Families, Service }) => {
+    const name = hostPortName({ publishedPort: Port, protocol: Protocol, hostIp: HostIP });
+    return `${name}${Families && !HostIP ? ` on ${Families.join(" and ")}` : ""} (${Service})`;
+  });
   return `Published ports: ${shown.join(", ")}${ports.length > MAX_PORTS ? ` and ${ports.length - MAX_PORTS} more` : ""}`;
 }
 

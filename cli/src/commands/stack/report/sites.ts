@@ -1,6 +1,7 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import type { Service } from "@creel/shared/api/services";
 import { addressesOf } from "@creel/shared/policy";
+import { type AddressFamily, familiesOf } from "../../../output/ports.ts";
 import { policyOfSpec } from "../../../policy.ts";
 import type { Client } from "../../../rest/client.ts";
 import { stackFilter } from "../objects.ts";
@@ -22,6 +23,9 @@ export interface PublishedPort {
   Service: string;
   Port: number;
   Protocol: string;
+  /** The only address on which it is published. */
+  HostIP?: string | undefined;
+  Families?: AddressFamily[] | undefined;
 }
 
 /** Sends both requests in parallel, to take one round trip. */
@@ -53,8 +57,10 @@ function problemOf({ Error: error, Maintenance, Tasks, Asleep, Certificate }: Ht
 /** Includes dynamically assigned ports. */
 export function portsOf({ services }: StackState): PublishedPort[] {
   return services.flatMap(({ Spec, Endpoint }) =>
-    (Endpoint?.Ports ?? []).flatMap(({ PublishedPort: Port, Protocol }) =>
-      Port ? { Service: Spec.Name, Port, Protocol: Protocol || "tcp" } : [],
-    ),
+    (Endpoint?.Ports ?? []).flatMap((port) => {
+      const { PublishedPort: Port, Protocol, HostIP } = port;
+      const where = { HostIP: HostIP || undefined, Families: familiesOf(port) };
+      return Port ? { Service: Spec.Name, Port, Protocol: Protocol || "tcp", ...where } : [];
+    }),
   );
 }

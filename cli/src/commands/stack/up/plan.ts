@@ -8,6 +8,7 @@ import { targetOf } from "../files.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import { previewBody } from "../preview.ts";
 import { recordOf, type Summary, summaryOf } from "../summary.ts";
+import { fixedAddressWarnings, movingNameWarnings } from "./address-warnings.ts";
 import type { Release } from "./build.ts";
 import { commitToRecord } from "./commit.ts";
 import { convert } from "./convert.ts";
@@ -37,6 +38,11 @@ export async function plan(
   // These warnings do not apply to a migration, which keeps a proxy and its sites on one node.
   if (cluster.paths.Nodes.length > 1 && !cluster.takeover)
     for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
+  for (const warning of [
+    ...fixedAddressWarnings(prepared),
+    ...movingNameWarnings(name, stack, prepared.services),
+  ])
+    context.warn(`WARNING: ${warning}`);
   recordKeptName(project, prepared, o);
   const summary = summaryOf(
     name,

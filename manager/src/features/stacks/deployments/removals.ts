@@ -4,6 +4,7 @@
 import { maxOf } from "@creel/shared";
 import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { HostPorts, hostPortName } from "@creel/shared/host-ports";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
@@ -92,11 +93,10 @@ function conflictingResource(
   earlier?: ServiceSpec,
 ): string | undefined {
   const portsOf = (spec: ServiceSpec) =>
-    (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
-      publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
-    );
-  const published = portsOf(old).find((each) => portsOf(wanted).includes(each));
-  if (published) return `port ${published}`;
+    (withRequestedPorts(spec).endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
+  const needed = new HostPorts(portsOf(wanted));
+  const published = portsOf(old).find((each) => needed.conflictsWith(each));
+  if (published) return `port ${hostPortName(published)}`;
   const routesOf = (spec: ServiceSpec) => policyOf(spec).routes.map(({ id }) => id);
   const route = routesOf(old).find((id) => routesOf(wanted).includes(id));
   if (route) return `route ${route}`;
