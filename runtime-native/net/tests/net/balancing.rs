@@ -3,9 +3,11 @@
 use crate::common::*;
 use crate::overlay::{ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
-use creel_net::{Backend, BackendGroup, Balancer, IngressPort, Method, Pool, Protocol, Update};
+use creel_net::{
+    Backend, BackendGroup, Balancer, IngressPort, Ipv6Gateway, Method, OverlaySpec, Pool, Protocol, Update,
+};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Instant;
 
 /// Even tasks run on the first node, and odd ones on the second.
@@ -14,6 +16,10 @@ const PORTS: [u16; 2] = [80, 81];
 
 fn user(n: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 20, 0, n)
+}
+
+fn user6(n: u8) -> Ipv6Addr {
+    Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, n.into())
 }
 
 /// Two nodes with the tasks, which answer with `TASK:PORT`.
@@ -32,15 +38,24 @@ impl Cluster {
         let nodes = [world.node(1), world.node(2)];
         for (n, node) in (1..).zip(&nodes) {
             join_ingress(node, n);
-            node.host().create_overlay(overlay("user", 4097)).unwrap();
+            let ipv6 = Some(Ipv6Gateway {
+                gateway: user6(1),
+                prefix: 64,
+            });
+            node.host()
+                .create_overlay(OverlaySpec {
+                    ipv6,
+                    ..overlay("user", 4097)
+                })
+                .unwrap();
         }
         let start = |n: u8| {
             let (id, node) = (format!("t{n}"), &nodes[usize::from(n % 2)]);
             let netns = task_on(node, &id, n);
             for (network, name, address) in [("user", "eth0", user(n)), ("ingress", "eth1", ingress(n))] {
-                node.host()
-                    .connect(endpoint(&id, network, name, address))
-                    .unwrap();
+                let mut wanted = endpoint(&id, network, name, address);
+                wanted.address6 = (network == "user").then(|| user6(n));
+                node.host().connect(wanted).unwrap();
             }
             for port in PORTS {
                 serve_tcp(&netns, port, &format!("{n}:{port}"));
@@ -447,4 +462,36 @@ fn udp_flows_have_moved_when_the_update_returns() {
         },
     );
     assert_eq!(exchange(&flows[1]), "13:81");
+}
+
+#[test]
+fn virtual_addresses_of_ipv6_use_the_same_methods() {
+    let cluster = Cluster::new();
+    let bind = |netns: &Netns, port| {
+        netns
+            .run(|| UdpSocket::bind((Ipv6Addr::UNSPECIFIED, port)))
+            .unwrap()
+            .unwrap()
+    };
+    for (&n, netns) in &cluster.tasks {
+        let socket = bind(netns, 90);
+        std::thread::spawn(move || {
+            while let Ok((_, client)) = socket.recv_from(&mut [0]) {
+                socket.send_to(n.to_string().as_bytes(), client).unwrap();
+            }
+        });
+    }
+    for (method, count) in [(Method::RoundRobin, 3), (Method::Local, 2), (Method::Sticky, 1)] {
+        cluster.serve(100, &[10, 11, 12], method);
+        let flows = [0; 6].map(|_| bind(&cluster.inside, 0));
+        let ask = |flow: &UdpSocket| {
+            flow.connect((user6(100), 90)).unwrap();
+            exchange(flow)
+        };
+        assert_eq!(
+            BTreeSet::from_iter(flows.iter().map(ask)).len(),
+            count,
+            "{method:?}"
+        );
+    }
 }
