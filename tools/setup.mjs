@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { bundleClient, bundleDaemon } from "./src/setup/bundles.mjs";
-import { root, SetupError } from "./src/setup/checkout.mjs";
+import { currentCommit, root, SetupError } from "./src/setup/checkout.mjs";
 import { whyNoContainers } from "./src/setup/containers.mjs";
 import { installDependencies } from "./src/setup/dependencies.mjs";
 import { generateCode } from "./src/setup/generated-code.mjs";
@@ -98,6 +98,8 @@ async function main() {
   checkMachine(plan);
   const hasRoot = plan.root !== undefined && checkPrivileges(plan.root, plan.maySkip);
   if (!hasRoot) delete plan.testPackages;
+  // Results are recorded for the commit that was built, and the checkout may change during a long build.
+  if (command === "test") process.env.CREEL_TEST_BUILT_COMMIT = currentCommit();
   await Promise.all([plan.profile && buildNative(plan.profile), buildWithNode(plan)]);
   if (!plan.program) return;
   if (plan.finishBuild) finishBuild();

@@ -8,6 +8,7 @@ import {
   fitsInTime,
   formatHistory,
   type History,
+  mayBeStale,
   notPassedIn,
   oldestFirst,
   parseHistory,
@@ -87,6 +88,13 @@ describe("the results of the long tests", () => {
       [/changed during/, [run, whole, clean, { ...clean, commit: "bbbb" }]],
     ];
     for (const [reason, args] of refused) assert.match(whyNotRecorded(...args) ?? "", reason);
+  });
+
+  it("are recorded for optimized programs only if the run has built them at its commit", () => {
+    assert.equal(mayBeStale("optimized", "aaaa", "aaaa"), false);
+    assert.equal(mayBeStale("optimized", "aaaa", "bbbb"), true);
+    assert.equal(mayBeStale("optimized", undefined, "aaaa"), true);
+    assert.equal(mayBeStale("unoptimized", undefined, "aaaa"), false);
   });
 
   const history = historyOf(

@@ -3,10 +3,12 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../root.ts";
+import { currentCommit } from "../setup/checkout.mjs";
 import {
   type Checkout,
   formatHistory,
   type History,
+  mayBeStale,
   parseHistory,
   type StageRecord,
   whyNotRecorded,
@@ -20,13 +22,9 @@ export const readHistory = (): History => parseHistory(readFileSync(join(root, H
 
 /** Outside a git repository, it is not clean. */
 export function currentCheckout(): Checkout {
-  const git = (...args: string[]) =>
-    spawnSync("git", ["--no-optional-locks", ...args], { cwd: root, encoding: "utf8" });
-  const { status, stdout } = git("status", "--porcelain", "--", ".", `:!${HISTORY_FILE}`);
-  return {
-    commit: git("rev-parse", "HEAD").stdout?.slice(0, 8) ?? "",
-    isClean: status === 0 && stdout === "",
-  };
+  const args = ["--no-optional-locks", "status", "--porcelain", "--", ".", `:!${HISTORY_FILE}`];
+  const { status, stdout } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
+  return { commit: currentCommit(), isClean: status === 0 && stdout === "" };
 }
 
 /** Setup links or copies the programs from cargo's folder. */
@@ -47,6 +45,9 @@ export class Recorder {
     const { name } = run.stage;
     const reason = whyNotRecorded(run, this.#stages.get(name), this.#start, currentCheckout());
     if (reason) return reason;
+    const programs = programsInUse();
+    if (mayBeStale(programs, process.env.CREEL_TEST_BUILT_COMMIT, this.#start.commit))
+      return "the programs may be those of another commit: use npm run test:long";
     const history = readHistory().set(name, {
       stage: name,
       result: run.failed === 0 ? "passed" : "failed",
@@ -54,7 +55,7 @@ export class Recorder {
       seconds: run.seconds,
       commit: this.#start.commit,
       version: JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version,
-      programs: programsInUse(),
+      programs,
     });
     const current = [...history.values()].filter(({ stage }) => this.#stages.has(stage));
     writeFileSync(join(root, HISTORY_FILE), formatHistory(current));

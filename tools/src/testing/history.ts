@@ -63,6 +63,13 @@ export function whyNotRecorded(
   return before.commit === after.commit ? undefined : "the checkout changed during the run";
 }
 
+/** A result on optimized programs counts for a release, so they must be those of `commit`. Only setup knows from which it `built` them. */
+export const mayBeStale = (
+  programs: StageRecord["programs"],
+  built: string | undefined,
+  commit: string,
+): boolean => programs === "optimized" && built !== commit;
+
 /**
  * First the stages that never ran, then those without a pass, then the passes, the oldest first. What has failed at `commit` comes
  * last, so that a resumed run continues with the others.
