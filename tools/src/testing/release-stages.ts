@@ -48,7 +48,17 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   },
   "vm-cluster": {
     files: ["vm", "vm-upgrade", "bare-vm"],
-    needs: [...LAB_NEEDS, "debian-archive", "mmdebstrap", "qemu-system-x86_64", "ssh", "xz", "rsync", "go"],
+    needs: [
+      ...LAB_NEEDS,
+      "debian-archive",
+      "mmdebstrap",
+      "qemu-system-x86_64",
+      "ssh",
+      "xz",
+      "rsync",
+      "go",
+      "redis-cli",
+    ],
     alone: true,
   },
   "fresh-machine": { files: ["fresh-machine"], needs: ["debian-archive", "mmdebstrap"], alone: true },
