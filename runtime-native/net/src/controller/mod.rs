@@ -74,6 +74,8 @@ pub(crate) struct Controller {
     pub(crate) silent_until: BTreeMap<Ipv4Addr, Instant>,
     /// The sandboxes that may not open connections, because they fill the conntrack table.
     pub(crate) blocked: BTreeSet<String>,
+    /// The sandbox whose routing rules are checked next.
+    unchecked_sandbox: String,
 }
 
 impl Controller {
@@ -104,6 +106,7 @@ impl Controller {
             silent_nodes: BTreeSet::new(),
             silent_until: BTreeMap::new(),
             blocked: BTreeSet::new(),
+            unchecked_sandbox: String::new(),
         };
         controller.underlay = match config.underlay {
             Some(address) => Some(address),

@@ -14,6 +14,7 @@ use crate::types::model::Endpoint;
 use creel_failure::OrWarn;
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::{Duration, Instant};
 
 impl Controller {
     pub(crate) fn rebuild_host_table(&mut self) -> Result<()> {
@@ -74,9 +75,15 @@ impl Controller {
         }
     }
 
-    /// Does the same for the sandboxes' routes back to the nodes.
+    /// Does the same for the sandboxes' routes back to the nodes. A range of UDP ports gives each of them thousands of rules to
+    /// read, so this ends after a moment, and the next call continues.
     pub(crate) fn keep_return_routes_first(&mut self) {
-        for sandbox in self.sandboxes.values_mut() {
+        const LIMIT: Duration = Duration::from_millis(20);
+        let (begun, from) = (Instant::now(), std::mem::take(&mut self.unchecked_sandbox));
+        for (n, (id, sandbox)) in self.sandboxes.range_mut(from..).enumerate() {
+            if n > 0 && begun.elapsed() > LIMIT {
+                return self.unchecked_sandbox.clone_from(id);
+            }
             sandbox
                 .keep_return_routes_first()
                 .or_warn("move a sandbox's routing rules");
