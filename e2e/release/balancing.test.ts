@@ -49,7 +49,7 @@ describe("load balancing beside 0.6.0", function () {
       await upgrade("node3");
       await eventually("the label is accepted", () => update("--label-add creel.balance=sticky"));
       await eventually("one task answers through all nodes", async () => {
-        const { tasks, failed } = await sendRequests(lab.nodes, PORT, 6);
+        const { tasks, failed } = await sendRequests([...lab.nodes], PORT, 6);
         assert.deepEqual([tasks.size, failed], [1, 0]);
       });
     } finally {

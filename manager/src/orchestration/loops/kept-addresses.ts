@@ -16,7 +16,7 @@ import { isDown, isFinished, occupiesNode, type StoreView, type TaskRecord } fro
 import { lastRuns } from "./identity/containers.ts";
 import { stopDeadline } from "./restart-policy.ts";
 import { tasksInSlot } from "./slots.ts";
-import { updateSettings } from "./updater/settings.ts";
+import { updateSettings } from "./update-settings.ts";
 
 /** An address of a slot, and how many of the slot's tasks have it. */
 export interface KeptAddress {
