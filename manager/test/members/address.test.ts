@@ -37,10 +37,11 @@ describe("the names and the address of members", () => {
     const first = addressOf(sim, 2);
     assert.deepEqual([resolve("db-2"), resolve("pg-2"), resolve("db"), first.length], [first, first, [], 1]);
     sim.run(10_000);
-    sim.fail(sim.member(2).id);
+    const failed = sim.member(2).id;
+    sim.fail(failed);
     sim.run(20_000);
-    assert.notDeepEqual(addressOf(sim, 2), first);
-    assert.deepEqual(resolve("db-2"), addressOf(sim, 2));
+    assert.notEqual(sim.member(2).id, failed);
+    assert.deepEqual([resolve("db-2"), addressOf(sim, 2)], [first, first]);
     sim.deploy({ replicas: 1 });
     sim.run(10_000);
     assert.deepEqual(resolve("db-2"), []);

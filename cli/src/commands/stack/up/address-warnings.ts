@@ -1,20 +1,14 @@
 // Warns where a container's address differs from what Compose gives it.
-import { type Dirent, readdirSync, readFileSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { factsIn } from "@creel/shared/service-facts";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Service } from "../../../compose/model.ts";
+import { proxyConfigsIn } from "../../../compose/proxy-configs.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import { startsFirst } from "./update-order.ts";
 
 type Stack = Pick<LoadedStack, "model" | "contents" | "folder">;
-
-/** The files in which proxies such as nginx and HAProxy name their backends. */
-const PROXY_FILE = /\.(conf|cfg|template|tmpl)$/;
-const MAX_FILE_BYTES = 256 << 10;
-/** Of each mounted folder and build context. */
-const MAX_FOLDERS = 50;
 
 /** A warning for each `ipv4_address` or `ipv6_address` that its service does not have yet. */
 export function fixedAddressWarnings({
@@ -76,38 +70,6 @@ function settingsOf(service: Service, { contents, folder }: Stack): string {
     ...command,
     ...Object.values(environment).map((value) => `=${value}`),
     ...configs.map(({ source }) => contents.configs.get(source) ?? ""),
-    ...paths.flatMap((path) => proxyFilesIn(resolve(folder, path)).map(textOf)),
+    ...paths.flatMap((path) => proxyConfigsIn(resolve(folder, path))),
   ].join("\n");
-}
-
-/** The path itself, and what looks like a proxy's configuration in the folders nearest to it. */
-function proxyFilesIn(root: string): string[] {
-  const [folders, files] = [[root], PROXY_FILE.test(root) ? [root] : []];
-  for (const path of folders) {
-    for (const entry of entriesOf(path)) {
-      if (entry.isFile() && PROXY_FILE.test(entry.name)) files.push(join(path, entry.name));
-      const isOwn = entry.isDirectory() && !/^(\.|node_modules$)/.test(entry.name);
-      if (isOwn && folders.length < MAX_FOLDERS) folders.push(join(path, entry.name));
-    }
-  }
-  return files;
-}
-
-function entriesOf(path: string): Dirent[] {
-  try {
-    return readdirSync(path, { withFileTypes: true });
-  } catch {
-    // a file, or a path of the nodes
-    return [];
-  }
-}
-
-function textOf(path: string): string {
-  try {
-    const stats = statSync(path);
-    return stats.isFile() && stats.size <= MAX_FILE_BYTES ? readFileSync(path, "utf8") : "";
-  } catch {
-    // the stage that needs the file reports this
-    return "";
-  }
 }
