@@ -62,7 +62,8 @@ const belowGoal: string[] = [];
 for (const { name, module } of selected) {
   const { mutants, caught, survivors } = scoreOf(testModule(name, module, values.survivors));
   const percent = Math.floor((100 * caught) / Math.max(mutants, 1));
-  console.log(`\n${name}: ${caught} of ${mutants} mutants caught (${percent}%)`);
+  const reused = values.survivors ? ", counting those that the last run caught" : "";
+  console.log(`\n${name}: ${caught} of ${mutants} mutants caught (${percent}%)${reused}`);
   for (const line of survivors) console.log(`  ${line}`);
   if (percent < GOAL_PERCENT) belowGoal.push(name);
 }

@@ -5,6 +5,7 @@ import { checkClosedFeatures, checkStoreKinds } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
 import { checkPolicy } from "../src/tidy/policy.ts";
 import { checkReference } from "../src/tidy/reference.ts";
+import { checkStrayTests } from "../src/tidy/stray-tests.ts";
 import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
 import { checkAssertionsInWaits } from "../src/tidy/waits.ts";
 
@@ -18,6 +19,13 @@ describe("tidy", () => {
     assert.equal(count("features/stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
     assert.equal(count("features/sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
     assert.equal(count("state/feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+  });
+
+  it("finds a test file that no stage would run", () => {
+    const count = (...paths: string[]): number =>
+      checkStrayTests(paths.map((path) => source(path, ""))).length;
+    assert.equal(count("bus/tests/a.test.ts", "bus/src/a.test.ts", "e2e/a.test.ts", "bus/test/a.spec.ts"), 4);
+    assert.equal(count("bus/test/a/b.long.test.ts", "e2e/release/a.test.ts", "bus/src/spec.ts"), 0);
   });
 
   it("finds an assertion in until, or in a wrapper of it, that has no reason", () => {

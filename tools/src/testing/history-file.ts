@@ -18,7 +18,15 @@ import { stagesOf } from "./stages.ts";
 
 export const HISTORY_FILE = "tools/test-results.tsv";
 
-export const readHistory = (): History => parseHistory(readFileSync(join(root, HISTORY_FILE), "utf8"));
+/** Exits if the file is missing or damaged. */
+export function readHistory(): History {
+  try {
+    return parseHistory(readFileSync(join(root, HISTORY_FILE), "utf8"));
+  } catch (error) {
+    console.error(`creel: cannot read ${HISTORY_FILE}: ${(error as Error).message}`);
+    process.exit(2);
+  }
+}
 
 /** Outside a git repository, it is not clean. */
 export function currentCheckout(): Checkout {

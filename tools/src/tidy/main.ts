@@ -12,6 +12,7 @@ import { checkReference } from "./reference.ts";
 import { checkRemovals } from "./removals.ts";
 import { checkSizes } from "./sizes.ts";
 import { checkSpreads } from "./spreads.ts";
+import { checkStrayTests } from "./stray-tests.ts";
 import { checkSwallowedErrors } from "./swallowed.ts";
 import { checkAssertionsInWaits } from "./waits.ts";
 
@@ -28,6 +29,7 @@ const complaints = [
   checkSpreads,
   checkSwallowedErrors,
   checkAssertionsInWaits,
+  checkStrayTests,
   checkReference,
   checkPolicy,
   checkPathsInDocs,
