@@ -128,8 +128,10 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool, ingress: &[Ho
     }
     ingress_rules::write(batch, ingress);
 
-    for name in ["prerouting", "output"] {
-        let local = rules::to_local_address().to_vec();
+    // The kernel rejects arriving packets for a loopback address only after their translation, when they no longer have it.
+    let not_to_loopback = rules::masked(rules::destination(family, 0), &family.loopback(), false);
+    for (name, allowed) in [("prerouting", &not_to_loopback[..]), ("output", &[])] {
+        let local = [allowed, &rules::to_local_address()].concat();
         batch.rule(name, then(local, Expr::Verdict(Verdict::Jump(PUBLISH.into()))));
     }
 

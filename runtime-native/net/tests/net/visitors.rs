@@ -369,6 +369,49 @@ fn a_port_belongs_to_an_address() {
 }
 
 #[test]
+fn the_loopback_addresses_of_a_node_are_closed_to_its_neighbours() {
+    let cluster = Cluster::new();
+    cluster.task(10, false);
+    cluster.publish(10, false);
+    let (node, neighbour) = (&cluster.nodes[0], &cluster.visitors[0]);
+    let port = |published, address: IpAddr| {
+        IngressPort {
+            published,
+            target: BOTH,
+            protocol: Protocol::Tcp,
+            address: None,
+            address6: None,
+            ipv6: false,
+            ipv6_backends: false,
+        }
+        .on(address)
+    };
+    let ports = [
+        port(7000, Ipv4Addr::LOCALHOST.into()),
+        port(7001, Ipv6Addr::LOCALHOST.into()),
+        port(7002, outer(1).into()),
+    ];
+    let update = Update {
+        set: vec![balancer(None, &[ingress(10)], ports.to_vec())],
+        ..Update::default()
+    };
+    node.host().apply("ingress", update).unwrap();
+    shell(
+        neighbour,
+        &format!(
+            "echo 1 >/proc/sys/net/ipv4/conf/uplink/route_localnet; ip address flush dev lo
+             ip route add 127.0.0.0/8 via {}",
+            node.address
+        ),
+    );
+    let doors = ports.map(|port| (port.address.unwrap(), port.published).into());
+    assert_eq!(doors.map(|door| is_silent(neighbour, door)), [true; 3]);
+    for door in doors {
+        assert_eq!(seen(&node.netns, Protocol::Tcp, door), ingress(1));
+    }
+}
+
+#[test]
 fn a_new_udp_client_takes_the_place_of_an_idle_one() {
     // SAFETY: the calls only read and write this structure.
     unsafe {
