@@ -73,11 +73,12 @@ describe("published ports of containers without IPv6", () => {
       succeeds("node2", "iptables -N DOCKER-USER; iptables -A DOCKER-USER -p tcp --dport 8080 -j DROP"),
     );
     await run("network create -d overlay --ipv6 six");
-    await run(`${create} node.hostname==node2 --name six --network six -p 8084:8080 whoami`);
+    const ports = "-p 8084:8080 -p [::1]:8086:8080 -p [fd77::1]:8087:8080 -p [fd77::2]:8088:8080";
+    await run(`${create} node.hostname==node2 --name six --network six ${ports} whoami`);
     assert.match(await get("node2", "[fd77::1]:8084"), /^client: \[fd77::2\]:/m);
     await until("the risk is reported", async () => {
       const { stdout } = await creel(fixture.lab).run(["status"]);
-      return /DOCKER-USER rules of node2 do not cover IPv6.*8084\/tcp/.test(stdout);
+      return /DOCKER-USER rules of node2 do not cover IPv6.*8084\/tcp, 8088\/tcp/.test(stdout);
     });
     assert.ok(succeeds("node2", "iptables -F DOCKER-USER"));
   });

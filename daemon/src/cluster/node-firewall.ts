@@ -9,7 +9,7 @@ import {
 import { isPublic } from "@creel/shared/public-address";
 import { isReachable, type NodeServer } from "@creel/shared/tls";
 import { machineAddresses } from "./addresses.ts";
-import { hasIpv6Address } from "./public-addresses.ts";
+import { ipv6Addresses } from "./public-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -28,7 +28,11 @@ export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
   });
   const service: NodeFirewallServer = {
     inspect: unary((request) => inspect(request.ports)),
-    inspectIpv6: unary(async ({ ports }) => ({ ports: hasIpv6Address() ? await inspectIpv6(ports) : [] })),
+    inspectIpv6: unary(async ({ ports }) => {
+      const own = ipv6Addresses();
+      const served = ports.filter(({ address }) => (address ? own.includes(address) : own.length > 0));
+      return { ports: served.length > 0 ? await inspectIpv6(served) : [] };
+    }),
     probe: unary(async (request) => ({ open: await reachable(request.addrs, String) })),
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];

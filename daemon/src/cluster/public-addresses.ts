@@ -17,13 +17,12 @@ export function publicAddresses(): Pick<NodeDescription, "publicIpv4" | "publicI
   };
 }
 
-/** Whether other machines can reach this one by IPv6, from anywhere or from a private network. */
-export function hasIpv6Address(): boolean {
-  return Object.entries(networkInterfaces()).some(
-    ([name, addresses = []]) =>
-      !isContainerInterface(name) &&
-      addresses.some(({ family, internal, scopeid }) => family === "IPv6" && !internal && !scopeid),
-  );
+/** The IPv6 addresses at which other machines can reach this one, from anywhere or from a private network. */
+export function ipv6Addresses(): string[] {
+  return Object.entries(networkInterfaces())
+    .flatMap(([name, addresses = []]) => (isContainerInterface(name) ? [] : addresses))
+    .filter(({ family, internal, scopeid }) => family === "IPv6" && !internal && !scopeid)
+    .map(({ address }) => canonicalAddress(address) ?? address);
 }
 
 /** The lowest global address in the kernel's table that is neither temporary nor a container network's. */

@@ -26,20 +26,21 @@ const TIMEOUT_MS = 15_000;
 const MAX_PORTS_OF_SERVICE = 50;
 const MAX_NAMED = 5;
 
-/** The ports that a node serves on all its IPv6 addresses. */
+/** The ports that a node serves on IPv6, if it has their addresses. */
 function ipv6PortsOf(view: StoreView, nodeId: string): ForwardedPort[] {
   const ingressHasIpv6 = view.ingressNetwork()?.spec.ipv6 ?? false;
   const local = new Set(view.recordsOnNode(nodeId).flatMap((task) => (isLive(task) ? task.serviceId : [])));
   return view.services().flatMap(({ id, ports }) =>
     ports
       .filter((port) => port.publishedPort !== 0 && (isIngress(port) || local.has(id)))
-      .filter((port) => port.hostIp === "" && isOpenOnIpv6(port, ingressHasIpv6))
+      .filter((port) => port.hostIp !== "::1" && isOpenOnIpv6(port, ingressHasIpv6))
       .slice(0, MAX_PORTS_OF_SERVICE)
       .map((port) => ({
         published: port.publishedPort,
         target: port.targetPort,
         protocol: port.protocol,
         isProxied: !(ingressHasIpv6 && isIngress(port)),
+        address: port.hostIp || undefined,
       })),
   );
 }
