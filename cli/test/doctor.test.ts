@@ -47,6 +47,12 @@ describe("doctor", () => {
     assert.match(of(found, "veth").found, /module is not installed/);
     assert.match(of(found, "nftables").means, /port publishing and load balancing are unavailable/);
   });
+  it("says that a kernel without hashing balances sticky services by round robin", () => {
+    const hash = (...modules: string[]) =>
+      of(checkKernel(kernel({ options: new Map(), modules: new Set(modules) })), "nftables hash");
+    assert.deepEqual([hash().status, hash("nft_hash").status], ["poor", "ok"]);
+    assert.match(hash().means, /sticky has no effect on this node, which uses round robin/);
+  });
   it("reports unknown features, old versions, and which namespaces are missing", () => {
     const found = checkKernel(kernel({ version: "4.19.0" }), (path) => !String(path).endsWith("/cgroup"));
     assert.equal(of(found, "version").status, "missing");
