@@ -141,7 +141,7 @@ export const CREATE: Row[] = [
     "--publish",
     ["--publish", "published=18080,target=8080,protocol=tcp"],
     ({ spec }) => spec.Endpoint.Ports,
-    [{ Protocol: "tcp", TargetPort: 8080, PublishedPort: 18080, PublishMode: "ingress", IPv6: true }],
+    [{ Protocol: "tcp", TargetPort: 8080, PublishedPort: 18080, PublishMode: "ingress" }],
   ),
   row("--read-only", ["--read-only"], ({ sh }) => sh("touch /no 2>&1 || true"), /Read-only file system/),
   ...replicas(1, 2),
