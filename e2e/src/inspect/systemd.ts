@@ -37,6 +37,6 @@ export function assertRulesAreReadable(lab: Lab, node: string): void {
     unshare --net sh -ec 'nft --file /run/own-rules; nft --file /run/own-rules'
   done`;
   const listings = lab.sh(node, script);
-  assert.match(listings, /map slots/);
+  assert.match(listings, /map \S+-slots0/);
   assert.doesNotMatch(listings, /invalid type|unknown/);
 }

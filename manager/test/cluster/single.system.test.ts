@@ -35,7 +35,7 @@ describe("one manager", () => {
       agents.every((agent) => agent.received.get(ingress.id)?.balancers.get(id)?.backends.length === 3),
     );
     const balancer = agents[0]!.received.get(ingress.id)!.balancers.get(id)!;
-    assert.deepEqual(balancer.ports, [
+    assert.deepEqual(JSON.parse(JSON.stringify(balancer.ports)), [
       { publishedPort: 18_080, targetPort: 80, protocol: "tcp", address: "", ipv6: true },
     ]);
     const here = agents[0]!.running().length;
