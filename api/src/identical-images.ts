@@ -16,7 +16,9 @@ export async function identicalDigests(
   image: ResolveReply,
   auth: RegistryAuth | undefined,
 ): Promise<string[]> {
-  const others = [...(await deployedDigests(context, ref))].filter((digest) => digest !== image.digest);
+  const others = [...(await deployedDigests(context, ref)).keys()].filter(
+    (digest) => digest !== image.digest,
+  );
   if (digestOf(ref) || others.length === 0) return [];
   const nameOf = (digest: string): string => `${withoutTag(ref)}@${digest}`;
   // only a registry lists the platforms of an index

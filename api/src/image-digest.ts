@@ -1,4 +1,4 @@
-import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import { CreelError, conflict, isCreelError, maxOf, messageOf } from "@creel/shared";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, fullName, hasRegistry, withoutDigest, withoutTag } from "@creel/shared/image-reference";
 import type { NodeImage } from "./backend.ts";
@@ -7,7 +7,7 @@ import type { ApiContext } from "./context.ts";
 /** Reproducible builds have no creation time, or one of 1970 or 1980. */
 const NO_REAL_TIME = BigInt(Date.UTC(2000, 0)) * 1_000_000n;
 
-/** How long to wait for a registry: short if a node has an image that can be used instead. */
+/** How long to wait for a registry: short if a node has an image that can be used instead, and it has not responded yet. */
 const NODE_IMAGE_TIMEOUT_MS = 5_000;
 const REMOTE_IMAGE_TIMEOUT_MS = 60_000;
 
@@ -44,24 +44,24 @@ export async function resolveImage(
   const lookUp = (name: string, withConfig: boolean) =>
     context.engine.images.resolve(
       { ref: name, auth, registry: context.registry(), withConfig, architectures: [] },
-      { timeoutMs: best && isTrusted(best) ? NODE_IMAGE_TIMEOUT_MS : REMOTE_IMAGE_TIMEOUT_MS },
+      { timeoutMs: best && isTrusted(best) && !withConfig ? NODE_IMAGE_TIMEOUT_MS : REMOTE_IMAGE_TIMEOUT_MS },
     );
-  const fromNode = (chosen: NodeImage, ...warnings: string[]): ResolvedImage => ({
-    image: chosen.image,
-    taggedAt: chosen.tagged ? chosen.since : undefined,
-    source: sourceText(
-      ref,
-      chosen.image,
-      `${chosen.node}${chosen.tagged ? "" : ", where a task has run it"}`,
-    ),
-    warnings: [
-      ...warnings,
-      ...passedOver(ref, found, chosen.image, chosen.since),
-      ...(silent.length > 0
-        ? [`image ${ref}: ${silent.join(", ")} did not respond, and may have a newer one`]
-        : []),
-    ],
-  });
+  // If no node that responds has what services run, an image that was tagged before their last update may be older.
+  const mayBeOutdated =
+    digestOf(ref) === undefined &&
+    !found.some(({ image }) => deployed.has(image.digest)) &&
+    deployed.values().some((updatedAt) => updatedAt > 1000 * ((best?.since ?? 0) + 1));
+  const fromNode = (chosen: NodeImage, ...warnings: string[]): ResolvedImage => {
+    const unasked = silent.map((node) => `image ${ref}: ${node} did not respond, and may have a newer one`);
+    if (mayBeOutdated && unasked[0]) throw conflict(unasked[0]);
+    const where = `${chosen.node}${chosen.tagged ? "" : ", where a task has run it"}`;
+    return {
+      image: chosen.image,
+      taggedAt: chosen.tagged ? chosen.since : undefined,
+      source: sourceText(ref, chosen.image, where),
+      warnings: [...warnings, ...passedOver(ref, found, chosen.image, chosen.since), ...unasked],
+    };
+  };
 
   if (best && (pull === "never" || (pull === "missing" && isTrusted(best)))) return fromNode(best);
   if (pull === "never")
@@ -74,23 +74,22 @@ export async function resolveImage(
   let remote: ResolveReply;
   try {
     remote = await lookUp(ref, false);
+    const onNode = found.find(({ image }) => image.digest === remote.digest)?.image;
+    if (onNode) remote = { ...remote, createdNanos: onNode.createdNanos, volumes: onNode.volumes };
+    else if (/index|list/.test(remote.mediaType))
+      remote = await lookUp(`${withoutTag(ref)}@${remote.digest}`, true);
   } catch (error) {
     if (!isCreelError(error)) throw error;
     if (!best) throw hasRegistry(ref) || !context.cluster.local().isManager ? error : notOnNodes(error, ref);
     const isDenied = error.status === 401 || error.status === 403;
-    if (isDenied && hasRegistry(ref) && !isBuild) throw error;
+    if ((isDenied && hasRegistry(ref) && !isBuild) || (mayBeOutdated && error.status !== 404)) throw error;
     const isExpected = isBuild
       ? !hasRegistry(ref) || error.status === 404
-      : !hasRegistry(ref) && !best.tagged;
+      : !hasRegistry(ref) && !best.tagged && error.code !== "registry_rate_limited";
     const warning = `image ${ref}: could not check its registry for a newer one: ${messageOf(error)}`;
     return isExpected ? fromNode(best) : fromNode(best, warning);
   }
   const known = found.filter(({ image }) => image.digest === remote.digest);
-  if (known[0])
-    remote = { ...remote, createdNanos: known[0].image.createdNanos, volumes: known[0].image.volumes };
-  // without its config the image only lacks a creation time
-  else if (/index|list/.test(remote.mediaType))
-    remote = await lookUp(`${withoutTag(ref)}@${remote.digest}`, true).catch(() => remote);
   if (best && isTrusted(best) && !known.includes(best)) {
     const remoteTime = BigInt(remote.createdNanos);
     const isCreatedLater = remoteTime > NO_REAL_TIME && BigInt(best.image.createdNanos) > remoteTime;
@@ -117,14 +116,16 @@ export async function resolveImage(
   };
 }
 
-/** The digests that services run under this tag. A manager has chosen them, whichever node has them. */
-export async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
+/** The digests that services run under this tag, with the time of a service's last update. A manager has chosen them. */
+export async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Map<string, number>> {
   const services = cluster.local().isManager ? (await cluster.view()).services() : [];
-  const images = [...new Set(services.map(({ spec }) => spec?.task?.container?.image ?? ""))];
   const tag = fullName(withoutDigest(ref));
-  return new Set(
-    images.flatMap((image) => (fullName(withoutDigest(image)) === tag && digestOf(image)) || []),
-  );
+  const deployed = new Map<string, number>();
+  for (const [image, users] of Map.groupBy(services, ({ spec }) => spec?.task?.container?.image ?? "")) {
+    const digest = fullName(withoutDigest(image)) === tag && digestOf(image);
+    if (digest) deployed.set(digest, maxOf(users.map(({ meta }) => meta?.updatedAt ?? 0)));
+  }
+  return deployed;
 }
 
 /** The image that got the tag last. An image that tasks have run counts if it is newer, and the node with its tag is gone. */

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { CreelError, type ErrorCode } from "@creel/shared";
 import { type DeepPartial, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type RegistryAuth, RegistryOptions, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import {
+  type RegistryAuth,
+  RegistryOptions,
+  ResolveReply,
+  type ResolveRequest,
+} from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ClusterBackend, EngineBackend, NodeImage } from "../src/mod.ts";
 import { type PinOptions, pinImage } from "../src/service-image.ts";
 
@@ -26,6 +31,9 @@ class Cluster {
   /** The images that the registry has; the last one has the tag. */
   registry: ResolveReply[] = [];
   registryError: ErrorCode = "registry_unavailable";
+  /** Whether the registry answers only the HEAD requests, as it does at its rate limit. */
+  isRateLimited = false;
+  silent: string[] = [];
   readonly lookups: (RegistryAuth | undefined)[] = [];
 
   has(node: string, letter: string, since: number, more: Partial<NodeImage> = {}) {
@@ -42,9 +50,12 @@ class Cluster {
 
   async pin(named: string | ServiceSpec, options: Partial<PinOptions> = {}) {
     const spec = typeof named === "string" ? specOf(named) : named;
-    const services = options.existing ? [Service.fromPartial({ spec: options.existing })] : [];
-    const resolve = async ({ ref, auth }: { ref: string; auth: RegistryAuth | undefined }) => {
+    const services = options.existing
+      ? [Service.fromPartial({ spec: options.existing, meta: { updatedAt: 15_000 } })]
+      : [];
+    const resolve = async ({ ref, auth, withConfig }: ResolveRequest) => {
       this.lookups.push(auth);
+      if (withConfig && this.isRateLimited) throw new CreelError("registry_rate_limited", { message: "429" });
       const found = this.registry.findLast((each) => !ref.includes("@") || ref.endsWith(each.digest));
       if (!found) throw new CreelError(this.registryError, { message: "no route" });
       return found;
@@ -54,7 +65,7 @@ class Cluster {
       cluster: {
         local: () => ({ isManager: true }),
         view: async () => ({ services: () => services }),
-        findImages: async () => ({ found: this.found, silent: [] }),
+        findImages: async () => ({ found: this.found, silent: this.silent }),
       } as unknown as ClusterBackend,
       registry: () => RegistryOptions.fromPartial({}),
     };
@@ -159,6 +170,31 @@ describe("a service's image", () => {
     );
     assert.match(other.warnings[0]!, /no node has app:2/);
   });
+
+  it("is not the registry's while its volumes are unknown, unless a node has it", async () => {
+    const index = image("b", { mediaType: "application/vnd.oci.image.index.v1+json" });
+    const existing = specOf(`host:5000/app@${digest("a")}`);
+    cluster.registry = [index];
+    cluster.isRateLimited = true;
+    assert.equal(await cluster.means("host:5000/app", { existing }), "a");
+    cluster.has("node1", "a", 10, { pulled: true });
+    assert.match((await cluster.pin("host:5000/app")).warnings.join(), /could not check its registry.*429/);
+    cluster.has("node2", "b", 20, { pulled: true, tagged: false });
+    assert.equal(await cluster.means("host:5000/app", { existing }), "b");
+  });
+
+  for (const [title, ref, silent] of [
+    ["the manager that has built it is silent", "app:1", ["node2"]],
+    ["its registry is down", "host:5000/app:1", []],
+  ] as const)
+    it(`does not go back to a node's older image while ${title}, but takes a new build`, async () => {
+      const existing = specOf(`${ref}@${digest("b")}`);
+      cluster.silent = [...silent];
+      cluster.has("node1", "a", 10);
+      assert.equal(await cluster.means(ref, { existing }), "b");
+      cluster.has("node1", "c", 20);
+      assert.equal(await cluster.means(ref, { existing }), "c");
+    });
 
   it("is not resolved if the user does not want that, or the request leaves it as it is", async () => {
     cluster.has("node1", "a", 10);

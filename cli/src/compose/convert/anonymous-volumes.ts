@@ -22,6 +22,23 @@ export function deployedAnonymousVolume(deployed: DeployedMount[], target: strin
   return mount?.Source?.replace(SLOT, "-1");
 }
 
+/** The target of a service's anonymous volume, shared or not, as the image or the file has spelt it. */
+export function anonymousTarget(stack: string, key: string, mount: DeployedMount): string | undefined {
+  const isShared = (target: string) => mount.Source === `${stack}_${sharedVolumeKey(key, target)}`;
+  return (
+    mount.VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? [`${mount.Target}`, `${mount.Target}/`].find(isShared)
+  );
+}
+
+/** The volumes whose names {@link nameAnonymousVolumes} may have made, and that none of the `sources` stands for. */
+export function unusedAnonymousVolumes(volumes: string[], sources: string[]): string[] {
+  const used = new Set(sources.map((source) => source.replace(SLOT, "")));
+  return volumes.filter((name) => {
+    const base = /^(.*-[0-9a-f]{6})(-\d+)?$/.exec(name)?.[1];
+    return base !== undefined && !used.has(base) && !used.has(name);
+  });
+}
+
 /**
  * Names the anonymous volumes of a service and its image. `imageVolumes` are the image's VOLUME paths; if they are unknown
  * (undefined), the deployed anonymous volumes are retained. `deployed` are the service's current mounts.
@@ -36,7 +53,7 @@ export function nameAnonymousVolumes(
   if ("ReplicatedJob" in spec.Mode || "GlobalJob" in spec.Mode || policyOfSpec(spec).data.isCache) return;
   const mounts = container.Mounts ?? [];
   const targets = [...mounts, ...(container.SentFiles ?? [])].map(({ Target }) => posix.resolve(Target));
-  const earlier = deployed.flatMap(({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? []);
+  const earlier = deployed.flatMap((mount) => anonymousTarget(stack, key, mount) ?? []);
   const added = [...new Set((imageVolumes ?? earlier).map((path) => posix.resolve("/", path)))]
     .filter((path) => !targets.includes(path) && !EPHEMERAL_PATH.test(path))
     .sort()
@@ -44,9 +61,8 @@ export function nameAnonymousVolumes(
   const named = [...mounts, ...added].map((mount) => {
     const Target = posix.resolve(mount.Target);
     if (mount.Type !== "volume" || mount.Source || EPHEMERAL_PATH.test(Target)) return mount;
-    const isSameVolume = ({ Source, VolumeOptions }: DeployedMount) =>
-      VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === Target ||
-      Source === `${stack}_${sharedVolumeKey(key, mount.Target)}`;
+    const isSameVolume = (each: DeployedMount) =>
+      anonymousTarget(stack, key, each)?.replace(/\/$/, "") === Target;
     const Source =
       deployed.find(isSameVolume)?.Source ??
       volumeName(stack, `${key}:${Target}`) + ("Global" in spec.Mode ? "" : SLOT);

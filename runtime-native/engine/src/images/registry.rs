@@ -8,7 +8,7 @@ use creel_distribution::Error;
 use creel_distribution::registry::{
     self, Document, DocumentCache, ErrorKind, IndexEntry, Registry, RegistryError, Repository,
 };
-use creel_image::{ImageConfig, Reference};
+use creel_image::{ImageConfig, Reference, host_architecture};
 
 use super::image_error;
 use crate::clock::parse_rfc3339;
@@ -118,7 +118,13 @@ impl Images {
         let (platforms, config, image_ids) = match manifest.read().map_err(registry_error)? {
             Document::Index(entries) => {
                 let is_linux = |entry: &&IndexEntry| entry.platform.as_ref().is_some_and(|p| p.os == "linux");
-                let config = match entries.iter().find(is_linux).filter(|_| request.with_config) {
+                // a mirror may hold only the images that its clients run
+                let is_foreign = |entry: &&IndexEntry| {
+                    let platform = entry.platform.as_ref();
+                    platform.is_none_or(|p| p.architecture != host_architecture())
+                };
+                let preferred = entries.iter().filter(is_linux).min_by_key(is_foreign);
+                let config = match preferred.filter(|_| request.with_config) {
                     Some(entry) => config_of_entry(documents, &repository, entry).await?,
                     None => None,
                 };

@@ -1,12 +1,19 @@
+import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
-import { deployedAnonymousVolume, nameAnonymousVolumes } from "../../../compose/convert/anonymous-volumes.ts";
+import {
+  anonymousTarget,
+  deployedAnonymousVolume,
+  nameAnonymousVolumes,
+  unusedAnonymousVolumes,
+} from "../../../compose/convert/anonymous-volumes.ts";
 import { Values } from "../../../compose/convert/bind-mounts.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../../compose/convert/deployment.ts";
-import { imageName } from "../../../compose/convert/names.ts";
+import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import { takePreStartJobs } from "../../../compose/convert/pre-start.ts";
 import type { StackServiceSpec } from "../../../compose/convert/specs.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import { shareVolumes } from "../../../compose/convert/volumes-from.ts";
+import { volumesSource } from "../../../compose/dependencies.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import { Credentials } from "../../../config/credentials.ts";
 import type { Context } from "../../../context.ts";
@@ -20,7 +27,7 @@ import type { Inspection } from "./inspect.ts";
 import type { Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 
-type Options = Pick<UpOptions, "withRegistryAuth" | "isLikeDocker">;
+type Options = Pick<UpOptions, "withRegistryAuth" | "isLikeDocker" | "resolveImage">;
 
 /** Converts the selected services to the specs of a deployment, with their images, paths and volumes. */
 export async function convert(
@@ -53,7 +60,9 @@ export async function convert(
     preserveAnonymousVolumes,
   );
   const services = await withImagesAndHooks(selection, declared, images, o);
-  await pinMountedImages(selection, services, images);
+  if (o.resolveImage !== "never" && !o.isLikeDocker)
+    requireKnownVolumes(selection, cluster, images, declared);
+  await pinMountedImages(selection, cluster, services, images);
   await dropHostAccess(context, services);
   const body = {
     ...deployBody(specs, services, values, keys.length < specs.services.length),
@@ -70,29 +79,55 @@ export async function convert(
 async function shareImageVolumes(
   { name, stack: { model } }: Selection,
   { paths, takeover }: Inspection,
-  { built, lookups }: Images,
+  { ofServices, lookups }: Images,
 ): Promise<void> {
   const services = Object.entries(model.services);
   if (!services.some(([, { volumes_from, pre_start }]) => volumes_from?.length || pre_start?.length)) return;
   const volumesOf = async (key: string, image: string | undefined): Promise<string[]> => {
-    const builtImage = built.get(key);
-    if (builtImage) return await lookups.volumesOfBuilt(builtImage.id);
-    const found = await lookups.resolve(withDefaultTag(imageName(name, key, image)));
-    return "volumes" in found ? found.volumes : [];
+    const known = takeover?.images.get(key) ?? ofServices.get(key)?.volumes;
+    const found = known
+      ? { volumes: known }
+      : await lookups.resolve(withDefaultTag(imageName(name, key, image)));
+    if ("volumes" in found) return found.volumes;
+    return paths.mountsOf(key).flatMap((mount) => anonymousTarget(name, key, mount) ?? []);
   };
   const volumes = new Map(
-    await Promise.all(
-      services.map(
-        async ([key, { image }]) =>
-          [key, takeover?.images.get(key) ?? (await volumesOf(key, image))] as const,
-      ),
-    ),
+    await Promise.all(services.map(async ([key, { image }]) => [key, await volumesOf(key, image)] as const)),
   );
   shareVolumes(
     model,
     (key) => volumes.get(key) ?? [],
     (key, target) => deployedAnonymousVolume(paths.mountsOf(key), target),
   );
+}
+
+/** A deployed service keeps its volumes if its image's are unknown. Another one must not start without data that may be in them. */
+function requireKnownVolumes(
+  { name, stack: { model } }: Selection,
+  { objects, paths }: Inspection,
+  { ofServices }: Images,
+  declared: DeployedService[],
+): void {
+  const mounts = [
+    ...paths.mountsOf(),
+    ...declared.flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Mounts ?? []),
+  ];
+  const sources = [
+    ...mounts.map(({ Source }) => Source ?? ""),
+    ...paths.Memory.Paths.map(({ Volume }) => Volume ?? ""),
+  ];
+  const [unused] = unusedAnonymousVolumes(paths.Volumes, sources);
+  const shared = Object.entries(model.services).flatMap(([key, { volumes_from = [], pre_start }]) => [
+    ...volumes_from.map((entry) => volumesSource(entry, model.services).service),
+    pre_start?.length && key,
+  ]);
+  for (const [key, { image, volumes }] of ofServices) {
+    if (volumes || objects.services.some(({ Spec }) => Spec.Name === clusterName(name, key))) continue;
+    if (unused || shared.includes(key))
+      throw invalid(
+        `${key}: the VOLUME paths of ${image} are unknown, and ${unused ? `volume ${unused} may have their data` : "other containers share them"}: try again when the image can be resolved, or deploy without them with creel up --resolve-image never`,
+      );
+  }
 }
 
 /** Sets the images of the services, and adds the jobs of their `pre_start` hooks. */
@@ -133,15 +168,19 @@ async function withImagesAndHooks(
 
 async function pinMountedImages(
   { name, stack: { model } }: Selection,
+  { paths }: Inspection,
   services: DeployedService[],
   { built, lookups }: Images,
 ): Promise<void> {
   for (const { key, Spec } of services)
     for (const mount of Spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
       if (mount.Type !== "image" || !mount.Source) continue;
-      mount.Source = findBuiltImage(mount.Source, built, name, model)
+      const image = findBuiltImage(mount.Source, built, name, model)
         ? await lookups.pinBuilt(mount.Source)
         : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
+      // a tag that was not resolved keeps its digest
+      mount.Source =
+        paths.mountsOf(key).find(({ Source }) => Source?.startsWith(`${image}@`))?.Source ?? image;
     }
 }
 
