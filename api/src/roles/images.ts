@@ -1,5 +1,6 @@
 // Which names of images are a deployer's.
 import { isCreelError } from "@creel/shared";
+import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { hasRegistry, isImageId, repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
 import { directoryOf } from "@creel/shared/kinds/users";
 import { matchesStack } from "@creel/shared/owners";
@@ -126,12 +127,9 @@ async function whoHas(
   const found = onNodes.flatMap((each) => each.found).find(({ pulled }) => pulled || !isDeployed);
   if (found) return `${found.node} has an image of this name that they have not made`;
   if (isDeployed && onNodes.some((each) => each.found.some(({ tagged }) => tagged))) return undefined;
-  const { images } = await engine.images.list({
-    all: false,
-    outdatedFilters: [],
-    filter: undefined,
-    sizes: false,
-  });
+  const [silent] = onNodes.flatMap((each) => each.silent);
+  if (silent) return `${silent} did not respond, and may have an image of this name`;
+  const { images } = await engine.images.list(ListImagesRequest.fromPartial({}));
   if (
     !isDeployed &&
     images.some(({ repoTags }) => repoTags.some((name) => repositoryOf(name) === repository))
@@ -145,8 +143,9 @@ async function whoHas(
       )
       .then(
         () => true,
-        // a cluster that cannot get the image does not lose it either
-        (error: unknown) => (isCreelError(error) ? false : Promise.reject(error)),
+        // a cluster that cannot get the image does not lose it either, but a rate limit ends
+        (error: unknown) =>
+          isCreelError(error) && error.code !== "registry_rate_limited" ? false : Promise.reject(error),
       );
   return (await Promise.all(names.map(isInRegistry))).includes(true)
     ? "its registry has an image of this name"
