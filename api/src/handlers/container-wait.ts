@@ -5,6 +5,7 @@ import type { ApiContext } from "../context.ts";
 /** How long the engine may be unavailable, as during a restart, before a wait fails. */
 const ENGINE_DOWNTIME_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
+const UNKNOWN_EXIT = { exitCode: 255, error: "the exit code was lost in a restart of the engine" };
 
 /**
  * Waits until a container meets `condition` (not-running, next-exit or removed), even if the engine restarts meanwhile.
@@ -57,7 +58,7 @@ async function exitSince(
       const finished = Number(BigInt(state.finishedNanos) / 1_000_000n);
       return finished >= since ? { exitCode: state.exitCode, error: state.error } : undefined;
     } catch (error) {
-      if (isCreelError(error, "no_such_container")) return { exitCode: 0, error: "" };
+      if (isCreelError(error, "no_such_container")) return UNKNOWN_EXIT;
       if (signal.aborted || !isEngineDown(error) || clock.now() > end) throw error;
     }
   }
