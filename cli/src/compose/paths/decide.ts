@@ -189,6 +189,11 @@ function locateNewPath(
   }
   if (isMissing && uses.every(({ mount }) => mount.bind?.create_host_path === false))
     throw new Error("it does not exist on this machine or on any node, and create_host_path is false");
+  const silent = cluster.Nodes.find(({ Paths }) => !Paths);
+  if (silent && isMissing && !isLocal && mounted.isWritten && !isReset)
+    throw new Error(
+      `${silent.Hostname} did not respond, and may have it: try again, or start empty with a named volume or create_host_path: true`,
+    );
   const Kind = kindOf(context, mounted);
   if (Kind === "configuration" && !isMissing) return { Kind };
   if (mounted.declared === "configuration")
