@@ -118,6 +118,14 @@ describe("tidy", () => {
     }
   });
 
+  it("wants one for existsSync where a missing file lets data be removed", () => {
+    const complaints = (path: string, text: string) => checkSwallowedErrors([source(path, text)]).length;
+    const text = "if (!existsSync(copy)) remove();";
+    assert.equal(complaints("worker/src/volumes/a.ts", text), 1);
+    assert.equal(complaints("worker/src/volumes/a.ts", `// REASON\n${text}`), 0);
+    assert.equal(complaints("cli/src/a.ts", text), 0);
+  });
+
   it("wants one in Rust too, unless dropping the error is harmless by its kind", () => {
     const complaints = (text: string, path = "runtime-native/net/src/a.rs") =>
       checkSwallowedErrors([source(path, text)]).length;

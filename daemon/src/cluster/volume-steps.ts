@@ -61,7 +61,8 @@ export function serveVolumeSteps(dependencies: NodeDependencies, member: MemberC
       }
     },
     mayBeOnlyInCluster: async (ref: string) => {
-      const { found } = await images.findOnAllNodes(manager(), ref);
+      const { found, silent } = await images.findOnAllNodes(manager(), ref);
+      if (found.length === 0 && silent.length > 0) return undefined;
       // Only a multi-platform index proves that a registry has the image. A pull does not: it may have come from a peer.
       return found.some(({ image }) => !/^$|index|list/.test(image.mediaType));
     },

@@ -15,6 +15,9 @@ const SWALLOWS = new RegExp(
   ].join("|"),
   "gm",
 );
+/** Here a missing file lets data be removed or overwritten, and `existsSync` takes any error for that. Mirrors are a cache. */
+const HANDLES_DATA = /^worker\/src\/(docker|stacks|volumes)\/(?!mirror-keeper)/;
+const HIDES_DISK_ERRORS = /\bexistsSync[()]/g;
 const RUST_PRODUCT = /^(runtime-native|node-raft-server)\/(?!.*\b(tests?|testing|fuzz|examples)\b).*\.rs$/;
 /** Calls whose failure is harmless by their kind, so that the reason is given here, once. */
 const RUST_HARMLESS = [
@@ -41,10 +44,15 @@ export function checkSwallowedErrors(files: Source[]): string[] {
     const isRust = RUST_PRODUCT.test(path);
     if (!isRust && !PRODUCT.test(path)) return [];
     const code = isRust ? text.replace(RUST_EXEMPT, (exempt) => exempt.replace(/.+/g, "")) : text;
-    return [...code.matchAll(isRust ? RUST_SWALLOWS : SWALLOWS)]
-      .map(({ index }) => code.slice(0, index).split("\n").length)
-      .filter((line) => !hasReason(lines, line - 1))
-      .map((line) => `${path}:${line}: drops an error: say why in a comment above`);
+    const find = (pattern: RegExp, advice: string): string[] =>
+      [...code.matchAll(pattern)]
+        .map(({ index }) => code.slice(0, index).split("\n").length)
+        .filter((line) => !hasReason(lines, line - 1))
+        .map((line) => `${path}:${line}: drops an error: ${advice}say why in a comment above`);
+    return [
+      ...find(isRust ? RUST_SWALLOWS : SWALLOWS, ""),
+      ...(HANDLES_DATA.test(path) ? find(HIDES_DISK_ERRORS, "use pathExists, or ") : []),
+    ];
   });
 }
 

@@ -1,10 +1,10 @@
 // The Engine API of a dockerd that runs on this node.
-import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { type IncomingMessage, request } from "node:http";
 import { hostname } from "node:os";
 import { text } from "node:stream/consumers";
 import { CreelError, messageOf } from "@creel/shared";
+import { pathExists } from "@creel/shared/local-files";
 import { permanentError, type StepContext } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";
 
@@ -57,7 +57,7 @@ export class Docker {
 
   /** Undefined unless a dockerd runs. */
   static async find({ sockets, signal }: StepContext): Promise<Docker | undefined> {
-    if (!sockets || !existsSync(sockets.docker)) return undefined;
+    if (!sockets || !pathExists(sockets.docker)) return undefined;
     const socket = resolved(sockets.docker);
     // A connection would make systemd start a stopped dockerd, and with it all containers with `restart: always`.
     return socket !== resolved(sockets.own ?? "") && (await isDockerdRunning())

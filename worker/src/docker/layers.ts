@@ -8,13 +8,14 @@
 // - `returnToDocker` replaces Docker's layer with the staged files.
 // - `release` deletes them.
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { mkdir, rename } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { syncDirectory, writeDurably } from "@creel/shared/durable-file";
 import type { MigratedLayer } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { digestOf } from "@creel/shared/image-reference";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { Engine } from "../dependencies.ts";
 import { changesOf } from "../volumes/changes.ts";
@@ -62,9 +63,9 @@ export class MigratedLayers {
   private constructor(env: Environment) {
     this.#env = env;
     this.#dir = join(env.dir, "docker-layers");
-    for (const replica of existsSync(this.#dir) ? readdirSync(this.#dir) : []) {
+    for (const replica of pathExists(this.#dir) ? readdirSync(this.#dir) : []) {
       const path = this.#path(replica, "handover.json");
-      if (existsSync(path)) this.#handovers.set(replica, JSON.parse(readFileSync(path, "utf8")));
+      if (pathExists(path)) this.#handovers.set(replica, JSON.parse(readFileSync(path, "utf8")));
     }
   }
 
@@ -129,7 +130,7 @@ export class MigratedLayers {
       const [files, next, former] = [this.#path(replica, "files"), `${path}.creel`, `${path}.${suffix}`];
       if (!held) return;
       await this.#save(replica);
-      if (!existsSync(former)) {
+      if (!pathExists(former)) {
         await removeTree(next);
         if (held === heir) await this.#copy(files, next, [`--link-dest=${files}`], signal);
         else {
@@ -140,7 +141,7 @@ export class MigratedLayers {
         }
         await rename(path, former);
       }
-      if (!existsSync(path)) await rename(next, path);
+      if (!pathExists(path)) await rename(next, path);
       syncDirectory(dirname(path));
     });
   }
@@ -170,10 +171,10 @@ export class MigratedLayers {
       const handover = this.#handovers.get(replica);
       if (!handover?.isWaiting || handover.held) return await start();
       const files = this.#path(replica, "files");
-      if (handover.heir !== id && existsSync(files) && digestOf(spec.image) === handover.image)
+      if (handover.heir !== id && pathExists(files) && digestOf(spec.image) === handover.image)
         await this.#copy(files, await this.#layerOf(id), [`--link-dest=${files}`]);
       // a failed deployment may remove the container before the rollback begins
-      const held = handover.stagedAt && existsSync(files) ? id : undefined;
+      const held = handover.stagedAt && pathExists(files) ? id : undefined;
       // recorded before the start, so that a retry never overwrites the container's own writes
       await this.#record(replica, { ...handover, heir: id, held, isWaiting: false });
       try {

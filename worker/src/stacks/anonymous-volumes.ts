@@ -1,9 +1,9 @@
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
 import { readdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "../engine/client.ts";
@@ -35,7 +35,7 @@ export async function takeOverAnonymous(client: EngineClient, taskId: string, mo
   const to = await client.volumes.inspect({ name: mount.source });
   const mark = join(dirname(to.mountpoint), TAKEN_OVER);
   const mayHaveData =
-    existsSync(mark) ||
+    pathExists(mark) ||
     BigInt(to.createdNanos) < BigInt(from.createdNanos) ||
     started.some((each) => volumeOf(each) === to.name);
   if (mayHaveData || from.driver !== "local") return;

@@ -6,9 +6,10 @@ import { isPlaceholder } from "@creel/shared/data-files";
  * Identifies a path by its inode, so nodes that share it over NFS get the same value. "" if it is empty, undefined if missing.
  */
 export async function fingerprintOf(path: string): Promise<string | undefined> {
-  // a path that cannot be accessed cannot be mounted either
-  const stats = await stat(path, { bigint: true }).catch(() => undefined);
-  if (!stats) return undefined;
+  const stats = await stat(path, { bigint: true }).catch(({ code }: NodeJS.ErrnoException) => code ?? "");
+  // a path that root may not access cannot be mounted either; any other error may hide data
+  if (typeof stats === "string")
+    return /^E(NOENT|NOTDIR|ACCES|LOOP|NAMETOOLONG)$/.test(stats) ? undefined : "unreadable";
   const fingerprint = createHash("sha256")
     .update(`${stats.ino} ${stats.birthtimeNs}`)
     .digest("hex")

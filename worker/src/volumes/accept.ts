@@ -1,14 +1,14 @@
-import { existsSync } from "node:fs";
 import { hostname } from "node:os";
 import { isCreelError } from "@creel/shared";
 import type { AcceptPlace } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { permanentError, type StepContext } from "./environment.ts";
 import { requireUnused } from "./volume.ts";
 
 /** The node's part of `creel volume adopt`. */
 export async function acceptPlace(context: StepContext, { name, serviceIds }: AcceptPlace): Promise<void> {
-  if (isFolder(name) && !existsSync(name))
+  if (isFolder(name) && !pathExists(name))
     throw permanentError(
       `${name} does not exist on ${hostname()}: copy the data there, or create it to start empty`,
     );

@@ -1,12 +1,13 @@
 // btrfs snapshots, which take constant time regardless of the number of files.
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, realpathSync, statfsSync, statSync } from "node:fs";
+import { mkdirSync, readdirSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, mountPointsIn } from "./mount-points.ts";
-import { isInstalled, lastLines, runProgram } from "./programs.ts";
+import { hasSeenAll, isInstalled, lastLines, runProgram } from "./programs.ts";
 
 const BTRFS = 0x9123683e;
 /** The inode number of the root of every subvolume. */
@@ -39,16 +40,9 @@ export async function planSnapshots(
     paths.push(join(snapshotOf(context, root), relative(root, source)));
   }
   // a snapshot lacks the subvolumes below its root
-  const nested = [
-    "find",
-    ...sources,
-    ..."-mindepth 1 -type d -inum".split(" "),
-    String(ROOT_INODE),
-    "-print",
-    "-quit",
-  ];
-  const { output } = await runProgram(context, nested, { lowPriority: true });
-  return output?.length === 0 ? { subvolumes: [...subvolumes], paths } : undefined;
+  const nested = `-mindepth 1 -type d -inum ${ROOT_INODE} -print -quit`.split(" ");
+  const scan = await runProgram(context, ["find", ...sources, ...nested], { lowPriority: true });
+  return hasSeenAll(scan) && scan.output?.length === 0 ? { subvolumes: [...subvolumes], paths } : undefined;
 }
 
 /** Returns false if a snapshot fails, as it does outside the data root's file system. Clean up with {@link removeSnapshots}. */
@@ -72,9 +66,9 @@ export async function takeSnapshots(context: StepContext, { subvolumes }: Snapsh
 export async function removeSnapshots({ dir, clock }: Environment): Promise<void> {
   const all = join(dir, "snapshots");
   const legacyPath = join(dir, "snapshot");
-  const paths = (existsSync(all) ? readdirSync(all) : []).map((name) => join(all, name, DATA));
+  const paths = (pathExists(all) ? readdirSync(all) : []).map((name) => join(all, name, DATA));
   const context = { clock, signal: new AbortController().signal };
-  for (const path of [...paths, legacyPath].filter(existsSync))
+  for (const path of [...paths, legacyPath].filter(pathExists))
     await runProgram(context, ["btrfs", "subvolume", "delete", path]);
   await removeTree(all);
 }

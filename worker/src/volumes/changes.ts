@@ -1,7 +1,7 @@
 // Scans the source of a volume copy before each pass.
 import { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { StepContext } from "./environment.ts";
-import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram } from "./programs.ts";
+import { changedAfter, FILE_TIME_LAG_MS, flush, hasSeenAll, runProgram } from "./programs.ts";
 
 /** Returns the total size for the first pass, and the list of changed files for later ones. */
 export async function changesOf(
@@ -14,8 +14,10 @@ export async function changesOf(
   if (changedSince === 0) return { ...changes, bytes: await diskUsage(context, path) };
   const since = changedAfter(changedSince - FILE_TIME_LAG_MS);
   const find = ["find", ".", "-ignore_readdir_race", "-type", "f", ...since, "-print0"];
-  const { output } = await runProgram(context, find, { cwd: path });
-  return output ? { ...changes, changed: output } : { ...changes, allChanged: true };
+  const scan = await runProgram(context, find, { cwd: path });
+  return scan.output && hasSeenAll(scan)
+    ? { ...changes, changed: scan.output }
+    : { ...changes, allChanged: true };
 }
 
 /** In bytes. du fails if a file vanishes, and still prints the sum. */

@@ -1,6 +1,6 @@
 // Runs a service's own dump and restore commands, which write its data to a single file and read it back.
 
-import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { elapsed, unless } from "@creel/shared";
@@ -8,6 +8,7 @@ import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { framesOf } from "../engine/frames.ts";
 import { permanentError, type StepContext, withPeriodicCheck } from "./environment.ts";
 import { oomKillCount, outOfMemory, throwIfOomKilled } from "./out-of-memory.ts";
@@ -81,7 +82,7 @@ export function dumpMetadata({ restoreCommand, target, container }: Dump): strin
 /** Combines the restore command stored with a dump with the service's current container spec, if the service still exists. */
 export function resolveRestoreCommand(folder: string, current: Dump | undefined): Dump | undefined {
   const path = join(folder, DUMP_METADATA_FILE);
-  if (!existsSync(path)) return current?.restoreCommand ? current : undefined;
+  if (!pathExists(path)) return current?.restoreCommand ? current : undefined;
   const stored: Record<string, unknown> = JSON.parse(readFileSync(path, "utf8"));
   const [restoreCommand, target, subpath, image, user] = [
     "restoreCommand",

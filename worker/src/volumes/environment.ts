@@ -26,8 +26,8 @@ export interface VolumeEnvironment {
   clusterState(): Promise<Uint8Array>;
   /** On a manager: throws unless the cluster could be restored from such a file. */
   checkState(file: Buffer): void;
-  /** On a manager: whether nodes have the image, and nothing shows that a registry has it too. */
-  mayBeOnlyInCluster(ref: string): Promise<boolean>;
+  /** On a manager: whether nodes have the image, and nothing shows that a registry has it too. Undefined if only a silent manager may have it. */
+  mayBeOnlyInCluster(ref: string): Promise<boolean | undefined>;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -43,6 +43,8 @@ export interface StepContext extends VolumeEnvironment {
   progress(text: string): void;
   /** As `Step.waitsForLocks`. */
   waitsForLocks?: boolean | undefined;
+  /** Whether an unreadable snapshot is an error. A restore can do without it, but a prune would remove what it refers to. */
+  needsAllSnapshots?: boolean;
 }
 
 /** Builds an error that is not worth retrying. */

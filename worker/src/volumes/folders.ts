@@ -3,6 +3,7 @@
 import * as fs from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree, removeTreeSync } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
@@ -39,7 +40,7 @@ export function stagingDirOf({ operationId }: StepContext, name: string): string
 
 /** Whether the swap's plan file exists. From then on the swap is always completed, even after a crash. */
 export function hasBegunExchange(context: StepContext, name: string): boolean {
-  return fs.existsSync(join(stagingDirOf(context, name), "plan"));
+  return pathExists(join(stagingDirOf(context, name), "plan"));
 }
 
 /** Swaps in the staged content, or the path `taken`. Returns where the previous content is retained; empty if there was none. */
@@ -52,14 +53,14 @@ export async function installFolder(
   const [path, stage] = [resolved(name), stagingDirOf(context, name)];
   const [from, kept] = [taken ?? join(stage, DATA), siblingPath(path, suffix)];
   if (!hasBegunExchange(context, name)) {
-    if (!fs.existsSync(from)) throw permanentError(`${from} was removed from ${hostname()}`);
+    if (!pathExists(from)) throw permanentError(`${from} was removed from ${hostname()}`);
     await requireUnused(context, { name, mountpoint: path });
     context.signal.throwIfAborted();
     fs.mkdirSync(stage, { recursive: true, mode: 0o700 });
     fs.writeFileSync(join(stage, "plan"), `${from}\0${kept}`, { flush: true });
   }
   exchange(path, stage);
-  return fs.existsSync(kept) ? kept : "";
+  return pathExists(kept) ? kept : "";
 }
 
 /** Completes an interrupted swap, and removes the staging directory. */
@@ -72,7 +73,7 @@ export async function cleanUpStaging(context: StepContext, name: string): Promis
 /** Performs the remaining renames of the plan file. Idempotent. */
 function exchange(path: string, stage: string): void {
   const [from = "", kept = ""] = fs.readFileSync(join(stage, "plan"), "utf8").split("\0");
-  if (!fs.existsSync(from)) return;
+  if (!pathExists(from)) return;
   if (!isMountPoint(path)) {
     const stats = fs.statSync(path, { throwIfNoEntry: false });
     if (hasContent(path)) move(path, kept);
@@ -82,7 +83,7 @@ function exchange(path: string, stage: string): void {
   }
   // a mount point cannot be renamed, so its entries are
   const emptied = join(stage, "emptied");
-  if (!fs.existsSync(emptied)) moveEntries(path, kept);
+  if (!pathExists(emptied)) moveEntries(path, kept);
   fs.writeFileSync(emptied, "", { flush: true });
   moveEntries(from, path);
   removeTreeSync(from);
@@ -106,5 +107,6 @@ function siblingPath(path: string, suffix: string): string {
 
 /** Resolves symlinks, if the path exists. */
 export function resolved(path: string): string {
+  // whatever uses an unreadable path reports the error
   return fs.existsSync(path) ? fs.realpathSync(path) : path;
 }

@@ -2,11 +2,12 @@
 // since, and never waits for the repository.
 
 import { createHash } from "node:crypto";
-import { existsSync, lstatSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { lstatSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
+import { pathExists } from "@creel/shared/local-files";
 import { assertNoMounts, removeTree } from "@creel/shared/remove-tree";
 import { freeShare } from "./disk-space.ts";
 import { permanentError, type StepContext } from "./environment.ts";
@@ -17,6 +18,7 @@ import {
   changedAfter,
   FILE_TIME_LAG_MS,
   flush,
+  hasSeenAll,
   lastLines,
   outputOf,
   runProgram,
@@ -215,7 +217,7 @@ export class Mirror {
   /** Whether the last pass saw all these entries in their current state. False after a wrong clock or a change of disks. */
   async #hasSeen(context: Context, entries: string): Promise<boolean> {
     const seen = join(this.dir, "seen");
-    if (!existsSync(seen)) return false;
+    if (!pathExists(seen)) return false;
     for (const file of [seen, entries])
       await outputOf(context, ["sort", "-u", "-S", "32M", "-T", context.tempDir, "-o", file, file]);
     const { code, output } = await runProgram(context, ["comm", "-13", seen, entries]);
@@ -315,7 +317,7 @@ export class Mirror {
 /** Runs find, and returns its NUL-separated output as Latin-1. Tolerates files that vanish meanwhile. */
 async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
   const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
-  if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))
+  if (!hasSeenAll({ code, output, errors }))
     throw permanentError(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
   if (!output) throw permanentError(`${root} has too many folders and changed files`);
   return splitAtNul(output);

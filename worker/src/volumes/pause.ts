@@ -1,8 +1,9 @@
 // Quiesces volumes by pausing the containers that write to them.
 
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, elapsed, isCreelError, Semaphore, sleep } from "@creel/shared";
+import { pathExists } from "@creel/shared/local-files";
 import { withInternalPause } from "../engine/internal-pauses.ts";
 import {
   permanentError,
@@ -86,7 +87,7 @@ async function pauseFor(
 export async function resumePaused(environment: Environment): Promise<void> {
   const { engine, clock } = environment;
   const journal = journalOf(environment);
-  if (!existsSync(journal)) return;
+  if (!pathExists(journal)) return;
   for (const id of readFileSync(journal, "utf8").split("\n").filter(Boolean)) {
     for (let attempt = 1; ; attempt++) {
       try {

@@ -165,6 +165,11 @@ export function lastLines(text: string, count = 3): string {
   return [...new Set(lines.filter((line) => line !== ""))].slice(-count).join("; ").slice(-600);
 }
 
+/** Whether find has seen all entries but those that vanished meanwhile. */
+export function hasSeenAll({ code, errors }: ProgramResult): boolean {
+  return code === 0 || (errors !== "" && errors.replace(/^.*No such file or directory\n/gm, "") === "");
+}
+
 /** The `find` arguments that match entries whose ctime is after this time. */
 export function changedAfter(time: number): string[] {
   return ["-newerct", `@${(time / 1000).toFixed(3)}`];

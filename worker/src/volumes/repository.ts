@@ -1,9 +1,10 @@
 // Stores and lists Creel's backups in a restic repository. Their metadata is encoded in snapshot tags and host names.
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { isCreelError } from "@creel/shared";
 import type { OpenRepository, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { permanentError, type StepContext } from "./environment.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { lastLines } from "./programs.ts";
@@ -229,7 +230,7 @@ export async function withLockRecovery(
   work: () => Promise<unknown>,
   marker: string = join(context.dir, "may-have-locks"),
 ): Promise<void> {
-  if (existsSync(marker)) await restic(context, repository, ["unlock"]);
+  if (pathExists(marker)) await restic(context, repository, ["unlock"]);
   writeFileSync(marker, hostname());
   await work();
   rmSync(marker, { force: true });

@@ -1,16 +1,9 @@
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
-import { CreelError, elapsed, sleep } from "@creel/shared";
+import { CreelError, conflict, elapsed, sleep } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { findProgram } from "@creel/shared/local-files";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { resticMinor, resticProblem, shownRepository, sshOptions } from "@creel/shared/repository";
 import { permanentError, type StepContext, withPeriodicCheck } from "./environment.ts";
@@ -33,6 +26,8 @@ const LOCK_WAIT_MS = 120_000;
 /** restic's errors for missing or corrupt data in the repository. */
 const DAMAGE =
   /ciphertext verification|invalid data returned|does not match|not found in (the )?(repository|index)|unknown blob|<data\/\w+>.*(no such file|does not exist|EOF|too short)/i;
+/** restic leaves such a snapshot out, and exits with code 0. */
+const UNREAD_SNAPSHOT = /(could not|failed to) load snapshot/;
 
 /** Runs restic on the repository; returns its output. A lock that a dead restic has left is removed. */
 export async function restic(
@@ -48,6 +43,8 @@ export async function restic(
     const message = text + (await versionHint(context, repository));
     throw new CreelError(isDamaged ? "backup_damaged" : cause, { message });
   }
+  const unread = context.needsAllSnapshots && lineWith(errors, UNREAD_SNAPSHOT);
+  if (unread) throw conflict(`a snapshot cannot be read: ${withoutSecrets(repository, unread)}`);
   if (!output) throw permanentError(`the output of restic ${args[0]} is too large`);
   return output.toString();
 }
@@ -79,8 +76,7 @@ let checked: { file: string; minor: number } | undefined;
 
 /** The restic of Creel's package, or else the system's. Throws unless its version is supported. */
 async function findRestic(context: StepContext): Promise<{ path: string; minor: number }> {
-  const bundled = join(dirname(context.engineBinary), "restic");
-  const path = existsSync(bundled) ? bundled : requireProgram("restic");
+  const path = findProgram("restic", dirname(context.engineBinary)) ?? requireProgram("restic");
   const { ino, ctimeMs } = statSync(path);
   const file = `${path} ${ino} ${ctimeMs}`;
   if (checked?.file !== file) {

@@ -1,7 +1,8 @@
 // Removes expired backups, old keys and damaged packs from a repository.
-import { existsSync, mkdirSync, renameSync } from "node:fs";
+import { mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { isSameKey } from "@creel/shared/repository";
 import { permanentError, type StepContext } from "./environment.ts";
 import { expiredSnapshots, unfinishedSnapshots } from "./expired-snapshots.ts";
@@ -23,15 +24,13 @@ const APPEND_ONLY = permanentError("the repository does not allow deletes");
 
 /** Applies the retention policy to this cluster's snapshots, and frees their space. Returns the backups as listed beforehand. */
 export async function prune(
-  context: StepContext,
+  outer: StepContext,
   repository: Repository,
   { clusterId, keep, writer, spared }: Prune,
 ): Promise<Partial<StepResult>> {
-  const all = await list(
-    context,
-    repository,
-    [BACKUP, CONFIRMATION, DRAFT].map((tag) => `${tag},cluster=${clusterId}`),
-  );
+  const context = { ...outer, needsAllSnapshots: keep !== undefined };
+  const tags = [BACKUP, CONFIRMATION, DRAFT].map((tag) => `${tag},cluster=${clusterId}`);
+  const all = await list(context, repository, tags);
   const snapshots = backupsAmong(all);
   if (!keep) return { snapshots };
   const policy = Object.entries(keep).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
@@ -114,7 +113,7 @@ export async function repair(context: StepContext, repository: Repository): Prom
     mkdirSync(join(folder, "damaged"), { recursive: true, mode: 0o700 });
     for (const pack of packs) {
       const path = join(folder, "data", pack.slice(0, 2), pack);
-      if (existsSync(path)) renameSync(path, join(folder, "damaged", pack));
+      if (pathExists(path)) renameSync(path, join(folder, "damaged", pack));
     }
   } else if (packs.length > 0) {
     return `install restic 0.17 or newer, which repairs that, or move these files out of the repository's folder data: ${packs.join(" ")}`;

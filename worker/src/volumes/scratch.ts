@@ -1,10 +1,11 @@
 // A restore or move first fills a scratch volume. Only when that is complete is it installed: renamed to become the real
 // volume.
 import { createHash } from "node:crypto";
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { hostname } from "node:os";
 import type { CleanUp, Install, Release, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
@@ -34,7 +35,7 @@ export async function scratchFor(
   options: { labels?: Record<string, string>; empty?: boolean },
 ): Promise<Volume> {
   const found = await findVolume(context, scratchName(context, name));
-  if (found && !existsSync(found.mountpoint)) throw permanentError(`volume ${name} is installed already`);
+  if (found && !pathExists(found.mountpoint)) throw permanentError(`volume ${name} is installed already`);
   if (found && !options.empty) return found;
   if (found) await removeVolume(context, found.name);
   return await create(context, scratchName(context, name), { ...options.labels, [SCRATCH_FOR_LABEL]: name });
@@ -47,7 +48,7 @@ export async function scratchFor(
 export async function requireExchangeable(context: StepContext, name: string): Promise<void> {
   await context.places.require(name, "restore");
   const place = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
-  if (place === undefined || !existsSync(place)) return;
+  if (place === undefined || !pathExists(place)) return;
   const path = resolved(place);
   // a host directory may itself be a mount point, in which case its entries are swapped
   const inner =
@@ -96,7 +97,7 @@ async function requireUndoSource(
 ): Promise<void> {
   if (undoSource === undefined) return;
   const isThere = isFolder(name)
-    ? existsSync(undoSource) || hasBegunExchange(context, name)
+    ? pathExists(undoSource) || hasBegunExchange(context, name)
     : (await findVolume(context, undoSource)) || (await findVolume(context, keptNameOf(name, suffix)));
   if (!isThere)
     throw permanentError(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
@@ -117,7 +118,7 @@ async function installVolume(
     throw permanentError(
       `${undoSource ? `volume ${undoSource}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
     );
-  if (existsSync(scratch.mountpoint)) {
+  if (pathExists(scratch.mountpoint)) {
     const { [SCRATCH_FOR_LABEL]: _, [REPLACED_LABEL]: __, ...labels } = scratch.labels;
     await create(context, name, { ...request.labels, ...labels });
     const volume = await dataVolume(context, name, 0);
@@ -140,7 +141,7 @@ export async function completeInstalls(environment: Pick<VolumeEnvironment, "eng
   for (const scratch of await scratchVolumes(environment, SCRATCH_PREFIX)) {
     if (isFolder(scratch.labels[SCRATCH_FOR_LABEL]!)) continue;
     const volume = await findVolume(environment, scratch.labels[SCRATCH_FOR_LABEL]!);
-    if (volume?.driver === "local" && !existsSync(volume.mountpoint) && existsSync(scratch.mountpoint))
+    if (volume?.driver === "local" && !pathExists(volume.mountpoint) && pathExists(scratch.mountpoint))
       move(scratch.mountpoint, volume.mountpoint);
   }
 }
@@ -153,7 +154,7 @@ export async function cleanUpOperation(context: StepContext, { uninstall }: Clea
     const name = scratch.labels[SCRATCH_FOR_LABEL]!;
     if (isFolder(name)) await cleanUpStaging(context, name);
     const volume =
-      uninstall.includes(name) && !existsSync(scratch.mountpoint) && (await findVolume(context, name));
+      uninstall.includes(name) && !pathExists(scratch.mountpoint) && (await findVolume(context, name));
     if (volume && (await usersOf(context, volume)).length === 0) await removeVolume(context, name);
     await removeVolume(context, scratch.name);
   }

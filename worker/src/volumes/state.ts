@@ -21,8 +21,11 @@ export async function backUpState(
   const path = join(context.tempDir, "files");
   mkdirSync(path);
   writeFileSync(join(path, STATE_FILE), await context.clusterState(), { mode: 0o600 });
-  const clusterOnlyImages: string[] = [];
-  for (const ref of images) if (await context.mayBeOnlyInCluster(ref)) clusterOnlyImages.push(ref);
+  const [clusterOnlyImages, unknown]: [string[], string[]] = [[], []];
+  for (const ref of images) {
+    const isNeeded = await context.mayBeOnlyInCluster(ref);
+    if (isNeeded !== false) (isNeeded ? clusterOnlyImages : unknown).push(ref);
+  }
   if (clusterOnlyImages.length > 0)
     await withDiskReserve(context, (inner) => saveImages(inner, clusterOnlyImages, join(path, "images.tar")));
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0);
@@ -31,7 +34,8 @@ export async function backUpState(
     path,
     isSnapshotRoot: true,
   });
-  return { snapshots: [snapshot], images: clusterOnlyImages };
+  const message = unknown.length > 0 ? `without ${unknown.join(", ")}, which no responding node has` : "";
+  return { snapshots: [snapshot], images: clusterOnlyImages, message };
 }
 
 async function saveImages(context: StepContext, refs: string[], path: string): Promise<void> {

@@ -1,16 +1,8 @@
-import {
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-} from "node:fs";
+import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
@@ -65,7 +57,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     const singleFile = method === "dump" ? DUMP_FILE : STATE_FILE;
     const expected = isFiles ? stored : singleFile;
     const path = join(target, expected);
-    if (!existsSync(path) || lstatSync(path).isSymbolicLink())
+    if (!pathExists(path) || lstatSync(path).isSymbolicLink())
       throw permanentError(`snapshot ${id.slice(0, 8)} has no ${expected}`);
     if (isFiles && !isStaged && !lstatSync(path).isDirectory()) {
       if (!trial) throw permanentError(`${snapshot.volume} is a file: restore it to a path`);

@@ -1,6 +1,7 @@
 // Limits the disk space of the spool: the WAL that a node holds locally for all of its streams.
-import { existsSync, readdirSync, statfsSync, statSync } from "node:fs";
+import { readdirSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { pathExists } from "@creel/shared/local-files";
 import { usableDiskBytes } from "../disk-space.ts";
 import { permanentError } from "../environment.ts";
 import type { WalDirectory } from "./wal-directory.ts";
@@ -34,6 +35,6 @@ export function requireSpoolSpace(folder: WalDirectory): void {
 
 /** Needs only one stat, since all segments of a chain have the same size. */
 function bytesIn(log: string): number {
-  const files = existsSync(log) ? readdirSync(log).sort() : [];
+  const files = pathExists(log) ? readdirSync(log).sort() : [];
   return files[0] ? files.length * (statSync(join(log, files[0]), { throwIfNoEntry: false })?.size ?? 0) : 0;
 }

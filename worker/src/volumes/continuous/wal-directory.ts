@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { writeDurablySync } from "@creel/shared/durable-file";
 import type { LogChain, LogLayout, LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Database, WalMark } from "./database.ts";
 import { databaseOf } from "./servers.ts";
@@ -55,7 +56,7 @@ export class WalDirectory {
   /** Undefined if the directory has no saved state. */
   static open(path: string): WalDirectory | undefined {
     const file = join(path, "state.json");
-    if (!fs.existsSync(file)) return undefined;
+    if (!pathExists(file)) return undefined;
     const folder = new WalDirectory(path, JSON.parse(fs.readFileSync(file, "utf8")));
     folder.endSession();
     return folder;

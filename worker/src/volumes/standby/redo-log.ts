@@ -4,10 +4,10 @@
 //   files.json    the name and new size of each file
 //   0, 1, …       the records of each file: a position (6 bytes), a length (4 bytes) and the data
 //   attributes/   a sparse stand-in for each file, from which it gets its owner, mode, time, ACL and extended attributes
-import { existsSync } from "node:fs";
 import { type FileHandle, lstat, mkdir, open, readFile, rename, truncate, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { connectForTransfer } from "@creel/shared/tls";
 import { fetchBlocks, KEY_BYTES } from "../blocks.ts";
 import { isBtrfs } from "../btrfs.ts";
@@ -118,7 +118,7 @@ export async function applyLog(
   volume: string,
   { tree, log }: LogFolders,
 ): Promise<void> {
-  if (!existsSync(join(log, "files.json"))) return;
+  if (!pathExists(join(log, "files.json"))) return;
   const files: LoggedFile[] = JSON.parse(await readFile(join(log, "files.json"), "utf8"));
   for (const [i, { name, size }] of files.entries()) {
     const path = join(tree, DATA, name);

@@ -5,7 +5,7 @@
 //   NEW.pending        NEW        every use first applies the log, again if a crash has interrupted that
 //   NEW                NEW        it is renamed once those changes are on the disk
 
-import { existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { mkdirSync, readdirSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { invalid, Semaphore } from "@creel/shared";
@@ -17,6 +17,7 @@ import {
   type StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder, REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import { applyChanges } from "../copy.ts";
@@ -152,12 +153,12 @@ async function completeGeneration(
   const folder = folderOf(context, id, generation);
   const pending = folder + PENDING;
   const apply = async (): Promise<void> => {
-    if (!existsSync(pending)) return;
+    if (!pathExists(pending)) return;
     await removeAllBut(dirname(folder), generation + PENDING);
     for (const [i, { name }] of sources.entries()) await applyLog(context, name, foldersOf(pending, i));
     move(pending, folder);
   };
-  if (existsSync(pending)) await completions.run(apply, context.signal);
+  if (pathExists(pending)) await completions.run(apply, context.signal);
   await removeTree(join(folder, LOGS));
   return folder;
 }
@@ -169,7 +170,7 @@ async function removeAllBut(folder: string, kept: string): Promise<void> {
 /** Removes all but the recorded generation. Returns whether that exists, and the capacity for the next. */
 export async function prune(context: StepContext, copy: StandbyCopy): Promise<Partial<StepResult>> {
   const folder = folderOf(context, copy.id);
-  const ready = copy.generation !== "" && existsSync(await completeGeneration(context, copy));
+  const ready = copy.generation !== "" && pathExists(await completeGeneration(context, copy));
   await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
   return { ready, numbers: { capacity: await capacityForCopy(context, copy.id, folder) } };
 }
@@ -178,7 +179,7 @@ export async function prune(context: StepContext, copy: StandbyCopy): Promise<Pa
 export async function unpackStandby(context: StepContext, { copy, volume }: StandbyStep): Promise<void> {
   const index = copy.sources.findIndex(({ name }) => name === volume);
   const from = join(await completeGeneration(context, copy), String(index), DATA);
-  if (!existsSync(from)) throw permanentError(`the standby copy of ${volume} is missing on ${hostname()}`);
+  if (!pathExists(from)) throw permanentError(`the standby copy of ${volume} is missing on ${hostname()}`);
   await requireExchangeable(context, volume);
   const scratch = await scratchFor(context, volume, { empty: true });
   const to = isFolder(volume) ? join(stagingDirOf(context, volume), DATA) : scratch.mountpoint;
@@ -203,7 +204,7 @@ export async function setAside(context: StepContext, copy: StandbyCopy): Promise
   const folder = await completeGeneration(context, copy);
   for (const [i, { name: original }] of sources.entries()) {
     const data = join(folder, String(i), DATA);
-    if (!existsSync(data)) continue;
+    if (!pathExists(data)) continue;
     const name = `${isFolder(original) ? `path${i}` : ""}${original.replace(/[^\w.-]/g, "-").slice(0, 200)}.standby-${id}`;
     const { mountpoint } = await context.engine.volumes.create(
       Volume.fromPartial({ name, labels: { [REPLACED_LABEL]: original } }),

@@ -27,10 +27,8 @@ export async function backUpState(work: OperationContext): Promise<OperationOutc
   });
   const { formerKeyIds: ids } = requireConfig(view);
   const wanted = imagesOf(view);
-  const { snapshots, images } = await work.step(node.id, {
-    $case: "backUpState",
-    value: { as, images: wanted },
-  });
+  const stored = await work.step(node.id, { $case: "backUpState", value: { as, images: wanted } });
+  const { snapshots, images } = stored;
   const last = snapshots[0]!;
   const before = view.of(BACKUP_RECORDS).get(STATE_SERIES);
   const had = new Set([...(before?.images ?? []), ...(before?.lostImages ?? [])]);
@@ -39,7 +37,7 @@ export async function backUpState(work: OperationContext): Promise<OperationOutc
   const records = new Map([
     [STATE_SERIES, { last, images, lostImages, anonymous, covers: stateDigest(view) }],
   ]);
-  const message = `backed up as ${last.id.slice(0, 8)}, with the images that may be in no registry`;
+  const message = `backed up as ${last.id.slice(0, 8)}, ${stored.message || "with the images that may be in no registry"}`;
   try {
     await checkPassword(work);
     if (ids.length === 0) return { records, message };
