@@ -61,6 +61,19 @@ class Replica extends Sim {
 }
 
 describe("the address of a replica", () => {
+  it("survives scaling to 0 and back", () => {
+    const sim = new Replica();
+    const spec = sim.spec("web:1", "n1");
+    for (let i = 0; i < 2; i++) {
+      sim.service("web", { ...spec, mode: { $case: "replicated", value: { replicas: 0 } } });
+      sim.run(120_000, 5_000);
+      assert.equal(sim.view.recordsOfService("web").length, 0);
+      sim.service("web", spec);
+      sim.run(10_000);
+      assert.equal(sim.address, addressOf(sim.first));
+    }
+  });
+
   for (const order of ["stop-first", "start-first"])
     it(`survives crashes of a service that updates ${order}`, () => {
       const sim = new Replica(order);

@@ -3,20 +3,48 @@
 // | the task that last ran in the slot             | its successor                                    |
 // |------------------------------------------------|--------------------------------------------------|
 // | has ended                                      | gets its addresses, unless another has taken them |
+// | was removed by scaling down                    | the same, until the leader changes               |
 // | must end before the successor starts           | shares them while it waits                       |
 // | runs beside the successor, or its node is lost | gets new ones                                    |
 //
 // Two containers never use one address: a waiting task that would start beside the one it shares with is replaced instead.
 
-import type { Millis } from "@creel/shared";
+import { dropOldest, type Millis } from "@creel/shared";
 import { KEPT_ADDRESSES, nodesWithout } from "@creel/shared/features";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { updatePlanOf } from "../../state/feature-state/mod.ts";
-import { isDown, isFinished, occupiesNode, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import {
+  type ChangeSet,
+  isDown,
+  isFinished,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
 import { lastRuns } from "./identity/containers.ts";
 import { stopDeadline } from "./restart-policy.ts";
 import { tasksInSlot } from "./slots.ts";
 import { updateSettings } from "./update-settings.ts";
+
+const MAX_REMOVED = 10_000;
+const slotKey = ({ serviceId, slot }: TaskRecord): string => `${serviceId} ${slot}`;
+
+/** The last task of each slot that the store no longer has. */
+export class RemovedTasks {
+  readonly #tasks = new Map<string, TaskRecord>();
+
+  sync({ tasks }: ChangeSet): void {
+    for (const { before, after } of tasks.values()) {
+      if (!before || after || before.slot === 0 || before.containerId === "") continue;
+      if (before.createdAt >= (this.of(before)?.createdAt ?? 0)) this.#tasks.set(slotKey(before), before);
+    }
+    dropOldest(this.#tasks, MAX_REMOVED);
+  }
+
+  of(task: TaskRecord): TaskRecord | undefined {
+    return this.#tasks.get(slotKey(task));
+  }
+}
 
 /** An address of a slot, and how many of the slot's tasks have it. */
 export interface KeptAddress {
@@ -31,9 +59,10 @@ export function keptAddress(
   task: TaskRecord,
   networkId: string,
   now: Millis,
+  removed: RemovedTasks,
 ): KeptAddress | undefined {
   const slot = tasksInSlot(view, service, task);
-  const last = slot.length > 1 ? lastRuns([...slot]).at(-1) : undefined;
+  const last = (slot.length > 1 ? lastRuns([...slot]).at(-1) : undefined) ?? removed.of(task);
   const address = last && addressOn(last, networkId);
   if (!last || !address || isLost(view, last)) return undefined;
   const holders = slot.filter((other) => !isFinished(other) && addressOn(other, networkId) === address);

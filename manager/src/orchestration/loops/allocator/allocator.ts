@@ -28,7 +28,7 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 import { changedServices } from "../changed-services.ts";
-import { keptAddress } from "../kept-addresses.ts";
+import { keptAddress, RemovedTasks } from "../kept-addresses.ts";
 import type { Loop } from "../loop.ts";
 import { addressOwner } from "./address-owner.ts";
 import { AddressPools, isNearlyFull } from "./address-pools.ts";
@@ -41,9 +41,11 @@ import { PortPool } from "./ports.ts";
  */
 export function allocator(): Loop {
   const pool = new AddressPools();
+  const removed = new RemovedTasks();
   return (view, changed, { now }) => {
     pool.sync(view, changed);
-    return { actions: new AllocationRound(view, pool, now).run(changed) };
+    removed.sync(changed);
+    return { actions: new AllocationRound(view, pool, removed, now).run(changed) };
   };
 }
 
@@ -51,6 +53,7 @@ export function allocator(): Loop {
 class AllocationRound {
   private readonly view: StoreView;
   private readonly pool: AddressPools;
+  private readonly removed: RemovedTasks;
   private readonly now: Millis;
   private readonly ports: PortPool;
   /** Networks that have a subnet, including this round's allocations. */
@@ -59,7 +62,8 @@ class AllocationRound {
   private readonly grown = new Map<string, AllocateNetwork | undefined>();
   private readonly ingress: string | undefined;
 
-  constructor(view: StoreView, pool: AddressPools, now: Millis) {
+  constructor(view: StoreView, pool: AddressPools, removed: RemovedTasks, now: Millis) {
+    this.removed = removed;
     this.now = now;
     this.view = view;
     this.pool = pool;
@@ -215,7 +219,7 @@ class AllocationRound {
   private keep(service: Service, task: TaskRecord, networkId: string): string | undefined {
     const network = this.networks.get(networkId);
     if (!network || networkId === this.ingress) return undefined;
-    const kept = keptAddress(this.view, service, task, networkId, this.now);
+    const kept = keptAddress(this.view, service, task, networkId, this.now, this.removed);
     return kept && this.pool.claim(network, kept.address, kept.holders) ? kept.address : undefined;
   }
 
