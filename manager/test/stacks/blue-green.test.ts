@@ -133,9 +133,27 @@ describe("a failure unrelated to the release", () => {
     sim.run(30_000);
     const { error, undone, steps } = await sim.deploy(shop(2));
     assert.match(error, /s_jobs\.1 failed/);
-    assert.match(steps.map(({ note }) => note).join(), /already crashing this way/);
+    assert.match(steps.map(({ note }) => note).join(), /already failing this way/);
     assert.deepEqual([undone, sim.images("web")], [false, "web:2 web:2 web:2"]);
   });
+
+  for (const [condition, version] of [
+    ["started", "web:2"],
+    ["healthy", "web:1"],
+  ] as const)
+    it(`leaves ${version} running if it waits until the crashing service is ${condition}`, async () => {
+      const stack = (web: string) => [
+        service("db", "db:1"),
+        service("web", web, { after: { db: condition } }),
+      ];
+      const sim = new ProbedCluster(stack("web:1"));
+      sim.broken.set("db:1", TaskState.TASK_STATE_STARTING);
+      sim.fail(newest(sim, "db").id);
+      sim.run(30_000);
+      const { error } = await sim.deploy(stack("web:2"));
+      assert.match(error, /s_db cannot converge/);
+      assert.equal(sim.images("web"), version);
+    });
 
   it("is not assumed after one earlier crash of a worker that otherwise runs", async () => {
     const sim = new ProbedCluster(shop(1));

@@ -119,7 +119,7 @@ function dependencyState(round: Round, step: DeploymentStep, all: Observations):
     if (!other || other.state === "done") continue;
     const observed = all.get(service);
     if (!isStepOver(other)) isMet &&= observed !== undefined && meetsDependency(observed, condition);
-    else if (!optional && !other.failsAsBefore) return "failed";
+    else if (!optional && !(other.failsAsBefore && condition === "started")) return "failed";
   }
   return isMet ? "met" : "pending";
 }

@@ -24,7 +24,7 @@ export function noteOf(observed: Observation, next: Transition, duration: Millis
   if (next.state === "done" && keepsRunning(observed))
     return "it is still running and will not be restarted when it exits: if it is a server, change its restart policy";
   if (observed.step.failsAsBefore)
-    return "not rolled back, because it was already crashing this way before the deployment";
+    return "not rolled back, because it was already failing this way before the deployment";
   if (!rollout || next.state === "failed") return "";
   if (next.state === "done") return unprovenNote(observed, rollout);
   if (next.wait === "WaitingForNode") return "waiting for its node to come back";
