@@ -1,6 +1,7 @@
-// Resolves service policies from compose services and API specs. Only labels are used, so the managers' policy may differ.
+// Resolves service policies from compose services and API specs. Only some fields are used, so the managers' policy may differ.
+import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Labels } from "@creel/shared/labels";
-import { effectiveLabels, policyOf, type ServicePolicy } from "@creel/shared/policy";
+import { effectiveLabels, policyOf, type ServicePolicy, type StackContext } from "@creel/shared/policy";
 
 interface ComposeService {
   labels?: Labels | undefined;
@@ -9,8 +10,18 @@ interface ComposeService {
 
 interface ApiSpec {
   Labels?: Labels | null | undefined;
-  TaskTemplate?: { ContainerSpec?: { Labels?: Labels | null | undefined } };
+  TaskTemplate?: { ContainerSpec?: { Labels?: Labels | null | undefined; Mounts?: ApiMount[] | null } };
+  Mode?: { Replicated?: { Replicas?: number | null } | null };
+  UpdateConfig?: { Order?: string | null } | null;
+  EndpointSpec?: { Ports?: { TargetPort?: number | null; PublishMode?: string | null }[] | null } | null;
 }
+
+type ApiMount = {
+  Type?: string | null;
+  Source?: string | null;
+  Target?: string | null;
+  ReadOnly?: boolean | null;
+};
 
 /** The merged service and container labels of an API spec. */
 export function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
@@ -29,8 +40,26 @@ export function composeLabels(service: ComposeService | undefined): Labels {
 }
 
 /** The policy of an API spec, assuming replicated mode. */
-export function policyOfSpec(spec: ApiSpec): ServicePolicy {
-  return policyOf({ labels: specLabels(spec), mode: { $case: "replicated", value: { replicas: 1 } } });
+export function policyOfSpec(spec: ApiSpec, stack?: StackContext): ServicePolicy {
+  const { Mode, UpdateConfig, EndpointSpec, TaskTemplate } = spec;
+  const mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? []).map(({ Type, Source, Target, ReadOnly }) =>
+    Mount.fromPartial({
+      type: Type ?? "",
+      source: Source ?? "",
+      target: Target ?? "",
+      readOnly: ReadOnly ?? false,
+    }),
+  );
+  const ports = (EndpointSpec?.Ports ?? []).map(({ TargetPort, PublishMode }) => ({
+    targetPort: TargetPort ?? 0,
+    publishMode: PublishMode ?? "",
+  }));
+  const mode = { $case: "replicated", value: { replicas: Mode?.Replicated?.Replicas ?? 1 } } as const;
+  const update = { order: UpdateConfig?.Order ?? "" };
+  return policyOf(
+    { labels: specLabels(spec), mode, update, endpoint: { ports }, task: { container: { mounts } } },
+    stack,
+  );
 }
 
 /** The policy of a compose service. */

@@ -18,6 +18,7 @@ import {
   type Random,
   systemClock,
   systemRandom,
+  unless,
 } from "@creel/shared";
 import { connectEngine, Places, recoverVolumes, StackTags } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
@@ -96,16 +97,17 @@ export async function startDaemon(
     await requireDataRoot(config, logger, signal);
     const facts = readFacts(config, random);
     const rootDisk = await recordDataRoot(config.dataRoot, facts.id, logger);
+    const engine = connectEngine(config.engineSocket);
+    cleanups.push(() => engine.close());
     const places = new Places({
       dataRoot: config.dataRoot,
       rootDisk,
+      findVolume: (name) => engine.volumes.inspect({ name }).catch(unless("no_such_volume")),
       onMount: mountOrder(logger),
       clock,
       logger,
     });
     void places.poll();
-    const engine = connectEngine(config.engineSocket);
-    cleanups.push(() => engine.close());
     let { containerDefaults, authorizationPlugins } = config;
     useDefaults(engine, () => containerDefaults, config.cgroupParent, logger);
     // The engine exits when a disk is mounted over its data root. The rest of the daemon must start over too.

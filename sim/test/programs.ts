@@ -1,6 +1,6 @@
 // Scripted programs for the containers of a simulated cluster, and what an observer on its machines sees of them.
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import { dataMounts } from "@creel/shared/volume-mounts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import type { SimulatedEngine } from "../src/engine.ts";
 import type { World } from "../src/world.ts";
 

@@ -9,9 +9,9 @@ import {
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type AnnouncementKeys, ApplyRequest, type Peer } from "@creel/shared/gen/engine/v1/network.ts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import { policyOfTask } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
-import { dataMounts } from "@creel/shared/volume-mounts";
 import type { AssignedBalancers } from "./balancers.ts";
 import { secretAndConfigKeys } from "./tasks/secret-files.ts";
 

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createLogger, systemClock } from "@creel/shared";
 import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { diskOf, Places } from "../src/mod.ts";
 import type { TaskEnvironment } from "../src/tasks/environment.ts";
@@ -14,11 +15,13 @@ describe("the disk check of a volume or directory, on real disks", () => {
   let dir: string;
   let path: string;
   let places: Places;
+  const volumes = new Map<string, Volume>();
   const sh = (script: string) => execFileSync("sh", ["-ec", script], { cwd: dir, stdio: "pipe" });
   const restart = async () => {
     places = new Places({
       dataRoot: join(dir, "root"),
       rootDisk: await diskOf(dir),
+      findVolume: async (name) => volumes.get(name),
       clock: systemClock,
       logger: createLogger("error"),
     });
@@ -37,7 +40,7 @@ describe("the disk check of a volume or directory, on real disks", () => {
     await places.require(path, "write", { serviceId: "db", hasStandby: true });
   });
   afterEach(() => {
-    for (const name of ["my disk", "other"]) spawnSync("umount", [join(dir, name)]);
+    for (const name of ["root/volumes/v/_data", "my disk", "other"]) spawnSync("umount", [join(dir, name)]);
     removeTreeSync(dir);
   });
 
@@ -90,6 +93,53 @@ describe("the disk check of a volume or directory, on real disks", () => {
     sh("umount my*; mount -o loop b other");
     await assert.rejects(places.require(join(dir, "link"), "read"), /is not mounted/);
     await assert.rejects(places.require(join(dir, "other"), "read"), /no longer on the disk/);
+  });
+
+  for (const [kind, o] of Object.entries({ "a bound directory": "bind", NFS: "addr=nas" })) {
+    const create = () => {
+      volumes.set("v", Volume.fromPartial({ name: "v", driver: "local", options: { o, device: path } }));
+      sh("mkdir -p root/volumes/v/_data");
+    };
+
+    it(`does not wait for the engine's own mount of a volume on ${kind}`, async () => {
+      create();
+      sh("mount --bind my*/db root/volumes/v/_data");
+      await places.require("v", "write");
+      sh("umount root/volumes/v/_data");
+      await restart();
+      await places.require("v", "write");
+      sh("umount my*");
+      if (o === "bind") await assert.rejects(places.require("v", "write"), /mount .*my disk/);
+    });
+
+    it(`drops the record that release 0.6.0 made of a volume on ${kind}`, async () => {
+      create();
+      const data = join(dir, "root/volumes/v/_data");
+      const disk = { mountPoint: data, uuid: "", isShared: o !== "bind" };
+      const record = { path: data, disk, wasWritable: true, writers: {} };
+      writeFileSync(join(dir, "root/places.json"), JSON.stringify([["v", record]]));
+      await restart();
+      await places.poll();
+      assert.equal(places.describe().places, undefined);
+      await places.require("v", "write");
+    });
+  }
+
+  it("tells the subvolumes of btrfs apart, also after a record of release 0.6.0", async function () {
+    if (spawnSync("sh", ["-c", "mkfs.btrfs --version && grep btrfs /proc/filesystems"]).status !== 0)
+      this.skip();
+    const other = join(dir, "other");
+    sh("truncate -s 120M c; mkfs.btrfs -q c; mount -o loop c other");
+    sh("for name in a b; do btrfs subvolume create other/$name; done");
+    sh("umount other; mount -o loop,subvol=a c other");
+    const disk = { ...(await diskOf(other)), subvolume: undefined };
+    const record = { path: other, disk, wasWritable: true, writers: {} };
+    writeFileSync(join(dir, "root/places.json"), JSON.stringify([[other, record]]));
+    await restart();
+    await places.require(other, "write");
+    sh("umount other; mount -o loop,subvol=b c other");
+    await restart();
+    await assert.rejects(places.require(other, "write"), /no longer on the disk/);
   });
 
   it("lets a read-only disk be read, and accepts one that never was writable", async () => {

@@ -13,6 +13,7 @@ import {
 import { buildCandidates } from "@creel/shared/build-node";
 import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import {
   DEPLOYMENTS,
@@ -35,7 +36,7 @@ import { toPlan } from "../map/plan.ts";
 import { toPolicyFacts } from "../map/policy.ts";
 import { fromOpenPreview } from "../map/preview.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
-import { fromRecord, fromTarget, toMemory } from "../map/stack-record.ts";
+import { fromRecord, fromTarget, toMemory, toOtherStacks } from "../map/stack-record.ts";
 import { toScope } from "../map/stack-scope.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { checkStack } from "../roles/deployments.ts";
@@ -247,7 +248,9 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
         Hostname: hostnameOf(node),
         Paths: found ? found.get(node.id)?.paths : [],
         Contents: found?.get(node.id)?.contents,
+        Unavailable: node.spec.availability !== Availability.AVAILABILITY_ACTIVE || undefined,
       })),
+      Others: isLimited ? undefined : toOtherStacks(view, stackOf(request)),
       Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
         name.startsWith(prefix),
       ),

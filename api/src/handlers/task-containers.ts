@@ -1,7 +1,8 @@
 import { CreelError } from "@creel/shared";
+import { sharedData } from "@creel/shared/mount-kinds";
+import { mountText } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { sharedVolume } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 
 /**
@@ -16,9 +17,9 @@ export async function checkStartOfTask({ cluster, engine }: ApiContext, id: stri
   if (factsIn(spec.labels).runOf !== undefined && state?.status === "created") return;
   const { containers } = await engine.containers.list({ all: false, labels: { [TASK_LABEL]: "" } });
   for (const other of containers) {
-    const volume = sharedVolume(spec.mounts, other.spec?.mounts);
-    if (volume === undefined) continue;
-    const message = `${name} belongs to a task that does not run, and ${other.name} uses its volume ${volume}: to restart a service, use creel service update --force`;
+    const [mount] = sharedData(spec.mounts, other.spec?.mounts);
+    if (!mount) continue;
+    const message = `${name} belongs to a task that does not run, and ${other.name} uses its ${mountText(mount)}: to restart a service, use creel service update --force`;
     throw new CreelError("volume_in_use", { message });
   }
 }

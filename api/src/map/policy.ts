@@ -4,6 +4,7 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import {
   areRelated,
   backupExclusion,
@@ -11,9 +12,9 @@ import {
   mountText,
   policyOf,
   type ServicePolicy,
+  updateOrder,
 } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { dataMounts } from "@creel/shared/volume-mounts";
 import type { ClusterView } from "../backend.ts";
 
 const fact = (Name: string, Value: string, Reason: string, Guess = false): PolicyFact => ({
@@ -29,8 +30,9 @@ export function toPolicyFacts(
   spec: ServiceSpec,
   stack: StackService[] = deployedServices(view, spec.labels[STACK_LABEL]),
 ): PolicyFact[] {
-  const policy = policyOf(spec, contextIn(stack, spec.name));
-  const { role, updates, moves } = policy;
+  const policy = policyOf(spec, contextIn(stack, spec.name, view));
+  const { role, moves } = policy;
+  const updates = updateOrder(policyOf(view.serviceByName(spec.name)?.spec ?? spec), policy);
   const orders = [fact("updates", updates.order, updates.reason), fact("moves", moves.order, moves.reason)];
   const dependencies = policy.dependencies().filter(({ service }) => {
     const other = stack.find((each) => each.spec.name === service) ?? view.serviceByName(service);

@@ -7,15 +7,16 @@ import type {
   StackMemory,
   StackTarget,
 } from "@creel/shared/api/stack-records";
+import type { StackPaths } from "@creel/shared/api/stacks";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
-import { connectedOldNodes } from "@creel/shared/features";
+import { CREATED_PATHS, connectedOldNodes, nodesWithout } from "@creel/shared/features";
 import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
-import { recordOf } from "@creel/shared/kinds/stack-record";
+import { createdPaths, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
@@ -43,6 +44,7 @@ export function fromRecord(
       subpath: each.Subpath ?? "",
       nodePath: each.NodePath ?? "",
       nodeIds: each.NodeIDs ?? [],
+      created: each.Created || undefined,
     }),
   );
   const names = { project: Project ?? undefined, environment: Environment ?? undefined };
@@ -91,6 +93,19 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
   };
 }
 
+export function toOtherStacks(view: ClusterView, stack: string): StackPaths["Others"] {
+  if (nodesWithout(CREATED_PATHS, view.nodes()).length > 0) return undefined;
+  return view
+    .of(STACK_RECORDS)
+    .list()
+    .filter(({ id, source }) => id !== stack && (source?.environment || !source?.project))
+    .map(({ id, source }) => ({
+      Project: source?.project,
+      Folder: source?.folder,
+      Created: createdPaths(view, id).map(({ nodePath }) => nodePath),
+    }));
+}
+
 function withMigratedImages(view: ClusterView, stack: string): string[] | undefined {
   return view
     .of(DOCKER_ORIGINS)
@@ -105,16 +120,8 @@ function withMigratedImages(view: ClusterView, stack: string): string[] | undefi
     );
 }
 
-function toPath({
-  path,
-  absolute,
-  kind,
-  volume,
-  subpath,
-  nodePath,
-  nodeIds,
-  users,
-}: StackPath): RecordedPath {
+function toPath(stored: StackPath): RecordedPath {
+  const { path, absolute, kind, volume, subpath, nodePath, nodeIds, users, created } = stored;
   const used = [...new Set(Object.values(users))];
   return {
     Path: path,
@@ -123,6 +130,7 @@ function toPath({
     Volume: volume || undefined,
     Subpath: subpath || undefined,
     NodePath: nodePath || undefined,
+    Created: created,
     NodeIDs: used.length > 0 ? used : nodeIds,
   };
 }

@@ -1,7 +1,9 @@
 // Detects resources that two environments on one cluster would share by accident.
 
+import { isWithin } from "@creel/shared/data-files";
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
+import { isCommonPath } from "@creel/shared/mount-kinds";
 import type { Model } from "../compose/model.ts";
 import { composeLabels } from "../policy.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
@@ -38,8 +40,6 @@ export interface ResourceReferences {
   };
 }
 
-/** System paths of a node, which hold no stack's data. */
-const SYSTEM_PATH = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
 /** Matches templated volume names that expand differently in each stack. */
 const PER_SERVICE_TEMPLATE = /\{\{[^}]*\.(Service\.|Task\.(ID|Name))/;
 const NODE_NETWORKS = ["host", "bridge", "none"];
@@ -70,7 +70,7 @@ function usesOfMount({
   VolumeOptions,
 }: Mount): ResourceUse[] {
   if (!name) return [];
-  if (Type === "bind") return SYSTEM_PATH.test(name) ? [] : [{ kind: "path", name, isReadOnly }];
+  if (Type === "bind") return isCommonPath(name) ? [] : [{ kind: "path", name, isReadOnly }];
   if (Type !== "volume") return [];
   const { device = "", o = "" } = VolumeOptions?.DriverConfig?.Options ?? {};
   const uses: ResourceUse[] = [{ kind: "volume", name }];
@@ -127,8 +127,6 @@ export function commonSecretFiles(
   const theirs = own.length > 0 ? filesOf(modelOf(other, folder)?.secrets) : [];
   return own.filter((file) => theirs.includes(file));
 }
-
-const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
 
 function conflicts(a: ResourceUse, b: ResourceUse): boolean {
   if (a.kind !== b.kind || a.name === "") return false;

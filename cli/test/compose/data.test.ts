@@ -6,8 +6,9 @@ import { dirname, join } from "node:path";
 import type { StackMemory } from "@creel/shared/api/stack-records";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
 import { FileTree } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { volumeName } from "@creel/shared/volume-mounts";
 import { loadStack } from "../../src/compose/load.ts";
-import { type ClusterPaths, type DeployedMount, volumeName } from "../../src/compose/paths/known.ts";
+import type { ClusterPaths, DeployedMount } from "../../src/compose/paths/known.ts";
 import {
   type ResolvedPath,
   type ResolvePathsOptions,
@@ -54,12 +55,13 @@ describe("bind-mounted paths across deployments", () => {
     volumes: string,
     o?: ResolvePathsOptions,
     other = "",
+    settings = "",
   ): Record<string, ResolvedPath & { tree?: FileTree }> {
     writeFileSync(
       join(dir, "c.yaml"),
-      `services: {a: {image: a, volumes: [${volumes}]}, b: {image: b, volumes: [${other}]}}`,
+      `services: {a: {image: a, ${settings} volumes: [${volumes}]}, b: {image: b, volumes: [${other}]}}`,
     );
-    const stack = loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir });
+    const stack = loadStack([join(dir, "c.yaml")], { read: readFileSync, env: {}, folder: dir });
     const places = [...resolveBindPaths("s", stack, cluster, o).values()].map((place) => {
       const { record, files, root: Source, isRecorded } = place;
       if (isRecorded) Memory.Paths = [...Memory.Paths.filter(({ Path }) => Path !== record.Path), record];
@@ -249,6 +251,91 @@ describe("bind-mounted paths across deployments", () => {
         ["data", "/srv/shop/rows", undefined, []],
       ],
     );
+  });
+
+  it("stay configuration files after a one-off task has created their volume", () => {
+    const dir = folder("p", { "app.yml": "1" });
+    cluster.Volumes = [volumeName("s", "./app.yml", true)];
+    assert.equal(deploy(dir, "./app.yml:/app.yml")["./app.yml"]!.record.Kind, "mixed");
+    folder("p", { "app.yml": "2" });
+    assert.equal(String(deploy(dir, "./app.yml:/app.yml")["./app.yml"]!.tree?.entries[0]?.data), "2");
+  });
+
+  describe("that are missing, in a project on a node,", () => {
+    let dir: string;
+    beforeEach(() => {
+      dir = folder("p");
+      cluster.Others = [];
+      cluster.Nodes[0]!.Paths = [dir];
+      cluster.Nodes[1]!.Paths = [dir, join(dir, "c.yaml")];
+    });
+    const placeOf = (volumes = "./in:/in", settings = "", o?: ResolvePathsOptions): string => {
+      const { record, isCreated } = deploy(dir, volumes, o, "", settings)["./in"]!;
+      return record.Volume
+        ? "volume"
+        : `${isCreated ? "created" : "bound"} on ${record.NodeIDs?.join() || "any"}`;
+    };
+
+    it("are created there, also by a deployment that follows a failed one", () => {
+      const places = deploy(dir, "./in:/in, /srv/photos:/p, ./conf:/c:ro, /etc/timezone:/t:ro");
+      assert.deepEqual(
+        ["./in", "/srv/photos", "./conf", "/etc/timezone"].map((path) => places[path]!.record.NodePath),
+        [join(dir, "in"), "/srv/photos", join(dir, "conf"), undefined],
+      );
+      assert.deepEqual(places["./conf"]!.constraints, ["node.id==b"]);
+      assert.equal(placeOf(), "created on b");
+      assert.equal(placeOf("./in:/in, ./later:/l"), "created on b");
+      assert.ok(deploy(dir, "./later:/l")["./later"]!.record.Created);
+    });
+
+    it("are created on the client's own node, if several have the project", () => {
+      cluster.Nodes[0] = { ID: "a", Hostname: hostname(), Paths: [dir, join(dir, "c.yaml")] };
+      assert.equal(placeOf(), "created on a");
+    });
+
+    const elsewhere: Record<string, () => string> = {
+      "a constraint": () => placeOf(undefined, "deploy: {placement: {constraints: [node.hostname==a]}},"),
+      "a directory of another node": () => {
+        cluster.Nodes[0]!.Paths = ["/mnt/media"];
+        return placeOf("./in:/in, /mnt/media:/m");
+      },
+      "a drained node": () => {
+        cluster.Nodes[1]!.Unavailable = true;
+        return placeOf();
+      },
+    };
+    for (const [reason, place] of Object.entries(elsewhere))
+      it(`follow their task if ${reason} places it`, () => assert.equal(place(), "created on any"));
+
+    const volumes: Record<string, () => unknown> = {
+      "from a laptop, even if a node has a directory of that name": () => cluster.Nodes[1]!.Paths!.pop(),
+      "for a deployer": () => Object.assign(cluster, { Limited: true }),
+      "for a second environment": () => cluster.Others!.push({ Created: [] }),
+      "for a second environment, if the first has created the directory": () => {
+        cluster.Others!.push({ Created: [join(dir, "in")] });
+        cluster.Nodes[1]!.Paths!.push(join(folder("p", { "in/a": "production" }), "in"));
+      },
+      "with managers of release 0.6.0": () => delete cluster.Others,
+      "if the volume is left from an earlier deployment": () => cluster.Volumes.push(volumeName("s", "./in")),
+      "if the stack keeps other paths in volumes": () =>
+        Memory.Paths.push({ Path: "./old", Kind: "data", Volume: volumeName("s", "./old") }),
+    };
+    for (const [when, prepare] of Object.entries(volumes))
+      it(`become empty volumes ${when}`, () => {
+        prepare();
+        const { record, files } = deploy(dir, "./in:/in")["./in"]!;
+        assert.deepEqual([record.Volume, files], [volumeName("s", "./in"), []]);
+      });
+
+    it("become volumes for a database with a dump", () => {
+      assert.equal(placeOf(undefined, "labels: {creel.backup.dump: a, creel.backup.restore: b},"), "volume");
+    });
+
+    it("leave their volume with --reset-path", () => {
+      Memory.Paths.push({ Path: "./in", Kind: "data", Volume: volumeName("s", "./in") });
+      assert.equal(placeOf(), "volume");
+      assert.equal(placeOf(undefined, "", { resetPath: ["./in"] }), "created on b");
+    });
   });
 
   it("on a node are pinned to it, and created there if the compose file requests it", () => {

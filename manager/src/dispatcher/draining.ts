@@ -1,7 +1,8 @@
 import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { dataMounts, sharedData } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
-import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { mayStillServe } from "../orchestration/loops/lost-tasks.ts";
 import { tasksInSlot } from "../orchestration/loops/slots.ts";
 import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../state/store/mod.ts";
@@ -68,9 +69,9 @@ function deadlineOf(
   return Math.min(Math.max(until, stuckAt), limit);
 }
 
-/** Whether a task may drain for long. A task that writes to a volume may not, since the volume's next user may be waiting. */
+/** Whether a task may drain for long. A task that writes data may not, since the data's next user may be waiting. */
 function mayLinger(view: StoreView, { spec, nodeId }: TaskRecord): boolean {
-  return writtenVolumes(spec.container?.mounts).length === 0 && isReady(view.node(nodeId));
+  return dataMounts(spec.container?.mounts).length === 0 && isReady(view.node(nodeId));
 }
 
 const discoveryMs = (view: StoreView, { serviceId }: TaskRecord): Millis =>
@@ -180,13 +181,14 @@ export class DrainingTasks {
 
   #hasPredecessor(task: TaskRecord): boolean {
     if (this.#groups.length === 0) return false;
-    const volumes = writtenVolumes(task.spec.container?.mounts);
+    const own = dataMounts(task.spec.container?.mounts);
     // templates are expanded by the node
-    const mayBeShared = (name: string) =>
-      volumes.some((own) => own === name || own.includes("{{") || name.includes("{{"));
+    const mayShare = (others: Mount[]) =>
+      sharedData(own, others).length > 0 ||
+      (others.length > 0 && [...own, ...others].some(({ source }) => source.includes("{{")));
     const isPredecessor = ({ nodeId, spec }: TaskRecord) =>
-      nodeId === task.nodeId && writtenVolumes(spec.container?.mounts).some(mayBeShared);
-    return volumes.length > 0 && this.#groups.some(({ tasks }) => tasks.some(isPredecessor));
+      nodeId === task.nodeId && mayShare(dataMounts(spec.container?.mounts));
+    return own.length > 0 && this.#groups.some(({ tasks }) => tasks.some(isPredecessor));
   }
 
   /**

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { policyOf, type StackContext } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -13,7 +12,6 @@ import {
   ineffectiveInService,
   ineffectiveRisks,
 } from "../../src/features/policy/ineffective.ts";
-import { overlapOf } from "../../src/features/stacks/rollout/overlap.ts";
 import { standbyGroups } from "../../src/features/standby/groups.ts";
 import { Sim } from "../support/sim.ts";
 
@@ -85,11 +83,6 @@ describe("a service's policy", () => {
     for (const [each, expected] of rows) {
       const { order, reason } = policyOf(each, inStack()).updates;
       assert.match(`${order}: ${reason}`, expected);
-      assert.equal(
-        overlapOf(cluster().view, each, each) === Overlap.OVERLAP_NEVER,
-        order === "stop-first",
-        reason,
-      );
     }
   });
 

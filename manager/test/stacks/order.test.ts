@@ -128,6 +128,16 @@ describe("a deployment that removes services", () => {
       assert.deepEqual([names(sim), sim.history.flatMap(({ displaced }) => displaced)], ["s_new", []]);
     });
 
+  it("removes one first whose directory is taken over under another path", () => {
+    const sim = new Cluster();
+    const binding = (source: string) => ({
+      container: { mounts: [{ type: "bind", source, target: "/data" }] },
+    });
+    sim.up([service("old", "old:1", binding("/srv/x/db"))]);
+    sim.onApply = () => assert.notEqual(names(sim), "s_new s_old");
+    assert.equal(sim.up([service("new", "new:1", binding("/srv/x"))], { prune: true }).state, "completed");
+  });
+
   it("does not bring one back whose volume someone else's image may have converted", () => {
     const sim = new Cluster();
     sim.up([service("old", "old:1", writing("s_data"))]);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { overlapOf } from "../../src/features/stacks/rollout/overlap.ts";
+import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { Cluster, service } from "./cluster.ts";
 
 const MINUTE = 60_000;
@@ -75,13 +75,14 @@ describe("a release of a worker", () => {
 
 describe("two versions on one volume", () => {
   it("overlap if the service asks for it, but not because a sidecar mounts the volume", () => {
-    const sim = new Cluster();
     const container = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
     const labels = { "com.docker.stack.namespace": "s", "creel.http.hosts": "git.internal" };
     const git = (order: string) => service("git", "git:1", { container, labels, update: { order } });
-    sim.up([git(""), service("backup", "git:1", { container })]);
-    assert.equal(overlapOf(sim.view, git("").spec, git("").spec), Overlap.OVERLAP_NEVER);
-    assert.equal(overlapOf(sim.view, git("").spec, git("start-first").spec), Overlap.OVERLAP_IF_HTTP);
+    const stack = contextIn([git(""), service("backup", "git:1", { container })] as StackService[], "s_git");
+    const overlapFor = (order: string) =>
+      updateOrder(policyOf(git("").spec), policyOf(git(order).spec, stack)).overlap;
+    assert.equal(overlapFor(""), "OVERLAP_NEVER");
+    assert.equal(overlapFor("start-first"), "OVERLAP_IF_HTTP");
   });
 });
 

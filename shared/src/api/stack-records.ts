@@ -12,6 +12,8 @@ const RecordedPathSchema = Type.Object({
   Volume: maybe(Path),
   Subpath: maybe(Path),
   NodePath: maybe(Path),
+  /** `NodePath` was missing, and a node creates it. */
+  Created: maybe(Type.Boolean()),
   /**
    * The nodes that have `NodePath`; empty means all nodes, or none yet. In responses, the nodes where tasks have mounted it, if
    * any.

@@ -136,11 +136,15 @@ export interface StackPaths {
     ID: string;
     Hostname: string;
     Paths?: string[];
+    /** It is drained or paused. */
+    Unavailable?: boolean;
     /** A fingerprint for each path: empty if the path has no content, and equal on nodes that share it. */
     Contents?: Record<string, string>;
   }[];
   /** The volumes of any node whose names begin with the stack's. */
   Volumes: string[];
+  /** The other stacks, except previews, and the directories that were created for their data. For admins, once all managers run 0.7.0. */
+  Others?: { Project?: string; Folder?: string; Created: string[] }[];
   /** The caller is a deployer. */
   Limited?: boolean;
   /** This manager honours `Strict` in a deployment. Absent before release 0.6.0. */

@@ -6,9 +6,6 @@ const DATA_NAME = /(\.(db|sqlite\d?|rdb|aof|log|mdb|duckdb)|-(wal|shm|journal)|a
 const DATA_MAGIC = /^(SQLite format 3\0|REDIS\d{4})/;
 /** Files that mark their whole directory as a database: PostgreSQL, MySQL, MongoDB, Redis, LevelDB. */
 const DATABASE_MARK = /^(PG_VERSION|ibdata1|aria_log_control|WiredTiger|.*\.aof\.manifest|MANIFEST-\d{6})$/;
-/** Host paths that are mounted for access to the system rather than to store data. */
-const SYSTEM_PATH =
-  /^\/$|\.sock$|^\/(dev|proc|sys|run|tmp|etc|lib|boot|usr|var\/(run|log|tmp))$|^\/(dev|proc|sys|run|etc|lib|var\/(run|log))\//;
 
 /** The number of leading bytes needed to recognize a database file. */
 export const DATA_START_BYTES = 16;
@@ -21,11 +18,6 @@ export function isDataFile(name: string, content: Buffer | undefined): boolean {
 /** Whether a directory with these entries holds a database. */
 export function isDatabaseFolder(names: string[]): boolean {
   return names.some((name) => DATABASE_MARK.test(name));
-}
-
-/** Whether a host path belongs to the operating system, and is therefore interchangeable between nodes. */
-export function isSystemPath(path: string): boolean {
-  return SYSTEM_PATH.test(path);
 }
 
 /** Whether a POSIX path is `folder` or inside it. An empty `folder` contains every path. */

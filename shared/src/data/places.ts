@@ -7,15 +7,14 @@
 // | failed    | I/O errors                        | no          | no          | no          |
 // | missing   | the recorded disk is not mounted  | no          | no          | no          |
 // | replaced  | on another disk                   | no          | no          | yes         |
+
 import type { Node, Place } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { hostPathOf, isFolder, isNamedVolume } from "./volume-mounts.ts";
+import { classifyMount } from "./mount-kinds.ts";
+import { isFolder } from "./volume-mounts.ts";
 
 /** The name of the data root among a node's places. */
 export const DATA_ROOT = "";
-
-/** Kernel interfaces and sockets. */
-const NO_DISK = /^\/(dev(?!\/shm\/)|proc|sys|run(?!\/media\/)|var\/run)(\/|$)|\.sock(et)?$/;
 
 /** The intended use of a place. */
 export type Access = "read" | "write" | "restore";
@@ -38,10 +37,8 @@ export const accessOf = ({ readOnly }: Mount): Access => (readOnly ? "read" : "w
 
 /** The path or volume name of the mount's place. */
 export function placeNameOf(mount: Mount): string | undefined {
-  const path = hostPathOf(mount);
-  if (path !== undefined) return NO_DISK.test(path) ? undefined : path;
-  const isLocal = ["", "local"].includes(mount.volumeDriver) && mount.volumeOptions.device === undefined;
-  return isNamedVolume(mount) && isLocal ? mount.source : undefined;
+  const { kind, storage, place } = classifyMount(mount);
+  return kind !== "system" && (storage === "path" || storage === "volume") ? place : undefined;
 }
 
 /** The places that a node reports: those with a problem or on a separate disk. */

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
@@ -9,31 +10,23 @@ export const MAX_REPORTED_VOLUMES = 2_000;
 /** The name prefix of the temporary volumes that a restore or move writes to. */
 export const SCRATCH_PREFIX = "creel-scratch-";
 
+/** The fields that say what is mounted. */
+export type MountSource = Pick<Mount, "type" | "source"> & Partial<Mount>;
+
 /** Whether the mount is that of a named volume. */
-export function isNamedVolume({ type, source }: Mount): boolean {
+export function isNamedVolume({ type, source }: MountSource): boolean {
   return type === "volume" && source !== "";
 }
 
-/** The named volumes that a container with these mounts can write to. */
-export function writtenVolumes(mounts: readonly Mount[] = []): string[] {
-  return mounts.filter((mount) => isNamedVolume(mount) && !mount.readOnly).map(({ source }) => source);
-}
-
-/** Paths of a node that are mounted for its sockets, devices, settings or logs. */
-const SYSTEM_PATH = /^\/(dev|proc|sys|etc|run|tmp|var\/run|var\/log)(\/|$)|^\/$|\.sock$/;
-
-/** The named volumes and the node's folders in which a container with these mounts can keep data. */
-export function dataMounts(mounts: readonly Mount[] = []): Mount[] {
-  return mounts.filter(
-    (mount) =>
-      !mount.readOnly && (isNamedVolume(mount) || (mount.type === "bind" && !SYSTEM_PATH.test(mount.source))),
-  );
-}
-
-/** A named volume that both containers can write to. */
-export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = []): string | undefined {
-  const others = writtenVolumes(b);
-  return writtenVolumes(a).find((name) => others.includes(name));
+/** The name of the volume that backs a path. Uploaded files (`isSent`) are in its `SENT_SUBPATH`. */
+export function volumeName(stack: string, shown: string, isSent = false): string {
+  const slug =
+    shown
+      .replace(/[^a-zA-Z0-9]+/g, "-")
+      .slice(-40)
+      .replace(/^-|-$/g, "") || "project";
+  const hash = createHash("sha256").update(shown).digest("hex").slice(0, 6);
+  return `${stack}_${slug}-${hash}${isSent ? "-sent" : ""}`;
 }
 
 /** The volume label that records which compose file path the volume stores. */
@@ -53,7 +46,8 @@ export function isFolder(name: string): boolean {
 }
 
 /** The host path behind a bind mount, or behind a local volume with `o: bind`. */
-export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount): string | undefined {
+export function hostPathOf(mount: MountSource): string | undefined {
+  const { type, source, volumeDriver = "", volumeOptions = {} } = mount;
   const isBound = ["", "local"].includes(volumeDriver) && /(^|,)r?bind(,|$)/.test(volumeOptions.o ?? "");
   const device = type === "volume" && isBound ? volumeOptions.device : undefined;
   const path = type === "bind" ? source : device;
@@ -69,13 +63,3 @@ export const EPHEMERAL_PATH: RegExp =
 
 /** Identifies a task's image by digest, because services that build the same image each have their own tag. */
 export const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
-
-/** The volumes and directories that hold a task's data. */
-export const dataOf = ({ container }: TaskSpec): string[] =>
-  dataMounts(container.mounts).map(({ source }) => source);
-
-/** The data that `after` inherits from a different image, and may convert to a format that the old image cannot read. */
-export function dataOfOtherImage(before: TaskSpec, after: TaskSpec): string[] {
-  if (imageOf(before) === imageOf(after)) return [];
-  return dataOf(after).filter((source) => dataOf(before).includes(source));
-}

@@ -16,6 +16,11 @@ export function isNodeData({ kind, nodePath }: StackPath): boolean {
   return kind === PathKind.PATH_KIND_DATA && nodePath !== "";
 }
 
+/** The data directories that nodes have created for a stack. Up to release 0.6.0, such paths became volumes. */
+export function createdPaths(view: View, stack: string): StackPath[] {
+  return recordOf(view, stack)?.paths.filter((path) => path.created && isNodeData(path)) ?? [];
+}
+
 /** A stack's record. For a removed stack, it lists only the data that still exists, and is undefined if none does. */
 export function recordOf(view: View, stack: string): StackRecord | undefined {
   const record = view.of(STACK_RECORDS).get(stack);

@@ -1,5 +1,6 @@
 // Lists the resources that services use, and their owning stacks. Ownership here comes from labels, never from parsing names.
 
+import { isCommonPath } from "../data/mount-kinds.ts";
 import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
 import type { Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
@@ -15,9 +16,6 @@ export interface Use {
   /** The stack declares the resource as its own rather than external. */
   declared?: boolean;
 }
-
-/** System paths, which are never a stack's data. */
-const SYSTEM_PATH = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
 
 /** The resources that a spec uses. The spec may refer to networks by id or by name. */
 export function usesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
@@ -36,7 +34,7 @@ function usesOfMount(mount: Mount, spec: ServiceSpec): Use[] {
   const { readOnly, source, volumeLabels, volumeOptions } = mount;
   const path = hostPathOf(mount);
   const uses: Use[] =
-    path === undefined || SYSTEM_PATH.test(path) ? [] : [{ kind: "path", name: path, readOnly }];
+    path === undefined || isCommonPath(path) ? [] : [{ kind: "path", name: path, readOnly }];
   if (!isNamedVolume(mount)) return uses;
   const name = source.replace(/\{\{ ?\.Service\.Name ?\}\}/g, spec.name);
   const declared = STACK_LABEL in volumeLabels && volumeLabels[STACK_LABEL] === spec.labels[STACK_LABEL];

@@ -28,6 +28,8 @@ export interface BackupPolicy extends VolumeBackup {
   /** The mounts that backups can cover, and that no label excludes. */
   mounts: Mount[];
   verify: "start" | "files";
+  /** A label asks for dumps, which need a volume. */
+  wantsDump: boolean;
   dump: { dumpCommand: string; restoreCommand: string; mount: Mount } | undefined;
   continuous: { database: string; synchronous: boolean; mount: Mount } | undefined;
 }
@@ -57,6 +59,7 @@ export function resolveBackup(settings: Settings, spec: PolicySpec, data: DataPo
     excluded: settings.get("creel.backup.exclude") ?? [],
     mounts: [],
     verify: settings.get("creel.backup.verify") ?? "start",
+    wantsDump: settings.has("creel.backup.dump"),
     dump: dumpOf(settings, data),
     continuous: continuousOf(settings, spec, data),
   };

@@ -1,10 +1,13 @@
 // Decides whether a replica's old and new task may run at the same time.
 
 import { isNamedVolume } from "../data/volume-mounts.ts";
+import type { Overlap } from "../gen/creel/cluster/v1/probation.ts";
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { joinedServices } from "../stacks/stack.ts";
 import { type DataPolicy, isTemplate, mountText } from "./data.ts";
+import type { Role } from "./role.ts";
 import type { Settings } from "./settings.ts";
-import { hasMacAddress, type PolicySpec, type StackContext } from "./spec.ts";
+import { hasMacAddress, type PolicySpec, type Port, type StackContext } from "./spec.ts";
 
 /** Whether a replacement starts before or after the old task stops. */
 export interface Order {
@@ -20,6 +23,8 @@ export interface OverlapConstraints {
   exclusive: string | undefined;
   /** Replicas may already run on the same node, so they must tolerate sharing their mounts. */
   shareNode: boolean;
+  /** The spec asks for start-first, which overrides these constraints. */
+  wantsStartFirst: boolean;
 }
 
 const stopFirst = (reason: string): Order => ({ order: "stop-first", reason });
@@ -33,6 +38,7 @@ export function resolveOverlapConstraints(settings: Settings, spec: PolicySpec):
     singleton,
     exclusive: singleton ?? exclusiveReason(spec),
     shareNode: mode?.$case === "replicated" && mode.value.replicas > 1 && task?.placement?.maxReplicas !== 1,
+    wantsStartFirst: spec.update?.order === "start-first" && !task?.members,
   };
 }
 
@@ -62,28 +68,47 @@ export function moveOrder({ singleton }: OverlapConstraints, { volumes, written 
   return volume ? stopFirst(`keeps data in ${mountText(volume)}`) : startFirst("has no volume to hand over");
 }
 
-/** The order of an update that keeps the service's mounts and ports. Only stack deployments choose start-first automatically. */
-export function updateOrder(
-  {
-    copies,
-    data,
-    servesVisitors,
-    discoveryMs,
-  }: { copies: OverlapConstraints; data: DataPolicy; servesVisitors: boolean; discoveryMs: number },
-  { task, update }: PolicySpec,
-  stack: StackContext | undefined,
-): Order {
-  if (update?.order === "start-first" && !task?.members) return startFirst("its update order says so");
-  if (copies.exclusive) return stopFirst(copies.exclusive);
-  if (stack?.isJoined) return stopFirst("shares a namespace with another service");
-  const unshared = data.written.find(({ source }) => !copies.shareNode || isTemplate(source));
-  if (unshared) return stopFirst(`writes to ${mountText(unshared)}`);
-  if (!stack) return stopFirst("the default of service update");
-  const isProxied = discoveryMs > 0 && data.written.length === 0;
-  if (!servesVisitors && !isProxied) return stopFirst("has no port or route to keep serving");
-  return startFirst(
-    data.written.length > 0
-      ? "its replicas already share their data; only if it responds to HTTP"
-      : "serves visitors, and writes to no volume",
-  );
+/** The part of a policy that decides the update order. */
+export interface Version {
+  copies: OverlapConstraints;
+  data: DataPolicy;
+  ports: Port[];
+  servesVisitors: boolean;
+  discoveryMs: number;
+  isPeriodic: boolean;
+  role: Role;
+  stack: StackContext | undefined;
+}
+
+/** The order of an update. `overlap` says whether a deployment keeps the old tasks while it tests the new ones. */
+export function updateOrder(current: Version, next: Version): Order & { overlap: keyof typeof Overlap } {
+  // Symlinks and volumes can hide that two places are the same, so any two writers count as sharing their data.
+  const writers = [next.data.written, current.data.written];
+  const contested = writers.every(({ length }) => length > 0) ? writers.flat() : [];
+  const obstacle = overlapObstacle(current, next, contested);
+  const needsHttp = contested.length > 0 && next.servesVisitors;
+  const overlap = obstacle ? "OVERLAP_NEVER" : needsHttp ? "OVERLAP_IF_HTTP" : "OVERLAP_ALWAYS";
+  if (next.copies.wantsStartFirst) return { ...startFirst("its update order says so"), overlap };
+  const reason = needsHttp
+    ? "its replicas already share their data; only if it responds to HTTP"
+    : `serves visitors, and ${next.data.written.length > 0 ? "did not write to a" : "writes to no"} volume`;
+  return { ...(obstacle ? stopFirst(obstacle) : startFirst(reason)), overlap };
+}
+
+function overlapObstacle(current: Version, next: Version, contested: Mount[]): string | undefined {
+  const { copies, role, stack } = next;
+  if (copies.exclusive) return copies.exclusive;
+  if (current.copies.exclusive) return `in the running version: ${current.copies.exclusive}`;
+  if (stack?.isJoined) return "shares a namespace with another service";
+  const unshared = contested.find(({ source }) => !current.copies.shareNode || isTemplate(source));
+  if (unshared && !copies.wantsStartFirst) return `writes to ${mountText(unshared)}`;
+  if (!stack) return "the default of service update";
+  if (next.isPeriodic) return "runs periodically";
+  const isCalled = copies.wantsStartFirst || (next.discoveryMs > 0 && next.data.written.length === 0);
+  if (!next.servesVisitors && !(role.kind === "server" && role.clients !== "visitors" && isCalled))
+    return "has no port or route to keep serving";
+  const isNew = (port: Port) => current.ports.every(({ targetPort }) => targetPort !== port.targetPort);
+  return stack.hasOldNodes && next.ports.some(isNew)
+    ? "has a new port, and a node is older than 0.7.0"
+    : undefined;
 }

@@ -1,5 +1,6 @@
 // A service's data, and its standby copies and failover.
 
+import { classifyMount } from "../data/mount-kinds.ts";
 import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { STACK_LABEL } from "../stacks/stack.ts";
@@ -7,7 +8,7 @@ import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 
 /** These templates yield a different volume for each node or task, so a slot is not tied to the volume. */
-const PER_NODE_OR_TASK = /\.Node\b|\.Task\.(ID|Name)\b/;
+const PER_NODE_OR_TASK = /\{\{.*\.(Node|Task\.(ID|Name))\b/;
 /** Time for one standby refresh, and for detecting the missed heartbeats. */
 const FAILOVER_SLACK_MS = 40_000;
 
@@ -22,7 +23,7 @@ export interface DataPolicy {
   isCache: boolean;
   /** The local volumes that pin tasks to their node. */
   volumes: Mount[];
-  /** All writable volumes and host paths, including caches. */
+  /** The volumes and host paths that tasks may change, of any kind. */
   written: Mount[];
   /** Docker's containers may write to its directories too. */
   isSharedWithDocker: boolean;
@@ -42,11 +43,7 @@ export function isTemplate(name: string): boolean {
 /** The named volumes on the nodes' own disks, without those that a driver's options place elsewhere, for example on NFS. */
 export function localVolumes(mounts: Mount[]): Mount[] {
   return mounts.filter(
-    (mount) =>
-      isNamedVolume(mount) &&
-      (mount.volumeDriver === "" || mount.volumeDriver === "local") &&
-      mount.volumeOptions.device === undefined &&
-      !(isTemplate(mount.source) && PER_NODE_OR_TASK.test(mount.source)),
+    (mount) => classifyMount(mount).storage === "volume" && !PER_NODE_OR_TASK.test(mount.source),
   );
 }
 
@@ -62,7 +59,7 @@ export function resolveData(settings: Settings, spec: PolicySpec): DataPolicy {
     owner: ownerOf(spec),
     isCache,
     volumes: isCache ? [] : localVolumes(mounts),
-    written: mounts.filter(({ source, readOnly }) => source !== "" && !readOnly),
+    written: mounts.filter((mount) => classifyMount(mount).isWritten),
     isSharedWithDocker: settings.get("creel.docker.shared") ?? false,
   };
 }

@@ -1,5 +1,5 @@
 // Decides whether a replica keeps its container and host name from one task to the next.
-import { dataMounts } from "../data/volume-mounts.ts";
+import { dataMounts } from "../data/mount-kinds.ts";
 import { type DataPolicy, mountText } from "./data.ts";
 import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
 

@@ -2,6 +2,7 @@ export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts
 export type { Affinity } from "./affinity.ts";
 export { backupExclusion, volumeBackupOf } from "./backup.ts";
 export { checksOf } from "./checks.ts";
+export { updateOrder } from "./copies.ts";
 export { isTemplate, localVolumes, meetsMaxLoss, mountText } from "./data.ts";
 export { areRelated } from "./dependencies.ts";
 export { hostnameSource, type Identity, mountsApiSocket } from "./identity.ts";

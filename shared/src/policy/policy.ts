@@ -4,6 +4,7 @@ import { invalid } from "../errors/error.ts";
 import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
 import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import { type Labels, readLabel } from "../labels/table.ts";
+import { restartConditionOf } from "../stacks/stack.ts";
 import { type Affinity, resolveAffinities } from "./affinity.ts";
 import { type BackupPolicy, resolveBackup } from "./backup.ts";
 import { type BalanceMethod, resolveBalance } from "./balancing.ts";
@@ -47,6 +48,8 @@ interface SpecPolicy extends RecoveryPolicy {
   /** How long the user's own API-polling proxy, such as Traefik, takes to notice task changes; 0 without one. */
   discoveryMs: number;
   checks: Check[];
+  /** Its tasks are expected to exit, and restart after a long delay. */
+  isPeriodic: boolean;
   /** The path that the user has chosen for checks. Empty: they only open a connection. */
   checkPath: string | undefined;
   /** `tasks.NAME` also resolves to tasks that are starting. */
@@ -74,13 +77,16 @@ interface SpecPolicy extends RecoveryPolicy {
 
 /** A service's resolved policy. It is shared between callers, and must not be mutated. */
 export interface ServicePolicy extends SpecPolicy {
+  stack: StackContext | undefined;
   role: Role;
+  /** The order of an update that changes nothing that {@link updateOrder} compares. */
   updates: Order;
   identity: Identity;
   /** Computed lazily, because it scans the environment. */
   dependencies(): RuntimeDependency[];
 }
 
+const PERIODIC_MS = 30_000;
 const NO_SPEC: PolicySpec = { labels: {} };
 const resolved = new WeakMap<PolicySpec, { settings: Settings; policy: ServicePolicy }>();
 
@@ -122,10 +128,10 @@ function withStack(
   spec: PolicySpec,
   stack: StackContext | undefined,
 ): ServicePolicy {
+  const version = { ...policy, stack, role: resolveRole(settings, spec, stack) };
   return {
-    ...policy,
-    role: resolveRole(settings, spec, stack),
-    updates: updateOrder(policy, spec, stack),
+    ...version,
+    updates: updateOrder(version, version),
     identity: resolveIdentity(policy.data, spec, stack),
     dependencies: () => resolveDependencies(settings, spec, stack),
   };
@@ -138,6 +144,8 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
   const routes = settings.resolve("routes", () => resolveRoutes(settings.labelsOf("routes"))) ?? [];
   const check = settings.get("creel.check");
   const checkPath = check === "none" ? "" : check;
+  const checks = checksOf({ checkPath }, routes, ports);
+  const restartDelay = spec.task?.restart?.delay ?? 0;
   const wantedScaling = settings.uses("scaling")
     ? settings.resolve("scaling", () => resolveRule(settings))
     : undefined;
@@ -156,7 +164,8 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     wantsRoutes: settings.uses("routes"),
     servesVisitors: ports.length > 0 || routes.some(({ redirect }) => redirect === ""),
     discoveryMs: resolveDiscoveryMs(settings),
-    checks: checksOf({ checkPath }, routes, ports),
+    checks,
+    isPeriodic: checks.length === 0 && restartConditionOf(spec) === "any" && restartDelay >= PERIODIC_MS,
     checkPath,
     resolvesStartingTasks: settings.get("creel.dns.starting") ?? false,
     sharedWith: sharedWith(settings),
@@ -186,7 +195,7 @@ function referencesOf(settings: Settings): SpecPolicy["references"] {
 
 function reportUnused(settings: Settings, spec: PolicySpec, policy: SpecPolicy): void {
   const { routes, checks, checkPath } = policy;
-  const updates = updateOrder(policy, spec, { awaitedAs: [], looksOneOff: false });
+  const { updates } = withStack(policy, settings, spec, { awaitedAs: [], looksOneOff: false });
   if (routes.length === 0) settings.unused("creel.keep-old", "has no route");
   else if (updates.order === "stop-first")
     settings.unused("creel.keep-old", `cannot run two versions (${updates.reason})`);

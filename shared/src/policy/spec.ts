@@ -1,5 +1,12 @@
 // The inputs of a policy.
-import type { ContainerSpec, PortConfig, ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
+import type {
+  ContainerSpec,
+  Node,
+  PortConfig,
+  Service,
+  ServiceSpec,
+  TaskSpec,
+} from "../gen/creel/cluster/v1/objects.ts";
 import type { Dependency, StackService } from "../gen/creel/cluster/v1/stacks.ts";
 import type { Labels } from "../labels/table.ts";
 import { MAC_ADDRESS } from "../services/interface-options.ts";
@@ -9,7 +16,8 @@ import { joinedServices, STACK_LABEL } from "../stacks/stack.ts";
 export type Port = Pick<PortConfig, "targetPort"> & Partial<PortConfig>;
 
 /** A service's spec, or as much of it as a node or a client has. */
-export interface PolicySpec extends Partial<Pick<ServiceSpec, "name" | "mode" | "update">> {
+export interface PolicySpec extends Partial<Pick<ServiceSpec, "name" | "mode" | "mayEnd">> {
+  update?: Partial<ServiceSpec["update"]>;
   labels: Labels;
   endpoint?: { ports: Port[]; mode?: string };
   task?: Partial<Omit<TaskSpec, "container">> & {
@@ -24,12 +32,18 @@ export interface StackContext {
   dependsOn?: Dependency[];
   /** Another service runs in its namespaces. */
   isJoined?: boolean;
+  /** A node has one list of backends for all ports, and would send a new port's connections to old tasks. */
+  hasOldNodes?: boolean;
   /** It has `restart: "no"` and one replica, and exposes no port. */
   looksOneOff: boolean;
 }
 
-/** The context of the named service; undefined if it is not in the stack. */
-export function contextIn(stack: StackService[], name: string): StackContext | undefined {
+/** The context of the named service; undefined if it is not in the stack. The update order also depends on the `cluster`. */
+export function contextIn(
+  stack: StackService[],
+  name: string,
+  cluster?: { nodes(): Node[]; services(): Service[] },
+): StackContext | undefined {
   const own = stack.find(({ spec }) => spec.name === name);
   if (!own) return undefined;
   return {
@@ -37,7 +51,10 @@ export function contextIn(stack: StackService[], name: string): StackContext | u
       .flatMap(({ dependsOn }) => dependsOn.filter(({ service }) => service === name))
       .map(({ condition }) => condition),
     dependsOn: own.dependsOn,
-    isJoined: stack.some(({ spec }) => joinedServices(spec.task.container).includes(name)),
+    isJoined: [...stack, ...(cluster?.services() ?? [])].some(({ spec }) =>
+      joinedServices(spec.task.container).includes(name),
+    ),
+    hasOldNodes: cluster?.nodes().some(({ description }) => description && description.featureLevel < 6),
     looksOneOff: own.mayKeepRunning,
   };
 }

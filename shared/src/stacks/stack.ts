@@ -1,6 +1,6 @@
 // Stack conventions shared by clients, managers and workers.
 import { invalid } from "../errors/error.ts";
-import type { ContainerSpec, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import type { ContainerSpec, ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { digestOf, fullName } from "../services/image-reference.ts";
 
 /** The label with the stack of a service, container, network, volume, secret or config. */
@@ -33,7 +33,9 @@ export function joinedServices(container: Pick<Partial<ContainerSpec>, "runOptio
 }
 
 /** The effective restart condition: `any`, `on-failure` or `none`. */
-export function restartConditionOf(spec: ServiceSpec | undefined): string {
+export function restartConditionOf(
+  spec: { task?: Partial<Pick<TaskSpec, "restart">>; mayEnd?: boolean } | undefined,
+): string {
   const condition = spec?.task?.restart?.condition || "any";
   return condition === "any" && spec?.mayEnd ? "on-failure" : condition;
 }

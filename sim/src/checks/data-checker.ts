@@ -1,7 +1,7 @@
 import type { StoreView } from "@creel/manager";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { dataMounts, sharedData } from "@creel/shared/mount-kinds";
 import type { Machine } from "../machine.ts";
 
 /**
@@ -21,13 +21,14 @@ export class DataChecker {
 
   /** The container is about to run. */
   onStart(machine: Machine, { name, spec }: Container): void {
-    for (const volume of writtenVolumes(spec?.mounts)) {
+    for (const mount of dataMounts(spec?.mounts).filter(({ type }) => type === "volume")) {
+      const volume = mount.source;
       const home = this.#homes.get(volume) ?? machine;
       this.#homes.set(volume, home);
       if (home !== machine)
         this.#fail(`${name} starts on ${machine.name}, but the data of volume ${volume} is on ${home.name}`);
       for (const other of machine.engine.containers.values())
-        if (other.state?.status === "running" && writtenVolumes(other.spec?.mounts).includes(volume))
+        if (other.state?.status === "running" && sharedData([mount], other.spec?.mounts).length > 0)
           this.#fail(`${name} starts on ${machine.name} while ${other.name} has volume ${volume}`);
     }
   }

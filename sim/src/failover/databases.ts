@@ -1,7 +1,7 @@
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
-import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import { whyNotConverged } from "../checks/convergence.ts";
 import type { Machine } from "../machine.ts";
 import { VolumeSteps } from "../volume-steps.ts";
@@ -32,7 +32,7 @@ export class Databases {
     this.steps.stampOf = (volume) => (this.writerOf(volume) ? 0 : (this.#starts.get(volume) ?? 0));
     for (const machine of world.machines)
       machine.engine.onStart = ({ spec }) => {
-        for (const volume of writtenVolumes(spec.mounts)) this.#checkStart(machine, volume);
+        for (const { source } of dataMounts(spec.mounts)) this.#checkStart(machine, source);
       };
   }
 
@@ -69,7 +69,8 @@ export class Databases {
       engine.containers
         .values()
         .some(
-          ({ state, spec }) => state.status === "running" && writtenVolumes(spec.mounts).includes(volume),
+          ({ state, spec }) =>
+            state.status === "running" && spec.mounts.some(({ source }) => source === volume),
         ),
     );
   }

@@ -3,6 +3,7 @@
 import { createPrivateKey, type KeyObject, type X509Certificate } from "node:crypto";
 import { connect } from "node:tls";
 import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { classifyPath } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { StepContext } from "../volumes/environment.ts";
 import type { Docker, DockerInfo } from "./client.ts";
@@ -59,7 +60,7 @@ async function search(address: string, hosts: string[], roots: string[]): Promis
   );
   const wanted = new Set(chains.filter(({ host, chain }) => chain[0]?.checkHost(host.replace("*", "any"))));
   const found: Record<string, string> = {};
-  for (const root of roots.filter((path) => !/^\/?$|^\/(proc|sys|dev)\b/.test(path))) {
+  for (const root of roots.filter((path) => path.length > 1 && !classifyPath(path).isInterface)) {
     if (wanted.size === 0) break;
     for await (const path of filesBelow(root, KEY_DEPTH)) {
       if (!/\.(key|pem|json)$|\/[^.]+$/.test(path)) continue;

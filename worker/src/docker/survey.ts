@@ -2,13 +2,13 @@
 
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { isSystemPath } from "@creel/shared/data-files";
 import {
   DockerContainer,
   type DockerQuery,
   DockerSurvey,
   type DockerVolume,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { treeDigest } from "@creel/shared/tree-digest";
 import { fingerprintOf } from "../stacks/path-content.ts";
 import { diskUsage } from "../volumes/changes.ts";

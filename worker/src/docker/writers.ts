@@ -1,7 +1,9 @@
 // Finds Docker containers that write to the same directories as Creel's tasks.
+
 import { hostname } from "node:os";
-import { isSystemPath, isWithin } from "@creel/shared/data-files";
+import { isWithin } from "@creel/shared/data-files";
 import type { DatabaseWriter, DockerQuery } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { permanentError } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";

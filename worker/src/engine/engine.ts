@@ -9,10 +9,11 @@ import {
   type NodeResources,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import { describePlugins } from "@creel/shared/plugins";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { nodeTlsInfo } from "@creel/shared/tls";
-import { dataMounts, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
+import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";

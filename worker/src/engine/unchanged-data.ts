@@ -2,6 +2,7 @@ import { lstat, opendir, realpath } from "node:fs/promises";
 import { join } from "node:path";
 import type { Millis } from "@creel/shared";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { classifyMount } from "@creel/shared/mount-kinds";
 import type { Engine } from "../dependencies.ts";
 
 /** File timestamps come from a coarse clock that may lag by one kernel tick. */
@@ -28,11 +29,12 @@ export async function isDataUnchanged(
     return true;
   }
 
-  async function pathOf({ type, source }: Mount): Promise<string | undefined> {
-    if (type === "bind") return await realpath(source);
-    const volume = await findVolume(source);
+  async function pathOf(mount: Mount): Promise<string | undefined> {
+    const volume = mount.type === "volume" ? await findVolume(mount.source) : undefined;
+    const { storage, place } = classifyMount(mount, volume);
+    if (storage === "path") return await realpath(place);
     // other volumes are mounted only while a container runs
-    return volume?.driver === "local" && !volume.options.device ? volume.mountpoint : undefined;
+    return storage === "volume" ? volume?.mountpoint : undefined;
   }
 
   for (const mount of mounts) {

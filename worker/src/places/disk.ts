@@ -21,6 +21,8 @@ export interface Disk {
   mountPoint: string;
   /** Empty if it is unknown, and for the root file system, which is always the right one. */
   uuid: string;
+  /** The subvolumes of btrfs have one UUID, and the datasets of ZFS have none. Not recorded before release 0.7.0. */
+  subvolume?: string | undefined;
   /** Other nodes may mount it too, as with NFS. */
   isShared: boolean;
 }
@@ -33,7 +35,8 @@ export async function diskOf(path: string): Promise<Disk> {
   const id = /^mnt_id:\s+(\d+)/m.exec(await readFile(`/proc/self/fdinfo/${directory.fd}`, "utf8"))?.[1];
   const mount = readMounts().find((each) => each.id === id);
   if (!mount || mount.mountPoint === "/") return { mountPoint: "/", uuid: "", isShared: false };
-  return { mountPoint: mount.mountPoint, uuid: await uuidOf(mount), isShared: SHARED_TYPES.test(mount.type) };
+  const { mountPoint, subvolume, type } = mount;
+  return { mountPoint, uuid: await uuidOf(mount), subvolume, isShared: SHARED_TYPES.test(type) };
 }
 
 export function isMounted({ mountPoint }: Disk): boolean {
@@ -43,7 +46,8 @@ export function isMounted({ mountPoint }: Disk): boolean {
 /** A disk that is mounted over the recorded one counts as a replacement. */
 export function compareDisks(recorded: Disk, found: Disk): "ok" | "missing" | "replaced" {
   if (found.mountPoint !== recorded.mountPoint) return isMounted(recorded) ? "replaced" : "missing";
-  return recorded.uuid && found.uuid && recorded.uuid !== found.uuid ? "replaced" : "ok";
+  const differs = (key: "uuid" | "subvolume") => recorded[key] && found[key] && recorded[key] !== found[key];
+  return differs("uuid") || differs("subvolume") ? "replaced" : "ok";
 }
 
 /** Checks that the disk is writable without creating a file, so that an idle disk can spin down and a full one passes. */

@@ -3,8 +3,10 @@ import { join } from "node:path";
 import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import type { NodeDescription, Place } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { classifyMount } from "@creel/shared/mount-kinds";
 import { type Access, allows, DATA_ROOT, placeText } from "@creel/shared/places";
 import { isFolder } from "@creel/shared/volume-mounts";
+import type { Engine } from "../dependencies.ts";
 import { type CheckResult, DiskCheck } from "./check.ts";
 import { hasContent } from "./content.ts";
 import { checkWritable, type Disk, diskOf, isMounted } from "./disk.ts";
@@ -16,6 +18,7 @@ export interface PlacesOptions {
   dataRoot: string;
   /** The disk of the data root when creeld started. */
   rootDisk: Disk;
+  findVolume: Engine["findVolume"];
   /** Called when a place is found on its disk, at first or again. */
   onMount?(mountPoint: string): void;
   clock: Clock;
@@ -53,6 +56,9 @@ export class Places {
       const place = this.#observe(name, record, await this.#checkOf(record.disk).verify(record.path));
       if (!allows(place, access))
         throw new CreelError("place_unavailable", { message: placeText(place, hostname()) });
+      const lacksSubvolume = place.condition === "ok" && !record.disk.subvolume;
+      const disk = lacksSubvolume ? await diskOf(record.path) : undefined;
+      if (disk?.subvolume) this.#records.set(name, { ...record, disk });
     }
     record = this.#records.get(name) ?? record;
     if (user && access === "write") record = this.#withWriter(record, user);
@@ -138,6 +144,8 @@ export class Places {
       if (isCurrent && results[i]) this.#observe(name, record, results[i]);
     }
     if (entries[0]?.[0] === DATA_ROOT) await this.#records.save();
+    for (const [i, [name]] of entries.entries())
+      if (name !== DATA_ROOT && results[i]?.condition !== "ok") await this.#currentRecord(name);
   }
 
   #observe(name: string, { disk, wasWritable, writers }: PlaceRecord, result: CheckResult): Place {
@@ -159,8 +167,26 @@ export class Places {
     );
   }
 
-  async #recordOf(name: string): Promise<PlaceRecord> {
+  /** Where a place's files are; undefined for a volume that the engine mounts from elsewhere, and only while it is used. */
+  async #pathOf(name: string): Promise<string | undefined> {
+    if (isFolder(name)) return name;
+    const { dataRoot, findVolume } = this.#options;
+    const { storage, place } = classifyMount({ type: "volume", source: name }, await findVolume(name));
+    if (storage === "volume") return join(dataRoot, "volumes", name, "_data");
+    return storage === "path" ? place : undefined;
+  }
+
+  /** Drops the record of a volume that is now elsewhere. Release 0.6.0 recorded the engine's own mount of a volume as its disk. */
+  async #currentRecord(name: string): Promise<PlaceRecord | undefined> {
     const stored = this.#records.get(name);
+    if (!stored?.disk || stored.path === (await this.#pathOf(name))) return this.#records.get(name);
+    this.#latest.delete(name);
+    this.#records.set(name, { ...stored, disk: undefined });
+    return this.#records.get(name);
+  }
+
+  async #recordOf(name: string): Promise<PlaceRecord> {
+    const stored = await this.#currentRecord(name);
     if (stored?.disk) return stored;
     const create = (): Promise<PlaceRecord> =>
       this.#newRecord(name).finally(() => this.#creations.delete(name));
@@ -172,16 +198,16 @@ export class Places {
 
   async #newRecord(name: string): Promise<PlaceRecord> {
     const { dataRoot, rootDisk } = this.#options;
-    const path = isFolder(name) ? name : join(dataRoot, "volumes", name, "_data");
+    const path = (await this.#pathOf(name)) ?? dataRoot;
     const disk = await diskOf(path);
     if (isWithin(dataRoot, path) && disk.mountPoint === rootDisk.mountPoint)
-      return { path, wasWritable: true, writers: {} };
+      return { path, disk: undefined, wasWritable: true, writers: {} };
     return { path, disk, wasWritable: (await checkWritable(path)) !== "read-only", writers: {} };
   }
 
   #withWriter(record: PlaceRecord, { serviceId, hasStandby }: PlaceUser): PlaceRecord {
     const { disk, path } = record;
-    const isDataDisk = disk && disk.uuid !== "" && !disk.isShared;
+    const isDataDisk = disk && (disk.uuid || disk.subvolume) && !disk.isShared;
     const others = Object.entries(record.writers).filter(([id]) => id !== serviceId);
     return {
       ...record,

@@ -8,8 +8,9 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
+import { isNamedVolume } from "@creel/shared/volume-mounts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { ListenerWatch } from "./listeners.ts";
 import { watchMember } from "./member-check.ts";
@@ -186,12 +187,7 @@ export class TaskRunner {
   /** Checks whether the task left its data unmodified, in which case the managers can safely roll back its image. */
   async #scanData(): Promise<void> {
     const { engine, clock } = this.#env;
-    if (
-      this.#startedAt === undefined ||
-      !engine.isDataUnchanged ||
-      dataMounts(this.#task.spec.container.mounts).length === 0
-    )
-      return;
+    if (this.#startedAt === undefined || !engine.isDataUnchanged || !this.#writesData) return;
     const abort = new AbortController();
     try {
       const scan = engine.isDataUnchanged(this.#containerId, this.#startedAt, abort.signal);
@@ -219,7 +215,7 @@ export class TaskRunner {
     if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#placeProblem();
     const prepare = async (): Promise<TaskOutcome | undefined> => {
       const outcome = await this.#prepare();
-      if (outcome || this.#awaitsManagers || this.#writesVolumes) return outcome;
+      if (outcome || this.#awaitsManagers || this.#writesData) return outcome;
       needsStart = false;
       return await this.#start();
     };
@@ -231,7 +227,7 @@ export class TaskRunner {
     let outcome = isPrepared ? undefined : await throttled(prepare);
     if (!outcome && needsStart) {
       while (this.#awaitsManagers) await this.#nextChange();
-      if (this.#writesVolumes) await this.#waitForVolumes();
+      if (this.#writesData) await this.#waitForVolumes();
       outcome = await throttled(() => this.#start());
     }
     if (outcome) return outcome;
@@ -282,8 +278,8 @@ export class TaskRunner {
     return !this.#removed && this.#task.desiredState < TaskState.TASK_STATE_RUNNING;
   }
 
-  get #writesVolumes(): boolean {
-    return writtenVolumes(this.#task.spec?.container?.mounts).length > 0;
+  get #writesData(): boolean {
+    return dataMounts(this.#task.spec?.container?.mounts).length > 0;
   }
 
   /** Brings the task to READY, unless it ends. */

@@ -1,9 +1,11 @@
 import { CreelError } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { sharedData } from "@creel/shared/mount-kinds";
+import { mountText } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
-import { isUsersLabel, writtenVolumes } from "@creel/shared/volume-mounts";
+import { isUsersLabel } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 
 /** Whether a container's task should keep running, is being stopped, or has ended. */
@@ -34,7 +36,7 @@ export async function updateVolumeLabels(
 }
 
 /**
- * Explains why the container `id` must wait: an outgoing container that has not exited yet still writes to one of its volumes.
+ * Explains why the container `id` must wait: an outgoing container that has not exited yet still writes to its data.
  * Empty if it may start. Tasks that should keep running do not block it, since they share the volume by the user's choice.
  */
 export function volumeWaitReason(
@@ -43,20 +45,19 @@ export function volumeWaitReason(
   intentOf: (container: Container) => Intent,
 ): string {
   const own = containers.find((container) => container.id === id);
-  const volumes = writtenVolumes(own?.spec?.mounts);
   const siblings = containers.filter(
     ({ spec }) => spec?.labels[SERVICE_LABEL] === own?.spec?.labels[SERVICE_LABEL],
   );
   for (const other of containers) {
     if (other === own || hasEnded(other)) continue;
-    const volume = writtenVolumes(other.spec?.mounts).find(
-      (name) => volumes.includes(name) && !hasShared(siblings, other, name),
+    const mount = sharedData(own?.spec?.mounts, other.spec?.mounts).find(
+      (each) => !hasShared(siblings, other, each),
     );
-    if (volume === undefined) continue;
+    if (!mount) continue;
     const intent = intentOf(other);
     // a created container may still be started until its task has ended
     if (intent === "stopping" || (intent === "ended" && other.state?.status !== "created"))
-      return `waiting for volume ${volume}, which ${other.name} uses until it has stopped`;
+      return `waiting for ${mountText(mount)}, which ${other.name} uses until it has stopped`;
   }
   return "";
 }
@@ -65,12 +66,12 @@ export function volumeWaitReason(
  * Whether a container of `service` has used the volume concurrently with `other`, from another service, as a web server does
  * with its queue worker. The volume is then shared, rather than being handed over.
  */
-function hasShared(service: Container[], other: Container, volume: string): boolean {
+function hasShared(service: Container[], other: Container, mount: Mount): boolean {
   if (other.state?.status !== "running" || service.includes(other)) return false;
   const since = BigInt(other.state.startedNanos);
   return service.some(
     ({ spec, state }) =>
-      writtenVolumes(spec?.mounts).includes(volume) &&
+      sharedData([mount], spec?.mounts).length > 0 &&
       (state?.status === "running" || BigInt(state?.finishedNanos ?? 0) > since),
   );
 }

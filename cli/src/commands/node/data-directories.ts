@@ -1,7 +1,8 @@
 // Finds the bind-mounted directories in which services store data on a node. Unlike volumes, Creel does not move them.
 
 import type { RecordedPath } from "@creel/shared/api/stack-records";
-import { isSystemPath, isWithin } from "@creel/shared/data-files";
+import { isWithin } from "@creel/shared/data-files";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
 import { policyOfSpec } from "../../policy.ts";
 import type { Client } from "../../rest/client.ts";

@@ -43,11 +43,11 @@ export async function withMounts(
       context.environment && (await mountedVolume(context.client, context.environment, source, isReadOnly));
     volumes[source] = { external: true, name: scoped ?? (paths.Volumes.includes(own) ? own : source) };
   }
-  // No deployment records these paths, so placement constraints must put the task on the node that has them.
+  // No deployment records these paths, so none is created, and constraints must put the task on the node that has them.
   const Memory = { ...paths.Memory, Recording: false };
   const cluster = clusterPaths(
     stack,
-    { ...paths, Memory },
+    { ...paths, Memory, Others: undefined },
     (await fetchObjects(context.client, stack)).services,
   );
   const resolvedPaths = resolveRunPaths(stack, project, key, cluster);

@@ -107,7 +107,11 @@ async function specOfFiles(
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
   await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context.environment));
-  const container = own.Spec.TaskTemplate.ContainerSpec;
+  const { ContainerSpec: container, Placement: placement = {} } = own.Spec.TaskTemplate;
+  // No deployment may have recorded where the task's directories are.
+  for (const { users, record } of cluster.resolvedPaths.values())
+    if (users.includes(key) && record.Kind === "data" && record.NodeIDs?.length === 1)
+      placement.Constraints = [...(placement.Constraints ?? []), `node.id==${record.NodeIDs[0]}`];
   if (own.ImageID) container.Image = await prepared.lookups.pinBuilt(withoutDigest(container.Image));
   const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
   for (const id of prepared.values.keys()) if (!parts.includes(id)) prepared.values.delete(id);

@@ -2,9 +2,9 @@
 
 import { posix } from "node:path";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { ANONYMOUS_LABEL, EPHEMERAL_PATH } from "@creel/shared/volume-mounts";
+import { ANONYMOUS_LABEL, EPHEMERAL_PATH, volumeName } from "@creel/shared/volume-mounts";
 import { policyOfSpec } from "../../policy.ts";
-import { type DeployedMount, volumeName } from "../paths/known.ts";
+import type { DeployedMount } from "../paths/known.ts";
 import type { MountSpec, StackServiceSpec } from "./specs.ts";
 
 const SLOT = "-{{.Task.Slot}}";

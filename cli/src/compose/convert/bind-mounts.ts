@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { SentFiles } from "@creel/shared/api/task-options";
-import { isSystemPath } from "@creel/shared/data-files";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { chunksOf } from "../paths/chunks.ts";

@@ -3,7 +3,7 @@ import { MAX_IGNORED } from "@creel/shared/api/stacks";
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import type { Role } from "@creel/shared/policy";
-import { policyOfService } from "../../policy.ts";
+import { policyOfSpec } from "../../policy.ts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Service } from "../model.ts";
@@ -72,24 +72,20 @@ export function deployedServices(
 }
 
 /** Whether updates default to start-first: true for servers without an `image` (built only) that use no exclusive resource. */
-function mayOverlap(
-  { TaskTemplate: { ContainerSpec, Networks }, UpdateConfig }: StackServiceSpec,
-  service: Service,
-  role: Role,
-): boolean {
-  const { image, ports = [], expose = [], network_mode, deploy } = service;
+function mayOverlap(spec: StackServiceSpec, service: Service, role: Role): boolean {
+  const { ContainerSpec, Networks } = spec.TaskTemplate;
+  const { image, expose = [], network_mode, deploy } = service;
+  const { data, copies } = policyOfSpec(spec);
   const isServer = role.clients !== undefined || (role.isGuess && expose.length > 0);
-  const writes =
-    ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) || ContainerSpec.Devices;
   const isExclusive =
-    writes ||
-    policyOfService(service).copies.singleton ||
+    data.written.length > 0 ||
+    copies.exclusive ||
+    ContainerSpec.Devices ||
     reservedDevices(service).length > 0 ||
     network_mode ||
     Networks.some(({ DriverOpts }) => DriverOpts?.[MAC_ADDRESS]) ||
-    deploy?.placement?.max_replicas_per_node ||
-    ports.some(({ mode }) => mode === "host");
-  return !image && !UpdateConfig && isServer && !isExclusive;
+    deploy?.placement?.max_replicas_per_node;
+  return !image && !spec.UpdateConfig && isServer && !isExclusive;
 }
 
 /**

@@ -2,14 +2,21 @@
 // common.
 
 import type { StackPaths } from "@creel/shared/api/stacks";
-import { isSystemPath } from "@creel/shared/data-files";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { policyOfService } from "../../policy.ts";
+import type { Service } from "../model.ts";
 import type { MountedPath, StackMounts } from "./mounted.ts";
 
 /** The eligible nodes, and a warning if the choice is ambiguous. */
 export interface DataNodes {
   ids: string[];
   warning?: string;
+}
+
+/** Whether a service is meant to run on several nodes, each with its own files. */
+export function isSpread({ deploy }: Service): boolean {
+  const isPerNode = deploy?.mode?.startsWith("global") || deploy?.placement?.max_replicas_per_node;
+  return Boolean(isPerNode) || policyOfService({ deploy }).data.isCache;
 }
 
 /** Of the `nodes` that have the path, drops those where it is empty, unless the services control their own placement. */
@@ -21,17 +28,11 @@ export function findDataNodes(
   const ids = nodes.map(({ ID }) => ID);
   const services = uses.map(({ service }) => model.services[service]).filter((each) => each !== undefined);
   const constraints = services.flatMap(({ deploy }) => deploy?.placement?.constraints ?? []);
-  const usesPerNodeData = services.some(
-    ({ deploy }) =>
-      deploy?.mode?.startsWith("global") ||
-      deploy?.placement?.max_replicas_per_node ||
-      policyOfService({ deploy }).data.isCache,
-  );
   const isPinned = constraints.some((each) => /^\s*node\.(hostname|id)\s*==/.test(each));
   const contents = new Set(nodes.map(({ Contents }) => Contents?.[path]));
   const isKnownToDiffer = contents.size > 1 && !contents.has(undefined);
   const isNodeSystemPath = !isLocal && isSystemPath(path);
-  if (!isKnownToDiffer || usesPerNodeData || isPinned || isNodeSystemPath) return { ids };
+  if (!isKnownToDiffer || services.some(isSpread) || isPinned || isNodeSystemPath) return { ids };
   const nonEmpty = nodes.filter(({ Contents }) => Contents?.[path]);
   const names = nonEmpty.map(({ Hostname }) => Hostname).join(", ");
   const advice = "To choose the node, add the constraint node.hostname==NAME under deploy.placement";

@@ -1,13 +1,16 @@
 // Classifies each bind-mounted path as configuration, data or mixed, and chooses its storage: a path on the nodes, a volume, or
 // a copy per task. A path that already has data in the cluster keeps its location unless the user resets it.
+
 import { basename, dirname, posix } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
-import { isSystemPath } from "@creel/shared/data-files";
+import { classifyPath, isSystemPath } from "@creel/shared/mount-kinds";
 import { SENT_SUBPATH } from "@creel/shared/stack";
+import { volumeName } from "@creel/shared/volume-mounts";
 import { type DataNodes, findDataNodes } from "./data-nodes.ts";
 import { trackedFiles } from "./git.ts";
-import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
+import type { ClusterPaths, KnownData } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
+import { nodesToCreateOn } from "./missing.ts";
 import type { MountedPath, StackMounts } from "./mounted.ts";
 
 /** The kind and location that were chosen for a path. */
@@ -161,15 +164,19 @@ function locateNewPath(
       ...cluster.Nodes.filter(({ Paths }) => !Paths).map(({ ID }) => ID),
     ]);
 
+  const emptyKind = mounted.isWritten || mounted.declared === "data" ? "data" : "configuration";
+  if (!isReset && cluster.Others?.some(({ Created }) => Created.includes(path)))
+    return { Kind: emptyKind, Volume: volumeName(name, shown) };
+
   const otherCheckoutPath = isReset ? undefined : known.nodePathOfOtherCheckout(mounted);
   const hasNoFiles = !mounted.hasContent && !cluster.partsOf(shown);
   if (otherCheckoutPath && (hasNoFiles || isDataOnNodes(mounted)))
     return onNodes(otherCheckoutPath, known.recordOf(mounted)?.NodeIDs ?? []);
   const existsOnlyAsUpload = isLocal && cluster.partsOf(shown) && !mounted.hasContent;
   const isEverywhere = nodesWithPath.length === respondingNodes.length && !existsOnlyAsUpload;
-  const isSocketOrKernelPath = /\.sock$|^\/(dev|proc|sys)\//.test(path);
   const mayBeHiddenByRole = cluster.Limited && !isLocal;
-  if (isEverywhere || isSocketOrKernelPath || mayBeHiddenByRole) return onNodes(path, nodesWithPath);
+  if (isEverywhere || classifyPath(path).isInterface || mayBeHiddenByRole)
+    return onNodes(path, nodesWithPath);
   if (nodesWithPath.length > 0 && (isDataOnNodes(mounted) || hasNoFiles)) return onNodes(path, nodesWithPath);
   if (mounted.mayUpload && mounted.local === "other") return onNodes(path, nodesWithPath);
 
@@ -200,7 +207,10 @@ function locateNewPath(
     throw new Error("it is declared as configuration, but is missing locally");
   if (mounted.mayUpload && mounted.hasContent)
     return { Kind, Volume: volumeName(name, shown, true), Subpath: SENT_SUBPATH };
-  return { Kind: mounted.isWritten ? "data" : Kind, Volume: volumeName(name, shown) };
+  const keepsVolumes = !isReset && known.keepsVolumes(mounted);
+  const NodeIDs = isMissing && !keepsVolumes && nodesToCreateOn(mounted, stack, cluster);
+  if (NodeIDs) return { ...onNodes(path, NodeIDs), Kind: emptyKind, Created: true };
+  return { Kind: emptyKind, Volume: volumeName(name, shown) };
 }
 
 /** Whether a node path counts as data. Nothing is uploaded to node paths, so they are never mixed. */

@@ -1,13 +1,12 @@
 // Locates a stack's existing data: from its path records, or else from the volume names and mounts of earlier releases.
 
-import { createHash } from "node:crypto";
 import { homedir } from "node:os";
 import { basename, dirname, posix, resolve } from "node:path";
 import type { RecordedPath, SentListing } from "@creel/shared/api/stack-records";
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { isPlaceholder, isWithin } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
-import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import { PATH_LABEL, volumeName } from "@creel/shared/volume-mounts";
 import { pathWithin } from "./local.ts";
 import { MountedPath, type StackMounts } from "./mounted.ts";
 import { lastFolder } from "./moved.ts";
@@ -23,7 +22,7 @@ export interface DeployedMount {
 }
 
 /** The cluster's paths and volumes, and the current mounts of the stack's services. */
-export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Memory"> {
+export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Memory" | "Others"> {
   /** The user's role can see only granted paths. */
   Limited?: boolean;
   /** The mounts of the service with this compose key, or of all services. */
@@ -32,17 +31,6 @@ export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Me
   partsOf(shown: string): string[] | undefined;
   /** Whether a service mounts the path's uploaded files read-write. */
   isSentWritable?(shown: string): boolean;
-}
-
-/** The name of the volume that backs a path. Uploaded files (`isSent`) are in its {@link SENT_SUBPATH}. */
-export function volumeName(stack: string, shown: string, isSent = false): string {
-  const slug =
-    shown
-      .replace(/[^a-zA-Z0-9]+/g, "-")
-      .slice(-40)
-      .replace(/^-|-$/g, "") || "project";
-  const hash = createHash("sha256").update(shown).digest("hex").slice(0, 6);
-  return `${stack}_${slug}-${hash}${isSent ? "-sent" : ""}`;
 }
 
 export class KnownData {
@@ -108,6 +96,12 @@ export class KnownData {
     return this.#findInVolume(mounted);
   }
 
+  /** Whether this path or any data path was missing in an earlier deployment, and became a volume. */
+  keepsVolumes({ shown }: MountedPath): boolean {
+    const created = this.#records.filter(({ Volume, Subpath }) => Volume && !Subpath);
+    return created.some(({ Path, Kind }) => Kind === "data" || Path === shown);
+  }
+
   /** The node path that a deployment from another checkout of the project mounted for this path. */
   nodePathOfOtherCheckout(mounted: MountedPath): string | undefined {
     const { uses, path, isLocal } = mounted;
@@ -132,7 +126,10 @@ export class KnownData {
     const isUsed = (volume: string) => mountsOfVolume(volume).length > 0;
     if (isUsed(sent) || (Volumes.includes(sent) && !isUsed(created))) {
       const listing = Memory.Sent.find(({ Source }) => Source === Path);
-      const isData = listing ? hasOnlyData(listing) : mounted.hasContent && mounted.isLocalFile;
+      // No service has the files if only one-off tasks have used the volume, or after `down`.
+      const isData = listing
+        ? hasOnlyData(listing)
+        : mounted.hasContent && mounted.isLocalFile && mounted.guess() !== "mixed";
       return { Path, Kind: isData ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
     }
     // A volume that was only ever mounted read-only is empty.

@@ -1,5 +1,6 @@
-import { posix } from "node:path";
-import { isPlaceholder, isSystemPath } from "@creel/shared/data-files";
+import { posix, resolve } from "node:path";
+import { isPlaceholder } from "@creel/shared/data-files";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import type { LoadedStack } from "../load.ts";
 import type { Model, Mount } from "../model.ts";
 import { trackedFiles } from "./git.ts";
@@ -11,7 +12,13 @@ export const SEND_KEY = "x-creel-send";
 
 /** The part of a loaded stack that is needed to resolve bind mounts. */
 export interface StackMounts extends Pick<LoadedStack, "folder" | "localPaths" | "positions"> {
-  model: Pick<Model, "services">;
+  model: Pick<Model, "services"> & Partial<Pick<Model, "volumes">>;
+  files?: string[];
+}
+
+/** The paths that show that a node has the project. Its directory alone may be one that every machine has, such as `/root`. */
+export function projectPaths({ folder, files = [] }: StackMounts): string[] {
+  return [folder, ...files.slice(0, 1).map((file) => resolve(file))];
 }
 
 /** A mount of a service, with its key in the file. */

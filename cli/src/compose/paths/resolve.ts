@@ -170,14 +170,16 @@ function resolveNodePath(
   const deployed = cluster
     .mountsOf()
     .find(({ Type, Source }) => Type === "bind" && Source === record.NodePath);
-  const isCreated = deployed ? Boolean(deployed.BindOptions?.CreateMountpoint) : isPart && !exists;
+  const isCreated = deployed
+    ? Boolean(deployed.BindOptions?.CreateMountpoint)
+    : (record.Created ?? (isPart && !exists));
   const names = ids
     .map((id) => Nodes.find(({ ID }) => ID === id)?.Hostname ?? "a node that was removed")
     .join(", ");
   const isData = record.Kind === "data";
   const describe = (): string => {
     if (isNowhere && !isPart)
-      return mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
+      return record.Created || mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
         ? `creating the directory on ${names || "the task's node"}; the task is pinned there`
         : "not found on any node; its tasks cannot start until it exists";
     const text = isSamePath ? HOST_PATH_NOTE : `${HOST_PATH_NOTE} ${record.NodePath}`;

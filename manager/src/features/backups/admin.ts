@@ -48,7 +48,7 @@ import {
   requireIdle,
   verificationsOf,
 } from "./requests.ts";
-import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
+import { directoryInPlaceOf, type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { changeConfig, configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { runVolumeStep } from "./steps.ts";
 import { surveyNodes } from "./survey.ts";
@@ -227,6 +227,7 @@ export class VolumeAdmin {
     const { peers, clock } = this.#manager;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
+    request.To ||= directoryInPlaceOf(before, request.Volume);
     await this.#abortStalled(request.To || request.Volume);
     const standby = standbyFor(before, request, time);
     const nothing: Listing = { snapshots: [], pieces: [] };

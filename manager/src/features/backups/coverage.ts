@@ -6,16 +6,12 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { classifyMount } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
-import {
-  type BackupExclusionReason,
-  bindMountExclusion,
-  directoryInstances,
-  isNodeInterface,
-} from "./directories.ts";
+import { type BackupExclusionReason, bindMountExclusion, directoryInstances } from "./directories.ts";
 import { allInstances } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
@@ -84,8 +80,8 @@ function otherPlaces(
   const isUnnamed = (mount: Mount) => mount.type === "volume" && !isNamedVolume(mount);
   const isMounted = ({ target }: { target: string }) => mounts.some((mount) => mount.target === target);
   const isListed = (mount: Mount) => {
-    const path = hostPathOf(mount);
-    return !mount.readOnly || (path !== undefined && !isNodeInterface(path));
+    const { kind, storage } = classifyMount(mount);
+    return !mount.readOnly || (storage === "path" && kind !== "system");
   };
   const unnamed = new Set([
     ...mounts.filter((mount) => isUnnamed(mount) && !mount.readOnly).map(({ target }) => target),

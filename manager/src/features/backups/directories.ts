@@ -7,6 +7,7 @@ import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { classifyPath } from "@creel/shared/mount-kinds";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
@@ -19,27 +20,11 @@ import { writerOf } from "./recovery.ts";
 import { configIn } from "./settings.ts";
 import { stateOn, type VolumeInstance } from "./volume-instance.ts";
 
-/** Paths without application data: kernel interfaces, sockets, the engine's own files, the time zone. */
-const NO_DATA =
-  /^\/(proc|sys|dev|run|var\/run|lib\/modules|var\/lib\/(docker|creel)|etc\/(localtime|timezone))(\/|$)|\.sock(et)?$/;
-/** System directories, which a restore must never replace. */
-const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
-
 /** Why a folder that a service mounts is not backed up. */
 export interface BackupExclusionReason {
   text: string;
   /** The exclusion is deliberate or harmless, so it is not reported as a gap. */
   isAcceptable: boolean;
-}
-
-/** Whether a path gives access to the node, and has no data. */
-export function isNodeInterface(path: string): boolean {
-  return NO_DATA.test(path);
-}
-
-/** Whether a restore must not replace the path. */
-export function isSystemPath(path: string): boolean {
-  return NO_DATA.test(path) || SYSTEM.test(path);
 }
 
 /** Why a bind mount does not count as the service's data. If undefined, it is backed up unless a label excludes it. */
@@ -51,8 +36,9 @@ export function bindMountExclusion(
 ): BackupExclusionReason | undefined {
   // A read-only mount is not a backup gap: its content comes from elsewhere.
   const gap = (text: string): BackupExclusionReason => ({ text, isAcceptable: mount.readOnly });
-  if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isAcceptable: true };
-  if (SYSTEM.test(path)) return gap("it is a system directory of the node");
+  const { kind, isProtected } = classifyPath(path);
+  if (kind === "system") return { text: "it belongs to the node, and has no data", isAcceptable: true };
+  if (isProtected) return gap("it is a system directory of the node");
   if (isTemplate(path)) return gap("its path differs between tasks");
   if (isWithin(path, configIn(view)?.repository?.location.replace(/^local:/, "") ?? ""))
     return gap("the repository is in it");

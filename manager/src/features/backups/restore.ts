@@ -11,8 +11,10 @@ import {
   requireSupported,
 } from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { createdPaths, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { classifyPath } from "@creel/shared/mount-kinds";
 import { hostnameOf } from "@creel/shared/node-name";
-import { isFolder } from "@creel/shared/volume-mounts";
+import { isFolder, volumeName } from "@creel/shared/volume-mounts";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { mountsData } from "../../state/locations/directories.ts";
@@ -20,7 +22,6 @@ import { involvesVolume, Locations, replacementOf } from "../../state/locations/
 import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
 import { consistencyGroupsOf } from "./consistency-groups.ts";
-import { isSystemPath } from "./directories.ts";
 import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import type { Catalog } from "./plan/catalog.ts";
@@ -74,6 +75,14 @@ export function restoreOf(
     ? []
     : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
   return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
+}
+
+/** The directory that has the role of a volume which no longer exists, because its stack was deployed anew from a node. */
+export function directoryInPlaceOf(view: StoreView, volume: string): string | undefined {
+  if (instancesNamed(view, volume).length > 0) return undefined;
+  const own = (stack: string) =>
+    createdPaths(view, stack).filter(({ path }) => volumeName(stack, path) === volume);
+  return view.list(STACK_RECORDS).flatMap(({ id }) => own(id))[0]?.nodePath;
 }
 
 /** Prefers the node with the tasks' other data, then the volume's own node, then its replacement node. */
@@ -207,7 +216,7 @@ function newVolume(view: StoreView, name: string): Pick<VolumeInstance, "name" |
 function checkRestoredName(name: string): void {
   const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
   if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
-  if (isPath && isSystemPath(name))
+  if (isPath && classifyPath(name).isProtected)
     throw conflict(`${name} is a system path of the node: restore into another directory`);
 }
 

@@ -9,13 +9,13 @@ import type {
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { classifyPath } from "@creel/shared/mount-kinds";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isNamedVolume } from "@creel/shared/volume-mounts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { existsOnAnyNode, Locations } from "../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
-import { isSystemPath } from "../backups/directories.ts";
 import type { DockerSurveys } from "./nodes.ts";
 
 export interface DockerNotices {
@@ -29,7 +29,7 @@ export function writtenPaths(spec: ServiceSpec, mounts: Mount[] = spec.task.cont
   if (policyOf(spec).data.isSharedWithDocker) return [];
   return mounts
     .flatMap((mount) => (!mount.readOnly && hostPathOf(mount)) || [])
-    .filter((path) => !isSystemPath(path));
+    .filter((path) => !classifyPath(path).isProtected);
 }
 
 /** Names a second writer, and the command that stops it. */

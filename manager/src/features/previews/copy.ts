@@ -9,11 +9,12 @@ import { Operation, Phase, type RepositorySnapshot } from "@creel/shared/gen/clu
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { previewOf, previewSettings } from "@creel/shared/kinds/previews";
+import { createdPaths } from "@creel/shared/kinds/stack-record";
 import { factsIn } from "@creel/shared/service-facts";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { isActive } from "../../state/locations/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
-import { recordedInstances } from "../backups/inventory.ts";
+import { instancesNamed, recordedInstances } from "../backups/inventory.ts";
 import { assignOperationIds } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import { chooseTarget } from "../backups/targets.ts";
@@ -104,11 +105,13 @@ function lastBackup(
   const service =
     services.find((each) => each.spec.name === stack + spec.name.slice(stackOf({ spec })?.length)) ??
     services.find((each) => aliasesOf(each.spec).some((alias) => aliasesOf(spec).includes(alias)));
+  const isCopied = (mount: Mount) =>
+    isNamedVolume(mount) || createdPaths(view, stack).some(({ nodePath }) => nodePath === mount.source);
   const mount = service?.spec.task.container.mounts.find(
-    (each) => isNamedVolume(each) && !each.readOnly && each.target === target && each.subpath === subpath,
+    (each) => isCopied(each) && !each.readOnly && each.target === target && each.subpath === subpath,
   );
   if (!mount) return undefined;
-  return recordedInstances(view, firstVolume(mount))
+  return (isNamedVolume(mount) ? recordedInstances : instancesNamed)(view, firstVolume(mount))
     .map(({ series }) => view.of(BACKUP_RECORDS).get(series)?.last)
     .find(Boolean);
 }

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { maxOf } from "@creel/shared";
 import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { currentTasks } from "../../diagnostics/causes/progress.ts";
@@ -72,10 +73,8 @@ function isNewTo(view: StoreView, job: string, dependency: string, wanted: Servi
 
 /** Where a service's tasks write. */
 function dataOf(spec: ServiceSpec | undefined): string[] {
-  return (spec?.task?.container?.mounts ?? [])
-    .filter(({ source, readOnly }) => source !== "" && !readOnly)
-    .map(({ source, subpath, target }) => `${source}/${subpath}:${target}`)
-    .sort();
+  const { written } = policyOf(spec).data;
+  return written.map(({ source, subpath, target }) => `${source}/${subpath}:${target}`).sort();
 }
 
 /** Whether a task of a service that runs once has failed, and none has done its work since. */

@@ -1,5 +1,6 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { policyOf } from "@creel/shared/policy";
 import { hasMembers } from "../../state/store/mod.ts";
 
 /** Update settings with defaults applied. */
@@ -28,6 +29,9 @@ const DEFAULTS: UpdateConfig = {
 export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSettings {
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
+  const startsFirst = isRollback(service)
+    ? config.order === "start-first" && !hasMembers(service)
+    : policyOf(service.spec).updates.order === "start-first";
   return {
     // members are serialized by member-stops.ts instead
     parallelism:
@@ -37,7 +41,7 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
     failureAction:
       action === "continue" || (action === "rollback" && !isRollback(service)) ? action : "pause",
     maxFailureRatio: config.maxFailureRatio,
-    startFirst: (config.order === "start-first" && !hasMembers(service)) || plan?.startFirst === true,
+    startFirst: startsFirst || plan?.startFirst === true,
     keepsOld: plan?.keepsOld === true,
   };
 }

@@ -1,5 +1,5 @@
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { dataOf } from "@creel/shared/volume-mounts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import type { TaskRecord } from "./task-row.ts";
 
 /** Whether the task has ended, or will never start. */
@@ -38,5 +38,5 @@ export function hasFailed(task: TaskRecord): boolean {
 
 /** Whether the task can write to a volume or directory that holds data. */
 export function writesData({ spec }: Pick<TaskRecord, "spec">): boolean {
-  return dataOf(spec).length > 0;
+  return dataMounts(spec.container.mounts).length > 0;
 }

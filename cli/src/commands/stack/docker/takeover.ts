@@ -3,8 +3,8 @@
 import { posix } from "node:path";
 import type { DockerReplica } from "@creel/shared/api/docker";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
-import { isSystemPath } from "@creel/shared/data-files";
 import { digestOf, fullName, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { isSystemPath } from "@creel/shared/mount-kinds";
 import { treeDigest } from "@creel/shared/tree-digest";
 import { roleOf } from "../../../compose/convert/jobs.ts";
 import type { LoadedStack } from "../../../compose/load.ts";

@@ -1,12 +1,13 @@
 // Warns where a container's address differs from what Compose gives it.
+
 import { resolve } from "node:path";
 import { factsIn } from "@creel/shared/service-facts";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Service } from "../../../compose/model.ts";
 import { proxyConfigsIn } from "../../../compose/proxy-configs.ts";
+import { policyOfSpec } from "../../../policy.ts";
 import type { PreparedDeployment } from "../prepared.ts";
-import { startsFirst } from "./update-order.ts";
 
 type Stack = Pick<LoadedStack, "model" | "contents" | "folder">;
 
@@ -29,7 +30,10 @@ export function fixedAddressWarnings({
 /** A warning for each service that calls a single replica of another, whose address changes with each update. */
 export function movingNameWarnings(name: string, stack: Stack, deployed: DeployedService[]): string[] {
   const { services } = stack.model;
-  const moving = deployed.filter(({ Spec }) => startsFirst(Spec));
+  const moving = deployed.filter(({ Spec }) => {
+    const { updates } = policyOfSpec(Spec, { awaitedAs: [], looksOneOff: false });
+    return updates.order === "start-first" && !("ReplicatedJob" in Spec.Mode || "GlobalJob" in Spec.Mode);
+  });
   const texts = new Map<string, string>();
   return moving.flatMap(({ key }) => {
     const { hostname, container_name, networks = {} } = services[key] ?? {};

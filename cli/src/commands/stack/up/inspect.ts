@@ -1,3 +1,4 @@
+import { hostname } from "node:os";
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { tooOldError } from "@creel/shared/version";
@@ -7,7 +8,7 @@ import { joinedBy } from "../../../compose/dependencies.ts";
 import { checkExternal, type StackObjects } from "../../../compose/existing.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
-import { boundPaths, type StackMounts } from "../../../compose/paths/mounted.ts";
+import { boundPaths, projectPaths, type StackMounts } from "../../../compose/paths/mounted.ts";
 import {
   type ResolvedPath,
   type ResolvePathsOptions,
@@ -95,7 +96,7 @@ export async function inspectServices(
   return { objects, paths, resolvedPaths, foreign, takeover, buildNodes: found.paths.BuildNodes };
 }
 
-/** Queries which of the stack's bind mount paths exist on the nodes. Throws if a node's release is too old to deploy. */
+/** Queries which of the stack's bind mount paths exist on the nodes. `Others` keeps only this project's stacks. Throws if a node is too old. */
 export async function queryNodePaths(
   context: Context,
   name: string,
@@ -103,14 +104,20 @@ export async function queryNodePaths(
   withoutPaths?: Promise<StackPaths>,
 ): Promise<StackPaths> {
   const bound = [...boundPaths(stack).keys()];
-  const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
+  const Paths = (bound.length > 0 ? [...bound, ...projectPaths(stack)] : []).filter((path) =>
+    path.startsWith("/"),
+  );
   const request =
     withoutPaths && Paths.length === 0 ? withoutPaths : fetchStackPaths(context.client, name, Paths);
   const found = await request.catch((error: unknown) => explainNoManager(context, error));
   if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
-  if (!context.environment?.preview) return found;
+  const { project, preview, shared = [] } = context.environment ?? {};
+  const Others = found.Others?.filter(
+    ({ Project, Folder }) => (project && Project === project) || Folder === `${hostname()}:${stack.folder}`,
+  ).map(({ Created }) => ({ Created: Created.filter((path) => !shared.includes(path)) }));
+  if (!preview) return { ...found, Others };
   // The project directory on the nodes holds production data, so a preview is restricted like the deployer role.
-  return { ...found, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
+  return { ...found, Others, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
 }
 
 /** With `--no-deps`, a service may be deployed without the service whose namespaces it joins. */

@@ -2,13 +2,16 @@
 
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { withoutTag } from "@creel/shared/image-reference";
+import { sharedData } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { IMAGE, type StackServiceSpec } from "../../../compose/convert/specs.ts";
 import { isTrue } from "../../../compose/find-files.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
+import { policyOfSpec } from "../../../policy.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 
 const DATABASE_FOLDER =
@@ -62,8 +65,8 @@ export function checkOrphans(
   const wanted = prepared.services.map(({ Spec }) => Spec);
   const warnings: string[] = [];
   for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !factsIn(Labels).preStartOf)) {
-    const sharedWith = (spec: StackServiceSpec) =>
-      writableSources(spec).find((each) => writableSources(orphan).includes(each));
+    const shared = (spec: StackServiceSpec) => sharedData(writtenBy(spec), writtenBy(orphan));
+    const sharedWith = (spec: StackServiceSpec) => shared(spec)[0]?.source;
     const sharing = wanted.filter(sharedWith);
     const renamed = sharing.find(
       (spec) => !deployed.includes(spec.Name) && programOf(spec) === programOf(orphan),
@@ -77,7 +80,7 @@ export function checkOrphans(
     }
     const conflict = `service ${orphan.Name} is no longer in the compose file but still writes to ${sharedWith(renamed)}`;
     const advice = "To replace the old service, use creel up --prune";
-    if (sharesDatabase(renamed, writableSources(orphan)))
+    if (hasDatabase(renamed, shared(renamed)))
       throw invalid(
         `${conflict}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
       );
@@ -88,24 +91,18 @@ export function checkOrphans(
   return warnings;
 }
 
-/** Guesses from the image and mount targets whether a service stores a database in one of `sources`. */
-function sharesDatabase({ Labels, TaskTemplate }: StackServiceSpec, sources: string[]): boolean {
-  const shared = (TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Source }) =>
-    sources.includes(Source ?? ""),
-  );
-  const image = withoutTag(Labels[IMAGE] ?? "");
-  return shared.some(
-    ({ Target }) => DATABASE_FOLDER.test(Target) || (DATABASE_IMAGE.test(image) && /data/.test(Target)),
-  );
+/** Guesses from the image and mount targets whether a service stores a database in one of the mounts. */
+function hasDatabase({ Labels }: StackServiceSpec, mounts: Mount[]): boolean {
+  const isDatabase = DATABASE_IMAGE.test(withoutTag(Labels[IMAGE] ?? ""));
+  return mounts.some(({ target }) => DATABASE_FOLDER.test(target) || (isDatabase && /data/.test(target)));
 }
 
-/** The volumes and paths that a long-running service mounts writable. Empty for jobs and for services with 0 replicas. */
-function writableSources({ Mode, TaskTemplate }: StackServiceSpec): string[] {
-  const mode: { Replicated?: { Replicas?: number }; Global?: object } = Mode;
-  if (!mode.Global && (!mode.Replicated || mode.Replicated.Replicas === 0)) return [];
-  return (TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source, ReadOnly }) =>
-    Source && !ReadOnly && Type !== "image" && !Source.endsWith(".sock") ? Source : [],
-  );
+/** The mounts that a long-running service writes to. Empty for jobs and for services with 0 replicas. */
+function writtenBy(spec: StackServiceSpec): Mount[] {
+  const mode: { Replicated?: { Replicas?: number }; Global?: object } = spec.Mode;
+  return mode.Global || (mode.Replicated && mode.Replicated.Replicas !== 0)
+    ? policyOfSpec(spec).data.written
+    : [];
 }
 
 function programOf({ Labels, TaskTemplate: { ContainerSpec } }: StackServiceSpec): string {

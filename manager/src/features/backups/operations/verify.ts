@@ -1,14 +1,13 @@
 import { type Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { classifyMount } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices, sentParts } from "@creel/shared/stack";
-import { hostPathOf } from "@creel/shared/volume-mounts";
 import { assignedData } from "../../../dispatcher/secrets.ts";
 import { specWithHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isJob, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { formatToSecond } from "../continuous/points.ts";
-import { isNodeInterface } from "../directories.ts";
 import { restorerOf, writersOf } from "../labels.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
@@ -138,8 +137,8 @@ function startupTestSkipReason(service: Service): string {
   if (policyOf(service.spec).backup.verify === "files") return "has the label creel.backup.verify=files";
   if (isJob(service)) return "is a job";
   const hasInterface = mounts
-    .flatMap((mount) => hostPathOf(mount) ?? [])
-    .some((path) => isNodeInterface(path) && !path.startsWith("/etc/"));
+    .map((mount) => classifyMount(mount))
+    .some(({ kind, place }) => kind === "system" && !place.startsWith("/etc/"));
   const hasDevices = devices.length + Object.keys(reservations?.generic ?? {}).length > 0;
   if (privileged || hasDevices || hasInterface || [pidMode, ipcMode].includes("host"))
     return "has access to its node";

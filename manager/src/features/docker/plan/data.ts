@@ -7,13 +7,13 @@ import { type DockerMount, MigratedVolume } from "@creel/shared/gen/cluster/v1/d
 import { NodeDescription, Service, type ServiceSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { classifyPath } from "@creel/shared/mount-kinds";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
 import { EPHEMERAL_PATH, hostPathOf, PATH_LABEL } from "@creel/shared/volume-mounts";
 import { createdOn, existsOnAnyNode, Locations, replacementOf } from "../../../state/locations/mod.ts";
 import { isJob, isPerNode } from "../../../state/store/mod.ts";
-import { isSystemPath } from "../../backups/directories.ts";
 import { type MigrationDraft, megabytes, type NodeContainer, nameInDocker } from "./draft.ts";
 
 const MAX_SLOTS = 1_000;
@@ -92,7 +92,7 @@ export function matchData(draft: MigrationDraft): void {
     for (const { user, slot, container } of successorsOf(draft, spec))
       for (const mount of spec.task.container.mounts) {
         const [theirs, nodeId = ""] = [mountAt(container, mount), container?.nodeId];
-        if (theirs && hostPathOf(mount) === theirs.path && !isSystemPath(theirs.path))
+        if (theirs && hostPathOf(mount) === theirs.path && !classifyPath(theirs.path).isProtected)
           add(draft, draft.plan.folders, { nodeId, name: theirs.path, path: theirs.path, users: [user] });
         if (!policyOf(spec).data.volumes.includes(mount) || PATH_LABEL in mount.volumeLabels) continue;
         const ours = { name: volumeName(spec, mount, slot), labels: mount.volumeLabels, users: [user] };
@@ -168,7 +168,7 @@ export function checkData(draft: MigrationDraft): void {
       const theirs = draft.volumeOn(nodeId, volume);
       const isData = theirs
         ? theirs.path !== "" && !(theirs.anonymous && EPHEMERAL_PATH.test(target))
-        : writable && !isSystemPath(path) && !isUploaded(draft, service, target);
+        : writable && !classifyPath(path).isProtected && !isUploaded(draft, service, target);
       const isTaken = taken.some((each) => each.nodeId === nodeId && each.path === path);
       // the anonymous volumes of a job last for one run
       const isScratch = theirs?.anonymous && jobs.includes(service);

@@ -4,8 +4,9 @@
 import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
+import { dataMounts, dataOfOtherImage } from "@creel/shared/mount-kinds";
 import { isTemplate, policyOf } from "@creel/shared/policy";
-import { dataOf, dataOfOtherImage, imageOf } from "@creel/shared/volume-mounts";
+import { imageOf } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import {
   acceptsTraffic,
@@ -97,7 +98,7 @@ function isReadByOldImage(
     acceptsTraffic(task) &&
     task.nodeId === nodeId &&
     imageOf(task.spec) === imageOf(before.task) &&
-    dataOf(task.spec).includes(source);
+    dataMounts(task.spec.container.mounts).some((mount) => mount.source === source);
   return (
     !isTemplate(source) &&
     deployment.steps

@@ -6,6 +6,7 @@ import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v
 import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { HostPorts, hostPortName } from "@creel/shared/host-ports";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
+import { sharePlace } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
@@ -51,7 +52,7 @@ export function displace(round: Round, step: DeploymentStep): boolean {
     return false;
   }
   // Wait for the old tasks to exit: the scheduler does not detect conflicts on the host network or on data.
-  const mustWait = wanted?.task?.hostNetwork || writtenBy(wanted).length > 0;
+  const mustWait = wanted?.task?.hostNetwork || policyOf(wanted).data.written.length > 0;
   return !(mustWait && isStillStopping(round, step));
 }
 
@@ -77,11 +78,6 @@ export function isStillStopping(round: Round, step: DeploymentStep): boolean {
     .some((task) => mayStillBeRunning(view, task));
   return isStopping && !isDue(round, end);
 }
-
-const writtenBy = (spec: ServiceSpec | undefined): string[] =>
-  (spec?.task?.container?.mounts ?? []).flatMap(({ source, readOnly }) =>
-    source && !readOnly ? source : [],
-  );
 
 /**
  * Describes a resource that both services need exclusively. Data that `wanted` already wrote to under its `earlier` spec stays
@@ -112,10 +108,11 @@ function conflictingResource(
     factsIn(wanted.labels).addresses.includes(each),
   );
   if (address) return `address ${address}`;
-  const data = writtenBy(old).find(
-    (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),
-  );
-  return data && `data in ${data}`;
+  const data = policyOf(old).data.written.find((mount) => {
+    const writes = (spec?: ServiceSpec) => policyOf(spec).data.written.some((own) => sharePlace(own, mount));
+    return writes(wanted) && !writes(earlier);
+  });
+  return data && `data in ${data.source}`;
 }
 
 /** Whether the task reserves CPU, memory or devices. */

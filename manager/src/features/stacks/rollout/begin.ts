@@ -3,11 +3,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
-import { policyOf } from "@creel/shared/policy";
-import { restartConditionOf } from "@creel/shared/stack";
+import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
 import { baselineTasks } from "../probes/baseline.ts";
@@ -15,10 +14,7 @@ import type { Round } from "../round.ts";
 import { wasUnproven } from "../unrelated-failures.ts";
 import { stopKeptTask } from "./keep-old.ts";
 import { planForPhase } from "./machine.ts";
-import { hasPooledCallers, isInternalServer, overlapOf } from "./overlap.ts";
-
-/** A restart delay of at least this marks a periodic task, which is expected to exit. */
-const PERIODIC_MS = 30_000;
+import { hasPooledCallers, isInternalServer } from "./overlap.ts";
 
 /** The service's rollout in this deployment. */
 export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout | undefined {
@@ -46,10 +42,10 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   const earlier = round.view
     .recordsOfService(service.id)
     .filter((task) => isLive(task) && task.id !== keptTask);
-  const isInternal = isInternalServer(next, round.content);
+  const stack = contextIn(round.content.services, next.name, round.view);
   beginRollout(round, service.id, next, {
     earlier: earlier.map(({ id }) => id),
-    overlap: overlapOf(round.view, current, next, isInternal),
+    overlap: Overlap[updateOrder(policyOf(current), policyOf(next, stack)).overlap],
     isInternal: hasPooledCallers(next, round.content),
   });
 }
@@ -61,9 +57,7 @@ export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
 export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout> = {}): void {
   const { view, deployment } = round;
   const hasChecks = policyOf(spec).checks.length > 0;
-  const isPeriodic =
-    !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
-  if (isJob({ spec }) || isPeriodic) return;
+  if (isJob({ spec }) || policyOf(spec).isPeriodic) return;
   const step = deployment.steps.find(({ service }) => service === spec.name);
   if (step) step.wasOnProbation = true;
   const stored = view.of(ROLLOUTS).get(id);

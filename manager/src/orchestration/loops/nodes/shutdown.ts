@@ -2,9 +2,9 @@
 
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { dataMounts } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
-import { dataMounts } from "@creel/shared/volume-mounts";
 import {
   acceptsTraffic,
   isJob,
