@@ -8,6 +8,7 @@ import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
 import { NodeDockerd } from "../../src/servers/dockerd.ts";
 import { DIFFERENCES } from "./parity/differences.ts";
+import { laptop, mounts } from "./parity/mounts.ts";
 import { parityImage } from "./parity/project.ts";
 import { deployments, failures, lifecycle, startAndCrash } from "./parity/scenarios.ts";
 import { ComposeSide, CREEL_NODE, CreelSide, DOCKER_NODE, type Side } from "./parity/sides.ts";
@@ -55,7 +56,7 @@ describe("a project under Docker Compose and under Creel", function () {
     await compare("shop", startAndCrash);
   });
 
-  for (const [name, scenario] of Object.entries({ lifecycle, failures, deployments }))
+  for (const [name, scenario] of Object.entries({ lifecycle, failures, deployments, mounts, laptop }))
     it(`shows exactly the manual's differences in its ${name} [long]`, async () => {
       const keys = await compare(scenario === lifecycle ? "shop" : name, scenario);
       for (const { row, facts } of DIFFERENCES.filter((each) => each.scenario === name))

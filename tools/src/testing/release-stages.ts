@@ -33,7 +33,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   upgrades: {
     files: [
       ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old"],
-      ...["image-repair", "policy", "ports", "balancing", "identity", "migration", "failover"],
+      ...["image-repair", "policy", "mounts", "ports", "balancing", "identity", "migration", "failover"],
     ],
     needs: [
       ...LAB_NEEDS,

@@ -4,7 +4,7 @@
 export interface Difference {
   /** Its first cell. */
   row: string;
-  scenario: "lifecycle" | "failures" | "deployments";
+  scenario: "lifecycle" | "failures" | "deployments" | "mounts";
   facts: [key: RegExp, compose: string | RegExp, creel: string | RegExp][];
 }
 
@@ -14,6 +14,11 @@ export const DIFFERENCES: Difference[] = [
     row: "`up -d` succeeds once the containers start",
     scenario: "deployments",
     facts: [[/with a crash$/, "succeeds", "fails"]],
+  },
+  {
+    row: "An update stops the old container first",
+    scenario: "mounts",
+    facts: [[/loses requests$/, "true", "false"]],
   },
   {
     row: "An unhealthy container keeps running",

@@ -73,9 +73,14 @@ async function leftovers(side: Side): Promise<Record<string, unknown>> {
   };
 }
 
-async function up(side: Side, services: Record<string, object>, more: object = {}): Promise<string> {
+/** Writes a compose file whose services have the test image. */
+export function writeProject(side: Side, services: Record<string, object>, more: object = {}): void {
   const complete = Object.entries(services).map(([name, service]) => [name, { ...BASE, ...service }]);
   side.project.write({ "compose.yaml": JSON.stringify({ services: Object.fromEntries(complete), ...more }) });
+}
+
+export async function up(side: Side, services: Record<string, object>, more: object = {}): Promise<string> {
+  writeProject(side, services, more);
   return (await side.run("up", "--remove-orphans")).code === 0 ? "succeeds" : "fails";
 }
 

@@ -93,11 +93,15 @@ export class ComposeSide extends Side {
   }
 }
 
-/** Like Compose, its client runs on the server. */
+/** Like Compose, its client runs on the server, except for the project `laptop`. */
 export class CreelSide extends Side {
   readonly node = CREEL_NODE;
   readonly docker: Cli = docker(this.lab, CREEL_NODE);
-  readonly project: Project = new Project(this.lab, `${randomUUID()}/${this.name}`, CREEL_NODE);
+  readonly project: Project = new Project(
+    this.lab,
+    `${randomUUID()}/${this.name}`,
+    this.name === "laptop" ? undefined : CREEL_NODE,
+  );
 
   run(...args: string[]): Promise<Result> {
     return this.project.run(["compose", ...args, ...(args.includes("-v") ? ["--force"] : [])]);

@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Project } from "../../src/clients/project.ts";
+import { FolderRepository } from "../../src/database/backups.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { until } from "../../src/wait.ts";
+
+const COMPOSE = `services:
+  app: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, restart: always, volumes: [./data:/data]}`;
+const UP = ["up", "--probation=0s"];
+
+describe("a missing path of a project on a node", function () {
+  this.timeout(900_000);
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  before(async () => {
+    takeOffline(fixture.lab);
+    await loadEverywhere(fixture.lab, [await busyboxImage()]);
+    await new FolderRepository(fixture.lab).init();
+  });
+  const project = (name: string, node?: string): Project =>
+    new Project(fixture.lab, name, node).write({ "compose.yaml": COMPOSE });
+
+  it("is a directory of the first environment, and a volume of the second and of a preview", async () => {
+    const shop = project("shop", "node2").write({
+      "creel.yaml": `environments:
+  production: {context: lab, files: compose.yaml, stack: shop}
+  staging: {context: lab, files: compose.yaml, stack: staging}
+previews: {context: lab, files: compose.yaml, stack: pr, host: "{name}.preview.internal", copy_from: production}`,
+    });
+    shop.node = undefined;
+    await shop.ok("context", "create", "lab", "--docker", `host=unix://${fixture.lab.socket("node1")}`);
+    const sh = (target: string, script: string) =>
+      shop.ok("stack", "exec", target, "app", "sh", "-c", script);
+    assert.match(
+      await shop.ok(...UP, "--environment=production"),
+      /\.\/data: creating the directory on node2/,
+    );
+    await sh("--environment=production", "echo production > /data/file");
+    assert.equal(readFileSync(join(shop.dir, "data/file"), "utf8"), "production\n");
+    assert.match(await shop.ok(...UP, "--environment=production"), /Nothing to change/);
+
+    assert.match(await shop.ok(...UP, "--environment=staging"), /\.\/data: creating volume staging_data-/);
+    assert.match(await sh("--environment=staging", "ls /data; echo empty"), /^empty/);
+
+    await shop.ok("-c", "lab", "backup", "run");
+    await shop.ok("-c", "lab", "preview", "update", "--allow-copy", "pr=shop");
+    assert.match(await shop.ok(...UP, "--preview=a"), /starts as a copy of the backup of \S+shop\/data/);
+    assert.match(await sh("--preview=a", "cat /data/file; echo preview > /data/file"), /^production/);
+    assert.equal(readFileSync(join(shop.dir, "data/file"), "utf8"), "production\n");
+  });
+
+  it("is created on that node by a one-off task", async () => {
+    const tool = project("tool", "node2");
+    await tool.ok("compose", "run", "--rm", "-T", "app", "sh", "-c", "echo seeded > /data/file");
+    await tool.ok(...UP);
+    assert.equal(await tool.sh("app", "cat /data/file"), "seeded");
+    assert.match(await tool.fails("stack", "run", "-v", "./typo:/t", "app", "true"), /typo does not exist/);
+  });
+
+  it("stays the volume of a stack that has one, and else gets that volume's backup", async () => {
+    const [laptop, server] = [project("laptop/blog"), project("server/blog", "node2")];
+    const volume =
+      /creating volume (\S+) .*down -v deletes/.exec(await laptop.ok(...UP))?.[1] ?? assert.fail();
+    await laptop.sh("app", "echo posts > /data/file");
+    await laptop.ok("backup", "run", volume);
+    await laptop.ok("down");
+    await server.ok(...UP);
+    assert.equal(await server.sh("app", "cat /data/file"), "posts");
+    assert.ok(!existsSync(join(server.dir, "data")));
+
+    await server.ok("down", "-v", "--force");
+    await until("it is gone", async () => !(await server.ok("volume", "ls", "--cluster")).includes(volume));
+    assert.match(await server.ok(...UP), /creating the directory/);
+    await server.ok("backup", "restore", volume);
+    await until("the task has its data", async () => (await server.sh("app", "cat /data/file")) === "posts");
+  });
+});
