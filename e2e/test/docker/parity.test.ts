@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { root } from "../../../tools/src/root.ts";
 import { docker } from "../../src/clients/cli.ts";
 import { loadEverywhere } from "../../src/images/images.ts";
@@ -38,6 +39,7 @@ describe("a project under Docker Compose and under Creel", function () {
       scenario(side).finally(() => side.run("down", "-v", "--remove-orphans")),
     );
     await Promise.allSettled(runs);
+    for (const { project } of [compose, creel]) removeTreeSync(join(project.dir, "data"));
     await Promise.all(runs);
     const wrong = [...compose.observed].flatMap(([key, reference]) => {
       const actual = creel.observed.get(key) ?? "";

@@ -1,5 +1,4 @@
 // One interface to a project under Docker Compose and under Creel. Both are inspected with the same docker client.
-import { randomUUID } from "node:crypto";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
 import { shutDown } from "../../../acceptance/machines.ts";
 import { type Cli, docker, type Result } from "../../../src/clients/cli.ts";
@@ -71,7 +70,7 @@ export class ComposeSide extends Side {
     super(lab, name);
     this.#dockerd = dockerd;
     this.docker = dockerd.cli;
-    this.project = new Project(lab, `${randomUUID()}/${name}`, DOCKER_NODE);
+    this.project = new Project(lab, `docker/${name}`, DOCKER_NODE);
   }
 
   run(...args: string[]): Promise<Result> {
@@ -99,7 +98,7 @@ export class CreelSide extends Side {
   readonly docker: Cli = docker(this.lab, CREEL_NODE);
   readonly project: Project = new Project(
     this.lab,
-    `${randomUUID()}/${this.name}`,
+    `creel/${this.name}`,
     this.name === "laptop" ? undefined : CREEL_NODE,
   );
 
