@@ -65,11 +65,6 @@ export const DIFFERENCES: Difference[] = [
     ],
   },
   {
-    row: "A service name resolves immediately",
-    scenario: "deployments",
-    facts: [[/reaches a starting service/, "ok", "no"]],
-  },
-  {
     row: "A service name resolves to all replicas",
     scenario: "lifecycle",
     facts: [[/addresses of the service/, "3", "1"]],
