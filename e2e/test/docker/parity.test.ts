@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { removeTreeSync } from "@creel/shared/remove-tree";
 import { root } from "../../../tools/src/root.ts";
 import { docker } from "../../src/clients/cli.ts";
 import { loadEverywhere } from "../../src/images/images.ts";
@@ -39,7 +38,8 @@ describe("a project under Docker Compose and under Creel", function () {
       scenario(side).finally(() => side.run("down", "-v", "--remove-orphans")),
     );
     await Promise.allSettled(runs);
-    for (const { project } of [compose, creel]) removeTreeSync(join(project.dir, "data"));
+    for (const { project } of [compose, creel])
+      rmSync(join(project.dir, "data"), { recursive: true, force: true });
     await Promise.all(runs);
     const wrong = [...compose.observed].flatMap(([key, reference]) => {
       const actual = creel.observed.get(key) ?? "";
