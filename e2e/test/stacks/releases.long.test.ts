@@ -204,12 +204,15 @@ describe("a release", () => {
           "--update-order",
           "start-first",
           "--env-add",
-          "PORT=8001",
+          "FAULT=loopback",
         ];
         const { stdout } = await docker(fixture.lab).run(["service", "update", ...options, "swarm_web"], {
           timeout: 300_000,
         });
-        assert.match(stdout, /rolled back as a new task cannot be reached: it listens on port 8001/);
+        assert.match(
+          stdout,
+          /rolled back as a new task cannot be reached: it listens on port 8000 only at localhost/,
+        );
         assert.equal(await visit(site("swarm"), 0), "v1");
       },
       "is the first and has a wrong route port fails before the timeout": async () => {
@@ -243,12 +246,13 @@ describe("a release", () => {
         );
         assert.equal(await until("the site is back", () => visit(site("paused"), 0)), "v1");
       },
-      "cannot be reached is rolled back by service update if the old version had to stop": async () => {
+      "cannot be reached pauses service update if it has data, until the user rolls back": async () => {
         const project = await deployFirst(site("sole", { hasVolume: true }));
         assert.match(
           await project.fails("service", "update", "--env-add", "FAULT=loopback", "sole_web"),
-          /rolled back[\s\S]*listens on port 8000 only at localhost/,
+          /paused[\s\S]*listens on port 8000 only at localhost/,
         );
+        await project.ok("service", "rollback", "sole_web");
         assert.equal(await until("the site is back", () => visit(site("sole"), 0)), "v1");
       },
     });
