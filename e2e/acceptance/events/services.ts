@@ -46,7 +46,7 @@ export async function openMetricsFirst(world: World): Promise<void> {
 }
 
 export async function turnDebuggerOff(world: World): Promise<void> {
-  const check = ["--health-cmd=busybox nc -z 127.0.0.1 8000", "--health-interval=2s"];
+  const check = ["--health-cmd=busybox netstat -ltn | busybox grep -q :8000", "--health-interval=2s"];
   await updateWith(world, "--env-add=PRELUDE=busybox httpd -p 9229", "--publish-add=9229:9229", ...check);
   await expectOutput(world, ["service", "update", "--env-rm=PRELUDE", WEB], 0, /Warning: .*not on port 9229/);
   await updateWith(world, "--publish-rm=9229", "--no-healthcheck");
