@@ -21,6 +21,7 @@ import { registryAuthOf } from "../../image/pull.ts";
 import { dropHostAccess } from "../host-access.ts";
 import { checkEnvironmentIsolation } from "../isolation.ts";
 import type { PreparedDeployment } from "../prepared.ts";
+import { keepProxiedAddresses } from "./addresses.ts";
 import type { Images } from "./build.ts";
 import { type BuiltImage, findBuiltImage } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
@@ -59,6 +60,7 @@ export async function convert(
     foreign,
     preserveAnonymousVolumes,
   );
+  if (!o.isLikeDocker) keepProxiedAddresses(name, stack, declared);
   const services = await withImagesAndHooks(selection, declared, images, o);
   if (o.resolveImage !== "never" && !o.isLikeDocker)
     requireKnownVolumes(selection, cluster, images, declared);

@@ -8,7 +8,7 @@ import { targetOf } from "../files.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import { previewBody } from "../preview.ts";
 import { recordOf, type Summary, summaryOf } from "../summary.ts";
-import { fixedAddressWarnings, movingNameWarnings } from "./address-warnings.ts";
+import { fixedAddressWarnings, movingNameWarnings } from "./addresses.ts";
 import type { Release } from "./build.ts";
 import { commitToRecord } from "./commit.ts";
 import { convert } from "./convert.ts";

@@ -1,4 +1,4 @@
-// Warns where a container's address differs from what Compose gives it.
+// Handles the cases where a container's address differs from what Compose gives it.
 
 import { resolve } from "node:path";
 import { factsIn } from "@creel/shared/service-facts";
@@ -10,6 +10,10 @@ import { policyOfSpec } from "../../../policy.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 
 type Stack = Pick<LoadedStack, "model" | "contents" | "folder">;
+
+const STOP_FIRST = { Order: "stop-first" };
+const PROXY = /\b(proxy|fastcgi|uwsgi|grpc)_pass\s/;
+const RESOLVER = /\bresolver\s/;
 
 /** A warning for each `ipv4_address` or `ipv6_address` that its service does not have yet. */
 export function fixedAddressWarnings({
@@ -27,15 +31,44 @@ export function fixedAddressWarnings({
   });
 }
 
+/** A service's use of a name that resolves to a single replica of another. */
+interface Call {
+  caller: string;
+  called: DeployedService;
+  name: string;
+  /** The name is in the configuration of a proxy that does not resolve it again. */
+  isResolvedOnce: boolean;
+}
+
+/** Makes stop-first the default where a proxy needs a replica's address to stay. */
+export function keepProxiedAddresses(name: string, stack: Stack, deployed: DeployedService[]): void {
+  for (const { called, isResolvedOnce } of callsOfMovingNames(name, stack, deployed)) {
+    const { update_config, rollback_config } = stack.model.services[called.key]?.deploy ?? {};
+    if (!isResolvedOnce || update_config?.order) continue;
+    const { Spec } = called;
+    Spec.UpdateConfig = Object.assign({ Parallelism: 1 }, Spec.UpdateConfig, STOP_FIRST);
+    if (Spec.RollbackConfig && !rollback_config?.order)
+      Spec.RollbackConfig = Object.assign({}, Spec.RollbackConfig, STOP_FIRST);
+  }
+}
+
 /** A warning for each service that calls a single replica of another, whose address changes with each update. */
 export function movingNameWarnings(name: string, stack: Stack, deployed: DeployedService[]): string[] {
+  return callsOfMovingNames(name, stack, deployed).map(
+    ({ caller, called: { key }, name: found }) =>
+      `service ${caller} calls ${found}, whose address changes with each update of ${key}, because the new container starts before the old one stops. nginx resolves a name only once, and then returns 502: call ${key} instead, or give it deploy.update_config.order: stop-first`,
+  );
+}
+
+function callsOfMovingNames(name: string, stack: Stack, deployed: DeployedService[]): Call[] {
   const { services } = stack.model;
   const moving = deployed.filter(({ Spec }) => {
     const { updates } = policyOfSpec(Spec, { awaitedAs: [], looksOneOff: false });
     return updates.order === "start-first" && !("ReplicatedJob" in Spec.Mode || "GlobalJob" in Spec.Mode);
   });
   const texts = new Map<string, string>();
-  return moving.flatMap(({ key }) => {
+  return moving.flatMap((called) => {
+    const { key } = called;
     const { hostname, container_name, networks = {} } = services[key] ?? {};
     const ofService = [
       key,
@@ -52,27 +85,29 @@ export function movingNameWarnings(name: string, stack: Stack, deployed: Deploye
     );
     return Object.entries(services).flatMap(([caller, service]) => {
       if (caller === key) return [];
-      if (!texts.has(caller)) texts.set(caller, settingsOf(service, stack));
-      const found = call.exec(texts.get(caller) ?? "")?.[0];
-      return found
-        ? `service ${caller} calls ${found}, whose address changes with each update of ${key}, because the new container starts before the old one stops. nginx resolves a name only once, and then returns 502: call ${key} instead, or give it deploy.update_config.order: stop-first`
-        : [];
+      if (!texts.has(caller)) texts.set(caller, configurationOf(service, stack));
+      const configuration = texts.get(caller) ?? "";
+      const { command = [], environment = {} } = service;
+      const settings = [configuration, ...command, ...Object.values(environment).map((value) => `=${value}`)];
+      const found = call.exec(settings.join("\n"))?.[0];
+      if (!found) return [];
+      const isResolvedOnce =
+        call.test(configuration) && PROXY.test(configuration) && !RESOLVER.test(configuration);
+      return { caller, called, name: found, isResolvedOnce };
     });
   });
 }
 
 const escaped = (text: string): string => text.replace(/[^\w-]/g, "\\$&");
 
-/** The text in which a service may name others. */
-function settingsOf(service: Service, { contents, folder }: Stack): string {
-  const { command = [], environment = {}, configs = [], volumes = [], build } = service;
+/** The files in which a service may name others. */
+function configurationOf(service: Service, { contents, folder }: Stack): string {
+  const { configs = [], volumes = [], build } = service;
   const paths = [
     ...volumes.flatMap(({ type, source }) => (type === "bind" && source) || []),
     build?.context ?? [],
   ].flat();
   return [
-    ...command,
-    ...Object.values(environment).map((value) => `=${value}`),
     ...configs.map(({ source }) => contents.configs.get(source) ?? ""),
     ...paths.flatMap((path) => proxyConfigsIn(resolve(folder, path))),
   ].join("\n");
