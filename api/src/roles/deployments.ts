@@ -6,6 +6,7 @@ import type { Deploy, StackContent, StackFile, StackService } from "@creel/share
 import { contentOf, rollbackTarget, stackValue } from "@creel/shared/kinds/deployment";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import type { ImageContext } from "../image-digest.ts";
+import { limitRecord } from "./created-paths.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
 import type { Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
@@ -26,6 +27,7 @@ export async function checkDeployment(scope: Scope, images: ImageContext, reques
   }
   for (const file of content.secrets) checkFile(scope, request.stack, "secret", file);
   for (const file of content.configs) checkFile(scope, request.stack, "config", file);
+  limitRecord(view, request);
   request.locked = {};
   for (const service of content.services) {
     await checkStackService(scope, images, service, request.content === undefined).catch((error: unknown) => {

@@ -2,20 +2,29 @@
 import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
 import type { ClusterView } from "../backend.ts";
+import { createdGrants, isBelow } from "./created-paths.ts";
 
 /** A deployer's grants as they are now: a change needs no new connection. */
 export class Granted {
   readonly #user: string;
   readonly #grants: Grants;
   readonly #inherited: () => string[];
+  readonly #created: () => string[];
 
   /** `inherited`: the grants of volumes that the leader has yet to store after an upgrade. */
-  constructor(user: string, view: ClusterView, inherited: () => string[]) {
+  constructor(
+    user: string,
+    view: ClusterView,
+    inherited: () => string[],
+    hasStack: (stack: string) => boolean,
+  ) {
     let found = directoryOf(view)?.hasInherited === false ? undefined : ([] as string[]);
     this.#inherited = () => (found ??= inherited());
     this.#user = user;
     this.#grants =
       directoryOf(view)?.users.find(({ name }) => name === user)?.grants ?? Grants.fromPartial({});
+    let created: string[] | undefined;
+    this.#created = () => (created ??= createdGrants(view, hasStack, this.#grants.paths));
   }
 
   image(repository: string): boolean {
@@ -25,7 +34,7 @@ export class Granted {
   /** Only the very path: below it, whoever can write there could lay a link to anywhere. */
   path(source: string, readOnly: boolean): boolean {
     const path = source.replace(/(?<=.)\/$/, "");
-    const { paths } = this.#grants;
+    const paths = [...this.#grants.paths, ...this.#created()];
     return (!path.endsWith(":ro") && paths.includes(path)) || (readOnly && paths.includes(`${path}:ro`));
   }
 
@@ -41,6 +50,14 @@ export class Granted {
     const has = (all: string[]) =>
       (!name.endsWith(":ro") && all.includes(name)) || (readOnly && all.includes(`${name}:ro`));
     return has(this.#grants.volumes) || has(this.#inherited());
+  }
+
+  /** Like {@link hint}, but does not suggest a grant that the user could turn into any other path. */
+  pathHint(source: string, readOnly: boolean): string {
+    const outer = this.#created().find((path) => isBelow(path, source));
+    return outer
+      ? ` (it could be a link, because the stack writes to ${outer}: mount that directory instead)`
+      : this.hint("path", readOnly ? `${source}:ro` : source);
   }
 
   /** To follow the name of what is refused. */

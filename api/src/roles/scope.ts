@@ -37,7 +37,12 @@ export class Scope {
   constructor(user: LimitedUser, view: ClusterView) {
     this.user = user;
     this.view = view;
-    this.granted = new Granted(user.name, view, () => inheritedVolumes(view, this.owners, user.stacks));
+    this.granted = new Granted(
+      user.name,
+      view,
+      () => inheritedVolumes(view, this.owners, user.stacks),
+      (stack) => this.hasStack(stack),
+    );
   }
 
   get owners(): Owners {

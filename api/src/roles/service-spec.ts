@@ -232,7 +232,7 @@ function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[]
   if (mount.type === "bind") {
     const { source, readOnly } = mount;
     if (!granted.path(source, readOnly))
-      return [`the bind mount of ${source}${granted.hint("path", readOnly ? `${source}:ro` : source)}`];
+      return [`the bind mount of ${source}${granted.pathHint(source, readOnly)}`];
     return unlisted(mount, {
       ...common,
       source: true,

@@ -331,6 +331,10 @@ describe("bind-mounted paths across deployments", () => {
       assert.equal(placeOf(undefined, "labels: {creel.backup.dump: a, creel.backup.restore: b},"), "volume");
     });
 
+    it("become volumes if they are written and contain another mounted path", () => {
+      assert.equal(placeOf("./in:/in, ./in/cache:/cache"), "volume");
+    });
+
     it("leave their volume with --reset-path", () => {
       Memory.Paths.push({ Path: "./in", Kind: "data", Volume: volumeName("s", "./in") });
       assert.equal(placeOf(), "volume");

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
@@ -50,6 +51,32 @@ previews: {context: lab, files: compose.yaml, stack: pr, host: "{name}.preview.i
     assert.match(await shop.ok(...UP, "--preview=a"), /starts as a copy of the backup of \S+shop\/data/);
     assert.match(await sh("--preview=a", "cat /data/file; echo preview > /data/file"), /^production/);
     assert.equal(readFileSync(join(shop.dir, "data/file"), "utf8"), "production\n");
+  });
+
+  it("needs no grant for the stack's deployer, unless it is outside the project", async () => {
+    const { lab } = fixture;
+    const compose = (version: number, more = "") => ({
+      "compose.yaml": COMPOSE.replace("1000", `100${version}`).replace("]", `, ./conf:/conf:ro${more}]`),
+    });
+    const server = project("server/wiki", "node2").write(compose(1));
+    await server.ok(...UP);
+    await server.sh("app", "echo pages > /data/file; ln -s / /data/link");
+    await server.write(compose(2)).ok(...UP);
+    const config = join(lab.dir, "projects", ".docker");
+    mkdirSync(config, { recursive: true });
+    await addUser(lab, config, "ci", "--role", "deployer", "--stack", "wiki");
+    const ci = Object.assign(project("ci/wiki"), { node: undefined });
+    const up = ["-c", "ci", ...UP];
+    for (const version of [3, 4]) assert.match(await ci.write(compose(version)).ok(...up), /is complete/);
+    assert.equal(await ci.ok("-c", "ci", "stack", "exec", "app", "cat", "/data/file"), "pages");
+    assert.match(await ci.write(compose(4, ", ./data/link:/host")).fails(...up), /could be a link/);
+
+    const outside = compose(5, ", ../photos:/photos");
+    await server.write(outside).ok(...UP);
+    const refusal = await ci.write(compose(6, ", ../photos:/photos")).fails(...up);
+    const grant = /needs: creel (user grant ci --path \S+server\/photos)\)/.exec(refusal)?.[1];
+    await server.ok(...(grant ?? assert.fail(refusal)).split(" "));
+    await ci.ok(...up);
   });
 
   it("is created on that node by a one-off task", async () => {

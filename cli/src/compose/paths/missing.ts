@@ -5,7 +5,8 @@ import { policyOfService } from "../../policy.ts";
 import type { Mount, Service } from "../model.ts";
 import { isSpread } from "./data-nodes.ts";
 import type { ClusterPaths } from "./known.ts";
-import { type MountedPath, projectPaths, type StackMounts } from "./mounted.ts";
+import { pathWithin } from "./local.ts";
+import { boundPaths, type MountedPath, projectPaths, type StackMounts } from "./mounted.ts";
 
 /** The nodes on which the directory may be created, where none means any. Undefined if it becomes a volume. */
 export function nodesToCreateOn(
@@ -21,6 +22,12 @@ export function nodesToCreateOn(
   const { services, volumes } = stack.model;
   if (mounted.uses.some(({ service }) => policyOfService(services[service]).backup.wantsDump))
     return undefined;
+  // A link could lead out of a directory, but not out of a volume. So deployers could not mount the inner path.
+  const others = [
+    ...boundPaths(stack).keys(),
+    ...cluster.Memory.Paths.flatMap(({ NodePath }) => NodePath ?? []),
+  ];
+  if (mounted.isWritten && others.some((path) => pathWithin(mounted.path, path))) return undefined;
   const own = withProject.filter(({ Hostname }) => Hostname === hostname());
   const nodes = (own.length > 0 ? own : withProject).filter(({ Unavailable }) => !Unavailable);
   const mayBeElsewhere = ({ type, source = "" }: Mount) =>

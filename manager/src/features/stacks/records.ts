@@ -27,7 +27,9 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
   const paths = new Map(known.map((each) => [each.path, each]));
   for (const given of record.paths.filter(isMounted)) {
     const old = paths.get(given.path);
-    if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION) paths.set(given.path, { ...given, users: {} });
+    const created = given.created ?? (old && isSamePlace(old, given) ? old.created : undefined);
+    if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION)
+      paths.set(given.path, { ...given, created, users: {} });
     else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
     else
       throw conflict(
