@@ -21,7 +21,23 @@ type ApiMount = {
   Source?: string | null;
   Target?: string | null;
   ReadOnly?: boolean | null;
+  VolumeOptions?: {
+    DriverConfig?: { Name?: string | null; Options?: Labels | null } | null;
+    Labels?: Labels | null;
+  } | null;
 };
+
+/** The fields of an API mount that decide its kind and place. */
+export function engineMount({ Type, Source, Target, ReadOnly, VolumeOptions }: ApiMount): Mount {
+  return Mount.fromPartial({
+    type: Type ?? "",
+    source: Source ?? "",
+    target: Target ?? "",
+    readOnly: ReadOnly ?? false,
+    volumeDriver: VolumeOptions?.DriverConfig?.Name ?? "",
+    volumeOptions: VolumeOptions?.DriverConfig?.Options ?? {},
+  });
+}
 
 /** The merged service and container labels of an API spec. */
 export function specLabels({ Labels, TaskTemplate }: ApiSpec): Labels {
@@ -42,14 +58,7 @@ export function composeLabels(service: ComposeService | undefined): Labels {
 /** The policy of an API spec, assuming replicated mode. */
 export function policyOfSpec(spec: ApiSpec, stack?: StackContext): ServicePolicy {
   const { Mode, UpdateConfig, EndpointSpec, TaskTemplate } = spec;
-  const mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? []).map(({ Type, Source, Target, ReadOnly }) =>
-    Mount.fromPartial({
-      type: Type ?? "",
-      source: Source ?? "",
-      target: Target ?? "",
-      readOnly: ReadOnly ?? false,
-    }),
-  );
+  const mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? []).map(engineMount);
   const ports = (EndpointSpec?.Ports ?? []).map(({ TargetPort, PublishMode }) => ({
     targetPort: TargetPort ?? 0,
     publishMode: PublishMode ?? "",

@@ -99,9 +99,11 @@ export function toOtherStacks(view: ClusterView, stack: string): StackPaths["Oth
     .of(STACK_RECORDS)
     .list()
     .filter(({ id, source }) => id !== stack && (source?.environment || !source?.project))
-    .map(({ id, source }) => ({
+    .map(({ id, source, paths }) => ({
       Project: source?.project,
-      Folder: source?.folder,
+      Folders: [...new Set([source?.folder, ...paths.map(({ createdFrom }) => createdFrom)])].filter(
+        (each) => each !== undefined,
+      ),
       Created: createdPaths(view, id).map(({ nodePath }) => nodePath),
     }));
 }

@@ -53,6 +53,31 @@ previews: {context: lab, files: compose.yaml, stack: pr, host: "{name}.preview.i
     assert.equal(readFileSync(join(shop.dir, "data/file"), "utf8"), "production\n");
   });
 
+  it("stays the first stack's after a deployment from a laptop", async () => {
+    const compose = { "compose.yaml": COMPOSE.replace("]", ", ../outside:/outside]") };
+    const server = project("server/notes", "node2").write(compose);
+    await server.ok(...UP);
+    await project("laptop/notes")
+      .write(compose)
+      .ok(...UP);
+    const output = await server.ok(...UP, "-p", "notes-staging");
+    assert.match(output, /\.\/data: creating volume/);
+    assert.match(output, /\.\.\/outside: creating volume/);
+  });
+
+  it("stays on its node as a volume with o: bind, and as a bind mount again", async () => {
+    const server = project("server/films", "node2");
+    const path = join(server.dir, "data");
+    const asVolume = `${COMPOSE.replace("./data", "v")}
+volumes: {v: {driver_opts: {type: none, o: bind, device: ${path}}}}`;
+    await server.ok(...UP);
+    for (const compose of [asVolume, COMPOSE]) {
+      assert.doesNotMatch(await server.write({ "compose.yaml": compose }).ok(...UP), /no longer mounted/);
+      const nodes = await server.ok("service", "ps", "films_app", "--format={{.Node}}");
+      assert.deepEqual(new Set(nodes.split("\n")), new Set(["node2"]));
+    }
+  });
+
   it("needs no grant for the stack's deployer, unless it is outside the project", async () => {
     const { lab } = fixture;
     const compose = (version: number, more = "") => ({

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import {
@@ -104,6 +105,21 @@ describe("backup coverage", () => {
     ]);
     service(sim, "app", mounts, { ...IN_STACK, "creel.backup.exclude": "/shared, /etc/" });
     assert.deepEqual([problems(sim), backupStatus(sim.view, sim.now).Places?.length], [[], 4]);
+  });
+
+  it("leaves out an external volume that a driver or a device stores, and reports it as a gap", () => {
+    const sim = cluster();
+    service(sim, "app", [volume("data"), volume("external")], IN_STACK);
+    const { status, description } = sim.view.node("n1")!;
+    const volumeFacts = VolumeFacts.fromPartial({ withDriver: ["external"] });
+    sim.setNode("n1", status, { ...description!, volumeFacts });
+    assert.deepEqual(moments(sim), ["data"]);
+    assert.match(
+      problems(sim).join("\n"),
+      /^external of app is not backed up: a driver or a device has its data[^\n]*$/,
+    );
+    service(sim, "app", [volume("data"), volume("external")], { "creel.backup.exclude": "/external" });
+    assert.deepEqual(problems(sim), []);
   });
 
   it("does not rely on a dump if another service uses part of the volume", () => {

@@ -144,7 +144,12 @@ export interface StackPaths {
   /** The volumes of any node whose names begin with the stack's. */
   Volumes: string[];
   /** The other stacks, except previews, and the directories that were created for their data. For admins, once all managers run 0.7.0. */
-  Others?: { Project?: string; Folder?: string; Created: string[] }[];
+  Others?: {
+    Project?: string;
+    /** The project's directory (HOST:PATH) in its last deployment, and in those that created a directory. */
+    Folders?: string[];
+    Created: string[];
+  }[];
   /** The caller is a deployer. */
   Limited?: boolean;
   /** This manager honours `Strict` in a deployment. Absent before release 0.6.0. */

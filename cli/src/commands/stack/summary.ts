@@ -5,6 +5,8 @@ import { relative, resolve, sep } from "node:path";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
+import { isWithin } from "@creel/shared/data-files";
+import { classifyMount } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { repositoryOf } from "../../compose/paths/git.ts";
@@ -13,6 +15,7 @@ import type { DataNotice } from "../../compose/paths/upload.ts";
 import type { Context } from "../../context.ts";
 import { findEnvironments } from "../../environments/file.ts";
 import { Exit } from "../../error.ts";
+import { engineMount } from "../../policy.ts";
 import { confirm } from "../../prompt.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { Client } from "../../rest/client.ts";
@@ -149,15 +152,22 @@ function unmountedData(
   { memory, resolvedPaths }: PreparedDeployment,
 ): DataNotice[] {
   const mountsOf = ({ TaskTemplate }: Spec) => TaskTemplate.ContainerSpec.Mounts ?? [];
-  const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
-  const isMounted = (source: string) =>
-    sources.some((each) => each === source || (each.length > 1 && source.startsWith(`${each}/`)));
+  const placeOf = (mount: DeployedMount) => classifyMount(engineMount(mount)).place;
+  const isMounted = (mount: DeployedMount) =>
+    after
+      .flatMap(mountsOf)
+      .some(
+        (each) =>
+          each.Source === mount.Source ||
+          (placeOf(each).length > 1 && isWithin(placeOf(each), placeOf(mount))),
+      );
   const recorded = memory.Paths.filter(({ Kind }) => Kind !== "configuration");
   const texts = current.flatMap((spec) =>
-    mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
+    mountsOf(spec).flatMap((mount) => {
+      const { Type, Source, ReadOnly } = mount;
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
       const holdsData = Boolean(path) || (Type === "volume" && !ReadOnly);
-      if (!Source || !holdsData || isMounted(Source)) return [];
+      if (!Source || !holdsData || isMounted(mount)) return [];
       const subject = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
       return `${subject} is no longer mounted by ${spec.Name}; its data is kept`;
     }),

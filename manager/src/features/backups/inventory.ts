@@ -30,11 +30,17 @@ export function recordedInstances(view: StoreView, name: string): VolumeInstance
       services,
       included:
         services.length > 0 &&
+        !isStoredByDriver(view, name, copy.nodeId) &&
         !(services.some(isPerNode) && !view.node(copy.nodeId)) &&
         exclusionBy(services, name) === "",
       series: seriesOf(view, name, copy.hostname),
     };
   });
+}
+
+/** Whether the node's volume has a driver or a device. The spec does not show that for an external volume. */
+export function isStoredByDriver(view: StoreView, name: string, nodeId: string): boolean {
+  return view.node(nodeId)?.description?.volumeFacts?.withDriver.includes(name) ?? false;
 }
 
 /** The recorded copies of all volumes, by name. */

@@ -7,6 +7,7 @@ import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.t
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf } from "@creel/shared/owners";
+import { hostPathOf } from "@creel/shared/volume-mounts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { usersOfPath } from "../../state/locations/mod.ts";
 import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
@@ -27,10 +28,12 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
   const paths = new Map(known.map((each) => [each.path, each]));
   for (const given of record.paths.filter(isMounted)) {
     const old = paths.get(given.path);
-    const created = given.created ?? (old && isSamePlace(old, given) ? old.created : undefined);
+    const same = old && isSamePlace(old, given) ? old : undefined;
+    const created = given.created ?? same?.created;
+    const createdFrom = created ? (same?.createdFrom ?? record.source?.folder) : undefined;
     if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION)
-      paths.set(given.path, { ...given, created, users: {} });
-    else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
+      paths.set(given.path, { ...given, created, createdFrom, users: {} });
+    else if (same) paths.set(given.path, { ...old, kind: given.kind });
     else
       throw conflict(
         `another deployment has just stored ${given.path} in ${old.volume || old.nodePath}: deploy again`,
@@ -75,7 +78,7 @@ export const stackRecords: Loop = (view, changed) => {
   const hasNewRecords = changed.full || hasChangesOf(changed, STACK_RECORDS);
   const sources = [...changed.tasks.values()]
     .flatMap(({ after }) => after?.spec.container?.mounts ?? [])
-    .flatMap(({ type, source }) => (type === "bind" ? source : []));
+    .flatMap((mount) => hostPathOf(mount) ?? []);
   if (!hasNewRecords && sources.length === 0 && changed.nodes.size === 0) return { actions: [] };
   const withUsers = (stack: string, path: StackPath): StackPath =>
     isNodeData(path) && (hasNewRecords || sources.some((source) => isWithin(path.nodePath, source)))

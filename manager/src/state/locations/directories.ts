@@ -34,10 +34,10 @@ export function nodePathsOf(
   service: Service,
   spec: TaskSpec | undefined = service.spec?.task,
 ): StackPath[] {
-  const binds = spec?.container?.mounts.filter(({ type }) => type === "bind") ?? [];
-  if (binds.length === 0 || isPerNode(service)) return [];
+  const mounted = spec?.container?.mounts.flatMap((mount) => hostPathOf(mount) ?? []) ?? [];
+  if (mounted.length === 0 || isPerNode(service)) return [];
   return (view.of(STACK_RECORDS).get(stackOf(service) ?? "")?.paths ?? []).filter(
-    (path) => isNodeData(path) && binds.some(({ source }) => isWithin(path.nodePath, source)),
+    (path) => isNodeData(path) && mounted.some((each) => isWithin(path.nodePath, each)),
   );
 }
 

@@ -113,7 +113,8 @@ export async function queryNodePaths(
   if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
   const { project, preview, shared = [] } = context.environment ?? {};
   const Others = found.Others?.filter(
-    ({ Project, Folder }) => (project && Project === project) || Folder === `${hostname()}:${stack.folder}`,
+    ({ Project, Folders }) =>
+      (project && Project === project) || Folders?.includes(`${hostname()}:${stack.folder}`),
   ).map(({ Created }) => ({ Created: Created.filter((path) => !shared.includes(path)) }));
   if (!preview) return { ...found, Others };
   // The project directory on the nodes holds production data, so a preview is restricted like the deployer role.

@@ -37,7 +37,10 @@ export async function runAndRecord(work: OperationContext): Promise<void> {
     return await acceptLoss(work, found);
   const attempt = async (): Promise<OperationOutcome> => {
     const gone = volumes.find((_, i) => !instances[i]);
-    if (gone) throw permanentError(`${formatVolumeName(gone.name)} is gone`);
+    if (gone)
+      throw permanentError(
+        `${formatVolumeName(gone.name)} ${isFolder(gone.name) ? "is no longer mounted; its data is kept" : "is gone"}`,
+      );
     if (kind === "verify") return await verify(work, found);
     requireWritableRepository(work.view);
     if (kind === "prune") return await prune(work);
