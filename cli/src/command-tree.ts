@@ -163,6 +163,7 @@ const grants = lazy(() => import("./commands/user/grants.ts"));
 const users = lazy(() => import("./commands/user/users.ts"));
 const volumeAdopt = lazy(() => import("./commands/volume/adopt.ts"));
 const volumeCp = lazy(() => import("./commands/volume/cp.ts"));
+const volumeKept = lazy(() => import("./commands/volume/kept.ts"));
 const volumeMove = lazy(() => import("./commands/volume/move.ts"));
 const volumes = lazy(() => import("./commands/volume/volumes.ts"));
 const why = lazy(() => import("./commands/why/why.ts"));
@@ -692,6 +693,7 @@ export const groups: CommandGroup[] = [
       command("cp", "copy files into or out of a volume on any node", volumeCp.cp),
       command("create", "create a volume", volumes.create),
       command("inspect", "show detailed information about volumes", volumes.inspect),
+      command("kept", "list and remove the former copies of data that nodes keep", volumeKept.kept),
       command("ls", "list volumes", volumes.ls, "list"),
       command("move", "move a volume and its services to another node", volumeMove.move),
       command("prune", "remove unused volumes", volumes.prune),

@@ -9,6 +9,7 @@ import { drains } from "./features/drains/feature.ts";
 import { environments } from "./features/environments/feature.ts";
 import { failover } from "./features/failover/feature.ts";
 import { jobs } from "./features/jobs/feature.ts";
+import { keptCopies } from "./features/kept-copies/feature.ts";
 import { members } from "./features/members/feature.ts";
 import { plugins } from "./features/plugins/feature.ts";
 import { policy } from "./features/policy/feature.ts";
@@ -46,6 +47,7 @@ const BY_NAME = {
   volumes,
   backups,
   standby,
+  keptCopies,
   failover,
   whatIf,
   docker,

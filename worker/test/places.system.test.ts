@@ -83,8 +83,8 @@ describe("the disk check of a volume or directory, on real disks", () => {
   });
 
   it("remembers after a restore that a task started on an empty directory", async () => {
-    await places.acceptDisk(path);
-    assert.deepEqual(places.historyOf(path, 0), { wasAccepted: false, startedEmpty: true });
+    await places.accept(path);
+    assert.equal(places.wasStartedEmpty(path, 0), true);
   });
 
   it("detects a disk mounted over the data, and a symlink to a missing disk", async () => {
@@ -163,8 +163,8 @@ describe("the disk check of a volume or directory, on real disks", () => {
   it("allows a directory to be deleted on its disk, and remembers that a task started on it empty", async () => {
     sh("rmdir my*/db");
     const since = Date.now();
-    assert.equal(places.historyOf(path, since).startedEmpty, false);
+    assert.equal(places.wasStartedEmpty(path, since), false);
     await places.require(path, "write", { serviceId: "db", hasStandby: true });
-    assert.equal(places.historyOf(path, since - 1).startedEmpty, true);
+    assert.equal(places.wasStartedEmpty(path, since - 1), true);
   });
 });

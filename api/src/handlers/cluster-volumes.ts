@@ -38,6 +38,13 @@ export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext):
     return reply.code(204).send();
   });
 
+  const keptCopies = async () => (await cluster.requireManager()).features.keptCopies;
+  rest.add("GET /creel/kept-copies", "admin:volume", async () => (await keptCopies()).list());
+  rest.add("DELETE /creel/kept-copies/:id", "admin:volume", async ({ params, query }, reply) => {
+    await (await keptCopies()).remove(params.id, flag(query, "force"));
+    return reply.code(204).send();
+  });
+
   rest.add("POST /creel/volumes/:name/move", "admin:volume", async ({ params, body }) => {
     const { Node, From } = readMove(body);
     return (await admin()).move(params.name, {

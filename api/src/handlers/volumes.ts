@@ -4,6 +4,7 @@ import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@c
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, UNDO_MS } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
@@ -70,6 +71,7 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
       const message = `remove ${name}: volume is in use by service ${sleeper}, also while that sleeps: remove the service first, or stop it with creel service scale ${sleeper}=0`;
       throw new CreelError("volume_in_use", { message });
     }
+    if (!neededVolumes(context).has(name)) await removeEndedTasks(context, name);
     await volumes.remove({ name, force: flag(request.query, "force") });
     return reply.code(204).send();
   });
@@ -108,6 +110,14 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     context.events.publishLocal("volume", "prune", "", { reclaimed: `${SpaceReclaimed}` });
     return { VolumesDeleted, SpaceReclaimed };
   });
+}
+
+/** Removes the stopped containers of tasks that mount the volume, if nothing else does. */
+async function removeEndedTasks({ engine }: ApiContext, name: string): Promise<void> {
+  const { containers } = await engine.containers.list({ all: true, labels: {} });
+  const users = containers.filter(({ mounts }) => mounts.some((mount) => mount.volumeName === name));
+  if (!users.every(({ spec, state }) => TASK_LABEL in spec.labels && state.status === "exited")) return;
+  for (const { id } of users) await engine.containers.remove({ id, force: false, volumes: false });
 }
 
 /** The names of the volumes with the data of services, each with that of a service which may sleep, if it has one. */

@@ -30,7 +30,7 @@ export function contextOf(root: string, nodeId: NodeName): StepContext {
     ...{ dir: join(root, nodeId), runDir: root, tempDir: root, signal: new AbortController().signal },
     ...{ clock: systemClock, random: systemRandom, logger: createLogger("silent"), progress() {} },
     engineBinary: fileURLToPath(new URL("../../../build/native/creel-engine", import.meta.url)),
-    places: { require: async () => {}, historyOf: () => ({}) },
+    places: { require: async () => {}, wasStartedEmpty: () => false },
   } as unknown as StepContext;
 }
 
@@ -120,6 +120,7 @@ export class Nodes {
       action: "receive",
       copy: this.copy,
       generation,
+      next: { ...this.copy, generation },
       fromAddr,
       offers: captured!.offers,
     });
@@ -131,7 +132,8 @@ export class Nodes {
 
   async refresh(captured?: StandbyStep): Promise<void> {
     const step = captured ?? (await this.capture());
-    await this.ask("standby", step);
+    const { shrink } = await this.ask("standby", step);
+    this.copy.keptGeneration = shrink && this.copy.generation;
     this.record(step);
     await this.ask("standby", { action: "prune" });
   }

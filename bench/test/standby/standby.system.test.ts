@@ -167,14 +167,23 @@ describe(`a standby copy on real disks (seed ${SEED})`, function () {
     assertCopied();
   });
 
-  it("is kept if a large file loses most of its content", async () => {
+  it("keeps the previous generation if a large file loses most of its content", async () => {
     start("ext4", 2);
     fs.truncateSync(table, 200 * MB);
     await nodes.refresh();
-    const expected = describeTree(nodes.data);
+    const [expected, { generation }] = [describeTree(nodes.data), nodes.copy];
     fs.truncateSync(table, MB);
-    await assert.rejects(nodes.refresh(), /has been emptied/);
-    assert.deepEqual(describeTree(nodes.stored), expected);
+    write(table, 0, PAGE);
+    await assert.rejects(
+      nodes.refresh({ ...(await nodes.capture()), next: undefined }),
+      /until the managers are upgraded/,
+    );
+    await nodes.refresh();
+    assertCopied();
+    assert.deepEqual(
+      describeTree(join(nodes.standby.mountPoint, "standby", generation, generation, "0/_data")),
+      expected,
+    );
   });
 
   for (const [shape, name] of Object.entries({ folder: "table", "single file": "" }))

@@ -4,15 +4,12 @@ import { join } from "node:path";
 import { NodeDisk } from "../../../tools/src/lab/node-disk.ts";
 import { root } from "../../../tools/src/root.ts";
 import { creel, docker } from "../../src/clients/cli.ts";
-import { Project } from "../../src/clients/project.ts";
 import {
   bootWithLateDataRoot,
   lateDataDisk,
   onNode,
   powerCutAfterFirstUp,
   problemOf,
-  SLEEPER,
-  standbyRefreshed,
 } from "../../src/faults/disk-faults.ts";
 import { nodeState, runningTasks } from "../../src/faults/faults.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
@@ -170,24 +167,4 @@ describe("a node's disks", function () {
 
   it("keep sent files through a power cut [long]", () =>
     powerCutAfterFirstUp(fixture.lab, "node1", "node2", crash));
-
-  it("keep the standby copy of an emptied volume until the operator restores or adopts it [long]", async () => {
-    const { lab } = fixture;
-    const db = { ...SLEEPER, volumes: ["data:/data"], deploy: { labels: { "creel.standby": "10s" } } };
-    const project = new Project(lab, "shop").write({
-      "compose.yaml": JSON.stringify({ services: { db }, volumes: { data: {} } }),
-    });
-    await project.ok("up");
-    await project.sh("db", "echo rows > /data/table");
-    const empty = async () => {
-      await standbyRefreshed(lab, "node1", "shop_data");
-      await project.sh("db", "rm /data/table");
-      return await problemOf(lab, "node1", "standby-stale");
-    };
-    await cli().ok(.../(?<=creel )backup restore [^,]+/.exec(await empty())![0].split(" "));
-    assert.equal(await until("it runs", () => project.sh("db", "cat /data/table")), "rows");
-    await cli().ok(.../(?<=creel )volume adopt \S+ \S+/.exec(await empty())![0].split(" "));
-    await standbyRefreshed(lab, "node1", "shop_data");
-    await project.ok("down", "-v", "--force");
-  });
 });

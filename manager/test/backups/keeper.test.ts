@@ -44,7 +44,10 @@ function newStream(
     view: () => sim.view,
     propose: async (actions) => void sim.apply(...actions),
     wake: () => {},
-    peers: { open: () => assert.fail("unexpected connection") },
+    // for the lineage, which these nodes do not have
+    peers: {
+      open: () => ({ calls: { do: () => [{ result: { lineages: {} } }] }, [Symbol.dispose]() {} }) as never,
+    },
     signal: new AbortController().signal,
     clock,
     random: sim.random,

@@ -51,3 +51,4 @@ mod volume;
 mod write_file;
 
 pub(crate) use creel_runtime::clock;
+pub mod xattr_command;

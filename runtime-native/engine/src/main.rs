@@ -9,6 +9,7 @@ use creel_engine::log_level;
 use creel_engine::relay::{self, Side};
 use creel_engine::server;
 use creel_engine::systemd_unit;
+use creel_engine::xattr_command;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
@@ -16,6 +17,7 @@ fn main() -> ExitCode {
         Some("tunnel") => return run_tunnel(&arguments.collect::<Vec<_>>()),
         Some("relay") => return run_relay(arguments.next().as_deref(), arguments.next().as_deref()),
         Some(name @ "lease") => return exit_code(name, lease_command::run(&arguments.collect::<Vec<_>>())),
+        Some(name @ "xattr") => return exit_code(name, xattr_command::run(&arguments.collect::<Vec<_>>())),
         Some(name @ "unit-exec") => {
             return exit_code(name, systemd_unit::exec(&arguments.collect::<Vec<_>>()));
         }

@@ -43,6 +43,24 @@ export interface ClusterVolume {
   Sent?: boolean;
 }
 
+/** A former state of data, which no service uses: an item of `GET /creel/kept-copies`. Times are RFC 3339. */
+export interface KeptCopy {
+  ID: string;
+  /** The volume or directory that has it. Empty for a standby copy, which is restored with its ID as the snapshot. */
+  Name: string;
+  NodeID: string;
+  Node: string;
+  /** The volumes and directories whose data it has. */
+  Of: string[];
+  Reason: "replaced" | "left" | "abandoned" | "newer" | "unrelated" | "shrunk" | "emptied";
+  /** The time of its data. */
+  Time: string;
+  /** Bytes on disk; -1: not measured. */
+  Size: number;
+  /** It is removed then, if the live data still has all of its writes. */
+  Expires?: string;
+}
+
 /** The destination of a volume move. Nodes are given by name or id. */
 export const MoveVolumeSchema = Type.Object({
   /** Absent: the managers choose. */
@@ -90,6 +108,10 @@ export interface ClusterVolumeApi {
   "GET /creel/volumes": { query: { sizes?: boolean }; response: ClusterVolume[] };
   /** Removes a volume of any node, unless it has the data of a service. */
   "DELETE /creel/volumes/:name": { query: { node?: string }; status: 204 };
+  /** Lists the former states of data that the nodes keep, oldest first. */
+  "GET /creel/kept-copies": { response: KeptCopy[] };
+  /** Removes a kept copy. `force` is needed while its original is unavailable, or has returned to older data. */
+  "DELETE /creel/kept-copies/:id": { query: { force?: boolean }; status: 204 };
   /** Starts to move a volume, and those that the same tasks mount, to another node. */
   "POST /creel/volumes/:name/move": { body: Static<typeof MoveVolumeSchema>; response: OperationsStarted };
   /** Returns backup settings, coverage and failures. With `survey`, also queries the nodes for anonymous volumes. */

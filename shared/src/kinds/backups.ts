@@ -1,4 +1,5 @@
 import { LogStream } from "../gen/creel/cluster/v1/continuous.ts";
+import { Rewind } from "../gen/creel/cluster/v1/lineage.ts";
 import { BackupConfig, BackupRecord, Operation, Recovery } from "../gen/creel/cluster/v1/volumes.ts";
 import { defineKind } from "./kind.ts";
 
@@ -19,3 +20,6 @@ export const LOG_STREAMS = defineKind("log-stream", LogStream);
 
 /** Records that the cluster was restored from a backup, under the id {@link BACKUP_CONFIG_ID}. */
 export const RECOVERIES = defineKind("recovery", Recovery);
+
+/** The volumes and directories that have returned to older data. */
+export const REWINDS = defineKind("rewind", Rewind);

@@ -110,6 +110,9 @@ export const PORT_ADDRESSES: Feature = {
   },
 };
 
+/** The steps that read a place's lineage, and measure and remove kept copies. */
+export const LINEAGE: Feature = { what: "managing kept copies", level: 6, everywhere: true };
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {

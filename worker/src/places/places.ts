@@ -66,24 +66,16 @@ export class Places {
     await this.#records.save();
   }
 
-  /** Accepts the place's current disk, but not its content: a restore may bring back a state that had been emptied. */
-  async acceptDisk(name: string, change: Partial<PlaceRecord> = {}): Promise<void> {
+  /** Accepts the place's current disk, as that of these services' data. */
+  async accept(name: string, serviceIds: string[] = []): Promise<void> {
     const { path, disk, wasWritable } = await this.#newRecord(name);
-    const record = { writers: {}, ...this.#records.get(name), path, disk, wasWritable, ...change };
+    const stored = this.#records.get(name);
+    const writers = { ...stored?.writers, ...Object.fromEntries(serviceIds.map((id) => [id, this.#now()])) };
+    const record = { ...stored, path, disk, wasWritable, writers };
     this.#records.set(name, record);
     this.#latest.delete(name);
     if (disk) this.#observe(name, record, { condition: "ok" });
     await this.#records.save();
-  }
-
-  /** Accepts the place's disk and content, as the data of these services. */
-  accept(name: string, serviceIds: string[] = []): Promise<void> {
-    const now = this.#now();
-    const writers = {
-      ...this.#records.get(name)?.writers,
-      ...Object.fromEntries(serviceIds.map((id) => [id, now])),
-    };
-    return this.acceptDisk(name, { writers, acceptedAt: now });
   }
 
   /**
@@ -98,10 +90,9 @@ export class Places {
     return latest?.disk?.mountPoint === disk?.mountPoint ? disk : undefined;
   }
 
-  /** Whether, since the given time, an operator accepted the place's content, or a task started while it was empty. */
-  historyOf(name: string, since: Millis): { wasAccepted: boolean; startedEmpty: boolean } {
-    const { acceptedAt = 0, emptyAt = 0 } = this.#records.get(name) ?? {};
-    return { wasAccepted: acceptedAt > since, startedEmpty: emptyAt > since };
+  /** Whether a task has started on the place while it was empty, since the given time. */
+  wasStartedEmpty(name: string, since: Millis): boolean {
+    return (this.#records.get(name)?.emptyAt ?? 0) > since;
   }
 
   /** Checks all places. A slow disk keeps its last condition, and does not delay the checks of others. */

@@ -18,8 +18,6 @@ export interface PlaceRecord {
   writers: Record<string, Millis>;
   /** When a task last started on it while it was empty. */
   emptyAt?: Millis;
-  /** When an operator last adopted it. */
-  acceptedAt?: Millis;
 }
 
 /** The records by the names of their places, least recently used first. */

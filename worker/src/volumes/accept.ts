@@ -4,7 +4,9 @@ import type { AcceptPlace } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { permanentError, type StepContext } from "./environment.ts";
-import { requireUnused } from "./volume.ts";
+import { resolved } from "./folders.ts";
+import { markAsChosen } from "./lineage.ts";
+import { findVolume, requireUnused } from "./volume.ts";
 
 /** The node's part of `creel volume adopt`. */
 export async function acceptPlace(context: StepContext, { name, serviceIds }: AcceptPlace): Promise<void> {
@@ -18,5 +20,8 @@ export async function acceptPlace(context: StepContext, { name, serviceIds }: Ac
     return requireUnused(context, { name, mountpoint: name });
   });
   await context.places.accept(name, serviceIds);
+  const volume = isFolder(name) ? undefined : await findVolume(context, name);
+  const path = isFolder(name) ? resolved(name) : volume?.mountpoint;
+  if (path && pathExists(path)) await markAsChosen(context, path);
   context.describeNode();
 }

@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { isCreelError } from "@creel/shared";
 import type { OpenRepository, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { formatGeneration, parseGeneration } from "@creel/shared/lineage";
 import { pathExists } from "@creel/shared/local-files";
 import { permanentError, type StepContext } from "./environment.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
@@ -127,6 +128,7 @@ export function backupsAmong(all: ResticSnapshot[]): RepositorySnapshot[] {
       hostname: tag("node"),
       method: tag("method"),
       clusterId: tag("cluster"),
+      ...generationIn(each),
       ...(tag("method") === "base" && {
         base: { chainId: tag("chain"), start: Number(tag("start")), end: Number(tag("end")) },
       }),
@@ -137,6 +139,12 @@ export function backupsAmong(all: ResticSnapshot[]): RepositorySnapshot[] {
 /** The value of a tag `key=value`; empty if the snapshot has none. */
 export function tagOf({ tags = [] }: ResticSnapshot, key: string): string {
   return tags.find((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
+}
+
+/** The field `generation`, if the snapshot has that tag. */
+export function generationIn(snapshot: ResticSnapshot): Pick<RepositorySnapshot, "generation"> {
+  const generation = parseGeneration(tagOf(snapshot, "generation"));
+  return generation ? { generation } : {};
 }
 
 /** The tags of the snapshot that confirms these. */
@@ -169,6 +177,7 @@ export async function store(
     `cluster=${as.clusterId}`,
     ...(as.writer ? [`writer=${as.writer}`] : []),
     ...(as.moment ? [`moment=${as.moment}`] : []),
+    ...(as.generation ? [`generation=${formatGeneration(as.generation)}`] : []),
     ...(as.bytes && !options.tags ? [`bytes=${as.bytes}`] : []),
   ];
   let lines = "";

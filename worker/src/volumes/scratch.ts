@@ -3,23 +3,32 @@
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { hostname } from "node:os";
+import { join } from "node:path";
 import type { CleanUp, Install, Release, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { pathExists } from "@creel/shared/local-files";
-import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
 import { removeRestoreContainer } from "./dump.ts";
 import { permanentError, type StepContext, type VolumeEnvironment } from "./environment.ts";
-import { cleanUpStaging, hasBegunExchange, installFolder, resolved } from "./folders.ts";
+import {
+  cleanUpStaging,
+  hasBegunExchange,
+  installFolder,
+  resolveDataPlace,
+  resolved,
+  stagingDirOf,
+} from "./folders.ts";
+import { markAsChosen, readLineage } from "./lineage.ts";
+import { DATA } from "./mirror.ts";
 import { mountPointsIn, mountPointWithin } from "./mount-points.ts";
 import { changedAfter, outputOf } from "./programs.ts";
 import {
   creationTime,
   dataVolume,
   findVolume,
-  isActive,
   move,
+  removeUnusedVolume,
   removeVolume,
   requireUnused,
   usersOf,
@@ -75,10 +84,15 @@ export async function install(context: StepContext, request: Install): Promise<P
     const undoSource = undoSourceOf(name);
     // an empty scratch volume lets the cleanup find the staging directory
     if (isFolder(name)) await scratchFor(context, name, {});
+    // the lineage of a file or mount point does not move with its content
+    const source = isFolder(name) && (undoSource ?? join(stagingDirOf(context, name), DATA));
+    const lineage = source && pathExists(source) ? await readLineage(context, source) : undefined;
     const where = isFolder(name)
       ? await installFolder(context, name, request.suffix, undoSource)
       : await installVolume(context, name, request, undoSource);
-    await context.places.acceptDisk(name);
+    await context.places.accept(name);
+    if (!request.isMove)
+      await markAsChosen(context, (await resolveDataPlace(context, name, 0)).mountpoint, lineage);
     if (where !== "") kept[name] = where;
     if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
   }
@@ -177,11 +191,7 @@ export async function release(context: StepContext, { volumes }: Release): Promi
       "-quit",
     ]);
     if (changed !== "") throw permanentError(`volume ${name} has changed there since it was copied`);
-    const users = await usersOf(context, volume);
-    const other = users.find((user) => isActive(user) || user.spec?.labels[TASK_LABEL] === undefined);
-    if (other) throw permanentError(`container ${other.name} has volume ${name}`);
-    for (const { id } of users) await context.engine.containers.remove({ id, force: false, volumes: true });
-    await removeVolume(context, name);
+    await removeUnusedVolume(context, name);
   }
   context.describeNode();
 }

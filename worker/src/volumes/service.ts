@@ -22,6 +22,8 @@ import { WalReceivers } from "./continuous/receivers.ts";
 import { WalSources } from "./continuous/sources.ts";
 import { copy } from "./copy.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
+import { doKeptCopyStep } from "./kept-copies.ts";
+import { doLineageStep } from "./lineage.ts";
 import { MirrorKeeper } from "./mirror-keeper.ts";
 import { Offers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
@@ -32,13 +34,15 @@ import { cleanUpOperation, completeInstalls, install, release } from "./scratch.
 import { doStandbyStep } from "./standby/steps.ts";
 import { backUpState } from "./state.ts";
 import { unpack } from "./unpack.ts";
-import { removeVolume } from "./volume.ts";
+import { removeUnusedVolume } from "./volume.ts";
 import { listWalRanges } from "./wal-ranges.ts";
 
 const PROGRESS_MS = 1_000;
 const MEASURE_TIMEOUT_MS = 30_000;
 const MAX_REMEMBERED = 1_000;
 const MAX_QUEUED = 100;
+/** A deposed leader sends no step this much later. An older version then comes from a manager that was rewound. */
+const DEPOSED_MS = 120_000;
 
 /** Cleans up after a creeld that died during a step: paused tasks, half-installed volumes, snapshots and temporary files. */
 export async function recoverVolumes(
@@ -109,7 +113,10 @@ class StepRunner {
   readonly #receivers: WalReceivers;
   readonly #environment: VolumeEnvironment;
   readonly #recovered: Promise<void>;
-  readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
+  readonly #latest = new Map<
+    string,
+    { version: number; at: number; abort: AbortController; ended: Promise<unknown> }
+  >();
   readonly #running = new Map<AbortController, Promise<unknown>>();
   /** Serializes backups, which share the mirrors and the snapshot directory. */
   readonly #backups = new Semaphore(1, MAX_QUEUED);
@@ -127,13 +134,15 @@ class StepRunner {
   do(step: Step, abort: AbortController, progress: (text: string) => void): Promise<Result> {
     const { operationId, version } = step;
     const previous = this.#latest.get(operationId);
-    if (previous && previous.version > version) return Promise.reject(new CreelError("out_of_sequence"));
+    const at = elapsed(this.#environment.clock);
+    const isRecent = previous && at < previous.at + DEPOSED_MS;
+    if (isRecent && previous.version > version) return Promise.reject(new CreelError("out_of_sequence"));
     previous?.abort.abort(new CreelError("stopped", { what: "the step" }));
     const result = (previous?.ended ?? this.#recovered).then(() => this.#run(step, abort.signal, progress));
     // the caller gets the error; the next step runs anyway
     const ended = result.catch(() => {}).finally(() => this.#running.delete(abort));
     this.#running.set(abort, ended);
-    if (operationId !== "") this.#latest.set(operationId, { version, abort, ended });
+    if (operationId !== "") this.#latest.set(operationId, { version, at, abort, ended });
     dropOldest(this.#latest, MAX_REMEMBERED);
     return result;
   }
@@ -148,8 +157,10 @@ class StepRunner {
 
   async #run(step: Step, signal: AbortSignal, progress: (text: string) => void): Promise<Result> {
     signal.throwIfAborted();
+    const { kind } = step;
     const mayBeReadOnly =
-      step.kind?.$case === "standby" && step.kind.value.last && step.kind.value.action !== "receive";
+      kind?.$case === "lineage" ||
+      (kind?.$case === "standby" && kind.value.last && kind.value.action !== "receive");
     const temp = join(mayBeReadOnly ? this.#environment.runDir : this.#environment.dir, "temp");
     mkdirSync(temp, { recursive: true, mode: 0o700 });
     const tempDir = mkdtempSync(`${temp}/`);
@@ -183,10 +194,14 @@ class StepRunner {
         return { numbers: Object.fromEntries(volumes.map(({ name, size }) => [name, size])) };
       }
       case "removeVolume":
-        await removeVolume(context, kind.value);
+        await removeUnusedVolume(context, kind.value);
         return void context.describeNode();
       case "acceptPlace":
         return void (await acceptPlace(context, kind.value));
+      case "lineage":
+        return { lineages: await doLineageStep(context, kind.value) };
+      case "keptCopy":
+        return { measured: await doKeptCopyStep(context, kind.value) };
       case "openRepository":
         return { message: await openRepository(context, repository(), kind.value) };
       case "listSnapshots": {

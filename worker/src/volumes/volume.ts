@@ -2,11 +2,12 @@
 import { renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
-import { unless } from "@creel/shared";
+import { CreelError, unless } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import { syncDirectory } from "@creel/shared/durable-file";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { permanentError, type VolumeEnvironment } from "./environment.ts";
 
@@ -45,6 +46,16 @@ export function creationTime({ createdNanos }: Volume): number {
 /** Removes a volume, if it exists. Fails while a container references it. */
 export async function removeVolume({ engine }: WithEngine, name: string): Promise<void> {
   await engine.volumes.remove({ name, force: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
+}
+
+/** Removes a volume, and the stopped containers of tasks that mount it. Fails if any other container does. */
+export async function removeUnusedVolume(context: WithEngine, name: string): Promise<void> {
+  const volume = await findVolume(context, name);
+  const users = volume ? await usersOf(context, volume) : [];
+  const other = users.find((user) => isActive(user) || user.spec.labels[TASK_LABEL] === undefined);
+  if (other) throw new CreelError("volume_in_use", { message: `container ${other.name} has volume ${name}` });
+  for (const { id } of users) await context.engine.containers.remove({ id, force: false, volumes: false });
+  await removeVolume(context, name);
 }
 
 /** The containers that mount the volume, or the folder or a part of it; with `writing`, only those that can change it. */

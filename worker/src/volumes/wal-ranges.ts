@@ -4,7 +4,7 @@ import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Repository, RepositorySnapshot, type Retention } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { baseFor, recoveryWindowsOf } from "@creel/shared/recovery-windows";
 import type { StepContext } from "./environment.ts";
-import { type ResticSnapshot, store, tagOf, unescaped } from "./repository.ts";
+import { generationIn, type ResticSnapshot, store, tagOf, unescaped } from "./repository.ts";
 import { restic } from "./restic.ts";
 
 const WAL_TAG = "creel-log";
@@ -13,6 +13,8 @@ const DAY_MS = 24 * 3_600_000;
 /** A WAL range with the id of its snapshot. */
 export interface StoredWalRange extends LogPiece {
   id: string;
+  /** The receiver's directory that it was uploaded from. */
+  folderId?: string | undefined;
 }
 
 /** The tag of the WAL ranges that a cluster has uploaded, and may therefore remove. */
@@ -21,7 +23,8 @@ export function ownerTag(clusterId: string, writer: string): string {
 }
 
 /** A receiver's directory of segments to upload, and its owner. */
-export interface StagedWal extends Pick<RepositorySnapshot, "series" | "clusterId" | "writer"> {
+export interface StagedWal
+  extends Pick<RepositorySnapshot, "series" | "clusterId" | "writer" | "generation"> {
   folderId: string;
   path: string;
   lockMarker: string;
@@ -31,7 +34,7 @@ export interface StagedWal extends Pick<RepositorySnapshot, "series" | "clusterI
 export async function uploadWalRange(
   context: StepContext,
   repository: Repository,
-  { series, clusterId, writer, folderId, path, lockMarker }: StagedWal,
+  { series, clusterId, writer, generation, folderId, path, lockMarker }: StagedWal,
   { chainId, from, to, sure, until }: LogPiece,
 ): Promise<void> {
   const tags = Object.entries({ chain: chainId, from, to, sure, until }).map(
@@ -40,7 +43,7 @@ export async function uploadWalRange(
   // among snapshots with the same host name, the latest is a superset of the others
   const host = ["@log", series, chainId, from, hostname(), folderId].join(":");
   await store(context, repository, {
-    as: RepositorySnapshot.fromPartial({ series: host, clusterId, writer }),
+    as: RepositorySnapshot.fromPartial({ series: host, clusterId, writer, generation }),
     tags: [WAL_TAG, ownerTag(clusterId, writer), ...tags],
     path,
     isSnapshotRoot: true,
@@ -77,9 +80,11 @@ export async function listWalRanges(
 function walRangeOf(listed: ResticSnapshot): StoredWalRange {
   const number = (key: string) => Number(tagOf(listed, key));
   const [from, to, sure, until] = [number("from"), number("to"), number("sure"), number("until")];
-  const series = unescaped(listed.hostname).split(":").slice(1, -4).join(":");
+  const host = unescaped(listed.hostname).split(":");
+  const [series, folderId] = [host.slice(1, -4).join(":"), host.at(-1)?.split("~")[0]];
   const origin = { series, clusterId: tagOf(listed, "cluster"), writer: tagOf(listed, "writer") };
-  return { origin, id: listed.id, chainId: tagOf(listed, "chain"), from, to, sure, until };
+  const chainId = tagOf(listed, "chain");
+  return { origin, id: listed.id, folderId, chainId, from, to, sure, until, ...generationIn(listed) };
 }
 
 /**

@@ -32,7 +32,10 @@ const UNRESPONSIVE_TIMEOUT_MS = 120_000;
 export function restore(command: Command, bind: Bind): void {
   followOptions(command)
     .argument("[volume]", "volume name or directory path", dataName)
-    .option("--snapshot <id>", 'snapshot ID from creel backup ls, or "standby" (default: latest)')
+    .option(
+      "--snapshot <id>",
+      'ID from creel backup ls or creel volume kept, "standby", or "newer" after a disk snapshot (default: latest)',
+    )
     .option(
       "--time <time>",
       'target for point-in-time recovery, such as "2027-03-02 14:05" (in the backup time zone)',

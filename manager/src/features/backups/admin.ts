@@ -36,7 +36,7 @@ import { parseTime, receivedWalSegments } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { downNodeOf } from "./down-nodes.ts";
 import { instancesNamed, recordedInstances } from "./inventory.ts";
-import { type Listing, readCatalog } from "./plan/catalog.ts";
+import { readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWritableRepository } from "./recovery.ts";
 import {
@@ -50,7 +50,7 @@ import {
 } from "./requests.ts";
 import { directoryInPlaceOf, type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { changeConfig, configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
-import { runVolumeStep } from "./steps.ts";
+import { type Listing, runVolumeStep } from "./steps.ts";
 import { surveyNodes } from "./survey.ts";
 import { undoOf } from "./undo.ts";
 

@@ -24,7 +24,9 @@ import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts"
 import { consistencyGroupsOf } from "./consistency-groups.ts";
 import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
+import { NEWER } from "./lineage/rewinds.ts";
 import type { Catalog } from "./plan/catalog.ts";
+import { rejectIfOlderHistory, withinHistory } from "./plan/histories.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { planWithStandby, standbyFor } from "./plan/standby.ts";
 import { isOwnSnapshot } from "./recovery.ts";
@@ -45,23 +47,28 @@ type Planned = VolumePlan & { name: string };
 /** Builds the restore of a volume and its consistency group. `request.Node` is a node id. A `time` of 0 means the newest data. */
 export function restoreOf(
   view: StoreView,
-  request: RestoreRequest,
-  catalog: Catalog,
+  given: RestoreRequest,
+  all: Catalog,
   now: Millis,
   time: Millis = 0,
 ): Operation {
-  const name = request.To || request.Volume;
+  const name = given.To || given.Volume;
   checkRestoredName(name);
   requireIdle(view, name);
-  const standby = standbyFor(view, request, time);
+  const standby = standbyFor(view, given, time);
+  const { request, catalog } = withinHistory(view, given, all, time);
   if (standby) {
-    const { sourceNodeId, nodeId } = standby.copy;
-    return operationOf(view, request, planWithStandby(catalog, standby), sourceNodeId, nodeId);
+    const isRenamed = name !== request.Volume;
+    const plans = planWithStandby(catalog, standby).map((plan) => (isRenamed ? { ...plan, name } : plan));
+    const [replaced] = isRenamed ? instancesNamed(view, name) : standby.instances;
+    const source = { ...request, Snapshot: given.Snapshot };
+    return operationOf(view, source, settled(given, plans), replaced?.nodeId, standby.copy.nodeId);
   }
   if (request.promotes) throw conflict(`${formatVolumeName(name)} has no standby copy on a node that is up`);
   if (!request.Snapshot && !time && name === request.Volume) rejectIfExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
+  if (!given.Snapshot && !time && !given.AcceptLoss) rejectIfOlderHistory(view, given, snapshot);
   const originals = instancesNamed(view, request.Volume);
   const existing = instancesNamed(view, name);
   const replaced = selectInstance(
@@ -74,7 +81,23 @@ export function restoreOf(
   const others = isAlone
     ? []
     : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
-  return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
+  return operationOf(
+    view,
+    request,
+    settled(given, [{ name, ...plan }, ...others]),
+    replaced?.nodeId,
+    toNodeId,
+    time,
+  );
+}
+
+/** The data after a rewind is no shortfall of a restore that returns to the history before it. */
+function settled({ Snapshot }: RestoreRequest, plans: Planned[]): Planned[] {
+  if (Snapshot !== NEWER) return plans;
+  return plans.map((plan) => ({
+    ...plan,
+    points: { ...plan.points, newest: plan.points.reached, shortfall: "" },
+  }));
 }
 
 /** The directory that has the role of a volume which no longer exists, because its stack was deployed anew from a node. */
@@ -158,7 +181,7 @@ export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeR
     .flat()
     .map(({ name }) => name)
     .filter((name) => name !== Volume);
-  return Snapshot ? others : [Volume, ...others];
+  return Snapshot && Snapshot !== NEWER ? others : [Volume, ...others];
 }
 
 /** Rejects restoring an excluded volume: a self-replicating service (Litestream) would overwrite its replica with stale data. */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, conflict, invalid, type Millis } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS, REWINDS } from "@creel/shared/kinds/backups";
 import { checkRepository } from "@creel/shared/repository";
 import { type WriteCheck, writable } from "../../control/writes.ts";
 import { isActive, replacesData } from "../../state/locations/mod.ts";
@@ -25,6 +25,9 @@ export const BACKUP_WRITES: WriteCheck[] = [
   }),
   writable(BACKUP_RECORDS, () => {
     throw invalid("only a backup writes its record");
+  }),
+  writable(REWINDS, () => {
+    throw invalid("only the leader records a rewind");
   }),
   writable(OPERATIONS, (next, stored, { view, clock }) => {
     const isNew = next.phase === Phase.PHASE_WAITING;

@@ -19,7 +19,7 @@ import {
   type StoreView,
   stackOf,
 } from "../../state/store/mod.ts";
-import { formatToSecond } from "../backups/continuous/points.ts";
+import { formatToSecond } from "../backups/times.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
 import { type FailoverGroup, failoverGroups, hasNodeOrDiskFailed, isFailoverOn, leaseOf } from "./policy.ts";
 import { blockerOf } from "./readiness.ts";

@@ -7,7 +7,7 @@ import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isReady } from "../../state/store/mod.ts";
 import { runStandbyStep } from "../backups/standby-steps.ts";
-import { type Disposal, disposalOf } from "./disposal.ts";
+import { confirmDeletion, type Disposal, disposalOf } from "./disposal.ts";
 import { currentCopy, isCopyable, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 import { serveLastCopies } from "./shutdown.ts";
@@ -87,6 +87,7 @@ interface Job {
 
 /** Empties the record before the node deletes the data, so that no restore reads a partly deleted copy. */
 async function dispose(context: ControllerContext, copy: StandbyCopy, disposal: Disposal): Promise<void> {
+  if (disposal === "delete" && !(await confirmDeletion(context, copy))) return;
   const emptied = { ...copy, sources: [], generation: "" };
   if (disposal === "set-aside") await runStandbyStep(context, copy.nodeId, { action: "set-aside", copy });
   await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);

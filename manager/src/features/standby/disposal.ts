@@ -1,11 +1,16 @@
 // A standby copy may be the last one of its data, so it is deleted only if the data is known to be elsewhere, or its owner has removed it.
 
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { isCopyOf, operationsIn, replacementOf, standbyOf } from "../../state/locations/mod.ts";
+import { write } from "@creel/shared/kind";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { relationTo } from "@creel/shared/lineage";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { isCopyOf, keptStandby, operationsIn, replacementOf, standbyOf } from "../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { directoryInstances } from "../backups/directories.ts";
-import { allInstances } from "../backups/inventory.ts";
+import { allInstances, instancesNamed } from "../backups/inventory.ts";
 import { writersOf } from "../backups/labels.ts";
+import { checkLineage } from "../backups/lineage/check.ts";
 import { currentCopy, type StandbyGroup } from "./groups.ts";
 
 /** "set-aside" drops the copy's record, but retains its data on the node. */
@@ -55,4 +60,31 @@ function disposalOfSource(
   );
   const wasRemoved = named.length === 0 && isReady(view.node(copy.sourceNodeId));
   return wasMovedOrRestored || wasRemoved ? "delete" : "set-aside";
+}
+
+/**
+ * The records say where the data went, but that disk may have been rewound since. Returns whether the data in use descends
+ * from the copy. If it does not, the copy is kept; while the data is unavailable, nothing happens.
+ */
+export async function confirmDeletion(context: ControllerContext, copy: StandbyCopy): Promise<boolean> {
+  const isUnchanged = (): boolean =>
+    context.view().of(STANDBY_COPIES).get(copy.id)?.meta.version === copy.meta?.version;
+  for (const { name, lineage: generation } of copy.generation ? copy.sources : []) {
+    const used = instancesNamed(context.view(), name).filter(
+      ({ services }) => writersOf(services, name).length > 0,
+    );
+    if (!generation || used.length === 0 || !context.view().node(copy.nodeId)) continue;
+    let descends = false;
+    for (const instance of used.filter(({ state }) => state === "present")) {
+      const lineages = await checkLineage(context, [instance], { readsAll: true });
+      descends ||= relationTo(lineages.get(name), generation) === "descends";
+    }
+    if (descends) continue;
+    if (isUnchanged() && used.every(({ state }) => state === "present"))
+      await context.propose([
+        write([STANDBY_COPIES.remove(copy.id, copy.meta?.version), keptStandby(copy, "newer")]),
+      ]);
+    return false;
+  }
+  return isUnchanged();
 }

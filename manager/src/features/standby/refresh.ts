@@ -3,6 +3,7 @@
 import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
@@ -39,12 +40,15 @@ export async function refresh(
       copy = await updateStandbyCopy(context, blank, { nodeId: chooseNode(context, group) });
     const prepared = await prepareStandby(context, copy);
     copy = prepared.copy;
-    const update = await transferGeneration(context, copy, { capacity: prepared.capacity });
+    const transfer = await transferGeneration(context, copy, group.instances, {
+      capacity: prepared.capacity,
+    });
+    if (!transfer) return isLast ? undefined : await refresh(context, group);
     // A restore may have been planned from the current generation meanwhile, so do not replace it.
     if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
-    copy = await updateStandbyCopy(context, copy, { ...update, error: "" });
+    copy = await updateStandbyCopy(context, copy, { ...transfer.change, error: "" }, transfer.writes);
     if (isLast) return;
-    if (update.generation) await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
+    if (transfer.change.generation) await runStandbyStep(context, copy.nodeId, { action: "prune", copy });
     const prefetch = [...new Set(group.instances.flatMap(({ services }) => services))].map(
       ({ spec }) => spec.task.container,
     );
@@ -52,7 +56,8 @@ export async function refresh(
   } catch (error) {
     // the receiving node knows the source only by its id
     const text = messageOf(error).replaceAll(group.nodeId, nodeName(context.view(), group.nodeId));
-    if (text !== copy.error) await updateStandbyCopy(context, copy, { error: text });
+    const isKept = copy.meta && !context.view().of(STANDBY_COPIES).get(copy.id);
+    if (text !== copy.error && !isKept) await updateStandbyCopy(context, copy, { error: text });
   }
 }
 

@@ -1,13 +1,18 @@
 import { nodesWithout, PLACES } from "@creel/shared/features";
+import { write } from "@creel/shared/kind";
+import { REWINDS } from "@creel/shared/kinds/backups";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { ManagerContext } from "../../feature.ts";
+import { keptCopiesOf } from "../../state/locations/mod.ts";
 import { servicesWriting } from "../../state/locations/places.ts";
 import { isReady } from "../../state/store/mod.ts";
+import { rewindId } from "../backups/lineage/rewinds.ts";
 import { runVolumeStep } from "../backups/steps.ts";
 
 const TIMEOUT_MS = 60_000;
 
-/** Accepts a volume or host directory as it is on a node: first in the managers' records, then in the node's. */
+/** Accepts a volume or host directory as it is on a node: in the managers' records and the node's. That settles a rewind or shrink. */
 export async function adopt(
   { replica, peers, control }: ManagerContext,
   name: string,
@@ -20,4 +25,12 @@ export async function adopt(
   const serviceIds = isFolder(name) ? servicesWriting(view, name).map(({ id }) => id) : [];
   const step = { $case: "acceptPlace", value: { name, serviceIds } } as const;
   await runVolumeStep(peers, node, step, { timeoutMs: TIMEOUT_MS });
+  const latest = await replica.linearizableView();
+  const rewind = latest.of(REWINDS).get(rewindId({ nodeId, name }));
+  const kept = keptCopiesOf(latest, name).filter(({ standby, isAccepted }) => standby && !isAccepted);
+  const writes = [
+    ...(rewind ? [REWINDS.remove(rewind.id)] : []),
+    ...kept.map((copy) => KEPT_COPIES.put({ ...copy, isAccepted: true })),
+  ];
+  if (writes.length > 0) await control(write(writes));
 }

@@ -1,5 +1,6 @@
 export { createdOn, existsOnAnyNode, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
+export { isAccepted, keptCopiesOf, keptStandby } from "./kept-copies.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { isFenced, leasesOn } from "./leases.ts";
 export { Locations } from "./locations.ts";
@@ -16,6 +17,7 @@ export {
   replacementOf,
   replacementText,
   replacesData,
+  wasRestoredSince,
 } from "./operations.ts";
 export { forgetVolumesOn, putVolume } from "./records.ts";
 export { isCopyOf, standbyOf } from "./standby-copies.ts";

@@ -32,6 +32,18 @@ export function replacementOf(view: StoreView, name: string): Operation | undefi
     .find((operation) => isActive(operation) && replacesData(operation) && involvesVolume(operation, name));
 }
 
+/** Whether a restore that began after this time has installed the volume. */
+export function wasRestoredSince(view: StoreView, name: string, time: number): boolean {
+  return view
+    .list(OPERATIONS)
+    .some(
+      ({ kind, meta, volumes }) =>
+        kind === "restore" &&
+        meta.createdAt >= time &&
+        volumes.some((each) => each.name === name && each.toCreatedAt !== 0),
+    );
+}
+
 /** Whether a restore has left the original volumes on another node, with the writes since their backup. */
 export function leavesOriginals({ kind, fromNodeId, toNodeId }: Operation): boolean {
   return kind === "restore" && fromNodeId !== "" && fromNodeId !== toNodeId;

@@ -55,6 +55,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a [standby copy](../data/failover.md) is too old, or cannot be made",
     "once it is too old; 2 min for a first copy",
   ],
+  "older-data": [
+    "a volume or directory has [returned to older data](../data/snapshots.md) than one of its copies has",
+    "at once",
+  ],
   "failed-over": [
     "a service has [failed over](../data/failover.md#after-a-failover), and nobody has acknowledged that",
     "at once",
@@ -159,6 +163,9 @@ const RISKS: Record<RiskKind, string> = {
     "a label or a compose key [has no effect](service-policy.md#settings-without-effect)",
   "standby-pause":
     "the last refresh of a [standby copy](../data/failover.md#the-cost-of-a-refresh) paused its service for over a second",
+  "data-shrunk":
+    "data has [become nearly empty](../data/kept-copies.md#if-a-volume-was-emptied), and its earlier standby copy is kept",
+  "kept-copies": "nodes keep [former copies](../data/kept-copies.md) of data",
   "near-memory-limit": "a task stays near its [memory limit](../cluster/resources.md#out-of-memory-oom)",
   "shared-hostname": "several nodes have the same host name",
   "unfiltered-ipv6":

@@ -11,6 +11,7 @@ import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "../environment.ts";
 import { uploadWalRange } from "../wal-ranges.ts";
+import { RewindCheck } from "./rewind-check.ts";
 import { runSession } from "./session.ts";
 import { SPOOL_FULL, spoolUse } from "./spool.ts";
 import { WalDirectory } from "./wal-directory.ts";
@@ -43,11 +44,11 @@ export class WalReceivers {
     if (!receiver) return LogReceived.fromPartial({});
     const { piece } = receiver.folder.state;
     if (action === "receive") {
-      const wasStreaming = receiver.streaming;
+      const [wasStreaming, wasSuperseded] = [receiver.streaming, receiver.rewind.supersededBy];
       await waitFor(
         context,
         wasStreaming ? WATCH_MS.streaming : WATCH_MS.otherwise,
-        () => receiver.streaming !== wasStreaming,
+        () => receiver.streaming !== wasStreaming || receiver.rewind.supersededBy !== wasSuperseded,
       );
     } else if (action === "store") {
       await waitFor(context, CATCH_UP_MS, () => !receiver.streaming || piece.until >= until);
@@ -58,7 +59,8 @@ export class WalReceivers {
 
   /** Returns a directory with all of a chain's local WAL, for another node to read. */
   stage(chainId: string): string | undefined {
-    const folder = this.#receivers.get(chainId)?.folder;
+    const receiver = this.#receivers.get(chainId);
+    const folder = receiver?.rewind.supersededBy ? undefined : receiver?.folder;
     folder?.stage();
     return folder?.outgoing;
   }
@@ -82,7 +84,8 @@ export class WalReceivers {
       this.#receivers.delete(chain.id);
       receiver = undefined;
     }
-    if (action === "receive" && chain.layout && (!folder || isOutdated))
+    const isNew = action === "receive" && (!folder || isOutdated);
+    if (isNew && chain.layout)
       folder = WalDirectory.create(
         path,
         { chain: { ...chain, layout: chain.layout }, series, clusterId, writer },
@@ -90,7 +93,12 @@ export class WalReceivers {
         this.#environment.clock.now().toString(36),
       );
     if (!folder) return undefined;
-    receiver ??= new Receiver(this.#environment, folder, repository);
+    receiver ??= new Receiver(
+      this.#environment,
+      folder,
+      repository,
+      new RewindCheck(folder, isNew && chain.layout ? this.#environment.clock.now() : 0),
+    );
     receiver.repository = repository;
     if (action === "close") {
       if (!request.discards) await receiver.store();
@@ -99,7 +107,7 @@ export class WalReceivers {
     }
     this.#receivers.set(chain.id, receiver);
     if (action !== "receive") return receiver;
-    folder.state.owner.writer = writer;
+    Object.assign(folder.state.owner, { writer, generation: request.generation });
     receiver.run(request.access);
     return receiver;
   }
@@ -113,6 +121,7 @@ async function waitFor({ clock, signal }: StepContext, ms: number, isDone: () =>
 /** Receives and uploads the WAL of one chain. */
 class Receiver {
   readonly folder: WalDirectory;
+  readonly rewind: RewindCheck;
   repository: Repository;
   streaming = false;
   readonly #context: StepContext;
@@ -128,8 +137,14 @@ class Receiver {
   #error = "";
   #storeError = "";
 
-  constructor(environment: VolumeEnvironment, folder: WalDirectory, repository: Repository) {
+  constructor(
+    environment: VolumeEnvironment,
+    folder: WalDirectory,
+    repository: Repository,
+    rewind: RewindCheck,
+  ) {
     this.folder = folder;
+    this.rewind = rewind;
     this.repository = repository;
     const tempDir = join(folder.path, "temp");
     mkdirSync(tempDir, { recursive: true, mode: 0o700 });
@@ -169,8 +184,10 @@ class Receiver {
       const hadTail = this.#hasTail;
       this.#hasTail = false;
       try {
+        if (!(await this.rewind.passes(context, this.repository))) return;
         this.folder.save();
         const piece = this.folder.stage();
+        this.rewind.willUpload(piece);
         if (piece.to > piece.from || piece.until > 0) {
           const { outgoing: path, state } = this.folder;
           const lockMarker = join(this.folder.path, "may-have-locks");
@@ -196,15 +213,17 @@ class Receiver {
   report(): LogReceived {
     const { piece, stored } = this.folder.state;
     const now = elapsed(this.#context.clock);
+    const { supersededBy } = this.rewind;
     return {
-      piece: { ...piece },
+      supersededBy,
+      piece: supersededBy ? undefined : { ...piece },
       stored: stored.to,
       storedUntil: piece.to > stored.to ? stored.until : piece.until,
       streaming: this.streaming,
       error: this.#error,
       lag: this.folder.lag,
       unstoredFor: now - (this.#unstoredSince ?? now),
-      storeError: this.#storeError,
+      storeError: supersededBy ? "the repository has newer WAL than this disk" : this.#storeError,
       full: this.#isFull,
     };
   }

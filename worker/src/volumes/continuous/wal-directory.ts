@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { writeDurablySync } from "@creel/shared/durable-file";
 import type { LogChain, LogLayout, LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { Generation } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Database, WalMark } from "./database.ts";
@@ -27,6 +28,7 @@ export interface WalOwner {
   series: string;
   clusterId: string;
   writer: string;
+  generation?: Generation | undefined;
 }
 
 interface State {

@@ -62,8 +62,8 @@ export async function capture(
   for (const { name, mountpoint } of places) {
     const mirror = new Mirror(context, mountpoint, STANDBY);
     const changes = await changesOf(context, mirror.dir, { changedSince: copy.offeredAt, last: true });
-    const history = context.places.historyOf(name, copy.offeredAt);
-    captured.offers.push({ ...changes, ...history, ...offers.addMirror(mirror, copy.nodeId) });
+    const startedEmpty = context.places.wasStartedEmpty(name, copy.offeredAt);
+    captured.offers.push({ ...changes, startedEmpty, ...offers.addMirror(mirror, copy.nodeId) });
   }
   return captured;
 }
@@ -118,8 +118,8 @@ export async function captureLast(
       mountpoint,
       copy.offeredAt && copy.offeredAt - LAST_COPY_MARGIN_MS,
     );
-    const history = context.places.historyOf(name, copy.offeredAt);
-    captured.offers.push({ ...changes, ...history, ...offers.addAsMirror(mountpoint, copy.nodeId) });
+    const startedEmpty = context.places.wasStartedEmpty(name, copy.offeredAt);
+    captured.offers.push({ ...changes, startedEmpty, ...offers.addAsMirror(mountpoint, copy.nodeId) });
   }
   return captured;
 }
@@ -165,7 +165,17 @@ async function fingerprintOf(context: StepContext, paths: string[], recent: stri
     isBusy ||= text.includes("!");
     hash.update(text);
   };
-  const find = ["find", ...paths, "-printf", "%i %s %C@\\n", ...recent, "-printf", "!", "-quit"];
+  // the lineage changes the ctime of a source's own directory
+  const roots = paths.flatMap((path) => [
+    "-type",
+    "d",
+    "-samefile",
+    path,
+    "-printf",
+    "%i %m %U %G %T@\\n",
+    "-o",
+  ]);
+  const find = ["find", ...paths, ...roots, "-printf", "%i %s %C@\\n", ...recent, "-printf", "!", "-quit"];
   const { code } = await runProgram(context, find, { onOutput });
   return code === 0 && !isBusy ? hash.digest("hex") : "";
 }

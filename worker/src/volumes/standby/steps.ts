@@ -4,7 +4,8 @@ import type { MirrorKeeper } from "../mirror-keeper.ts";
 import type { Offers } from "../offers.ts";
 import { prefetch } from "../unpack.ts";
 import { capture, captureLast, versionOf, versionOfLast } from "./source.ts";
-import { prune, receive, setAside, unpackStandby } from "./store.ts";
+import { listCopies, measure, prune, receive } from "./store.ts";
+import { setAside, unpackStandby } from "./unpack.ts";
 
 /** Runs one step of a standby copy, on either the source or the standby node. */
 export async function doStandbyStep(
@@ -21,7 +22,7 @@ export async function doStandbyStep(
           : capture(context, keeper, offers, step)),
       };
     case "receive":
-      return void (await receive(context, step));
+      return await receive(context, step);
     case "version":
       return { message: await (step.last ? versionOfLast : versionOf)(context, step.copy) };
     case "prune":
@@ -30,6 +31,10 @@ export async function doStandbyStep(
       return void (await prefetch(context, step.prefetch));
     case "unpack":
       return void (await unpackStandby(context, step));
+    case "list":
+      return { held: listCopies(context) };
+    case "measure":
+      return { measured: await measure(context, step.copy) };
     case "set-aside":
       return void (await setAside(context, step.copy));
   }

@@ -4,38 +4,37 @@
 //   OLD, NEW.pending   OLD        rsync replaces a file that has another link, and the changes of large files go to a redo log
 //   NEW.pending        NEW        every use first applies the log, again if a crash has interrupted that
 //   NEW                NEW        it is renamed once those changes are on the disk
+//
+// Each generation includes its record, since the managers forget theirs if they return from a disk snapshot.
 
-import { mkdirSync, readdirSync, statSync } from "node:fs";
-import { hostname } from "node:os";
+import { lstatSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { invalid, Semaphore } from "@creel/shared";
-import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import {
   Copy,
+  type Measured,
   type Offered,
   type StandbyStep,
   type StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
-import { isFolder, REPLACED_LABEL } from "@creel/shared/volume-mounts";
+import { diskUsage } from "../changes.ts";
 import { applyChanges } from "../copy.ts";
-import { withDiskReserve } from "../disk-space.ts";
 import { permanentError, type StepContext } from "../environment.ts";
-import { stagingDirOf } from "../folders.ts";
 import { decodeRawPath, findLarge, selectLargeFiles } from "../large-files.ts";
 import { DATA } from "../mirror.ts";
-import { flush, outputOf, runProgram, splitAtNul } from "../programs.ts";
+import { outputOf, splitAtNul } from "../programs.ts";
 import { rsync } from "../rsync.ts";
-import { requireExchangeable, scratchFor } from "../scratch.ts";
 import { move } from "../volume.ts";
-import { bytesIn, findEmptied, type SourceChange } from "./emptied.ts";
 import { applyLog, type LogFolders, type LoggedFile, writeLog } from "./redo-log.ts";
+import { bytesIn, findShrunk, type SourceChange } from "./shrink.ts";
 import { capacityForCopy, requireSpace, withinSpace } from "./space.ts";
 
 const PENDING = ".pending";
 const LOGS = "logs";
+const RECORD = "record";
 const MAX_QUEUED = 100;
 /** rsync filters that exclude a mirror's metadata files. */
 const ONLY_DATA = [`--include=/${DATA}`, "--exclude=/*"];
@@ -49,9 +48,10 @@ function foldersOf(generation: string, index: number): LogFolders {
   return { tree: join(generation, String(index)), log: join(generation, LOGS, String(index)) };
 }
 
-/** Writes the next generation, and leaves the last one as it is. */
-export async function receive(outer: StepContext, step: StandbyStep): Promise<void> {
+/** Writes the next generation, and leaves the last one as it is. Returns each source's size, and which one has shrunk. */
+export async function receive(outer: StepContext, step: StandbyStep): Promise<Partial<StepResult>> {
   const { copy, generation, offers } = step;
+  const changes: (SourceChange & { name: string })[] = [];
   const next = folderOf(outer, copy.id, generation) + PENDING;
   const last = copy.generation ? await completeGeneration(outer, copy) : undefined;
   const transfer = async (context: StepContext): Promise<void> => {
@@ -64,19 +64,28 @@ export async function receive(outer: StepContext, step: StandbyStep): Promise<vo
     for (const [i, offered] of offers.entries())
       large.push(last ? await findPatchable(context, foldersOf(last, i).tree, offered) : []);
     if (last) await outputOf(context, ["cp", "-alT", last, next]);
-    const changes: SourceChange[] = [];
-    let neededBytes = 0;
+    rmSync(join(next, RECORD), { force: true });
+    if (step.next) writeRecord(next, step.next);
+    // a file that the kept generation shares is copied before it is patched
+    const needed = { toPatch: 0, toUnshare: 0 };
     for (const [i, offered] of offers.entries()) {
       const folders = foldersOf(next, i);
       const logged = await receiveSource(context, requestOf(step, i), folders, large[i] ?? []);
-      if (!last) continue;
-      neededBytes += logged.reduce((sum, file) => sum + file.neededBytes, 0);
+      for (const { name, neededBytes } of logged) {
+        needed.toPatch += neededBytes;
+        needed.toUnshare += lstatSync(join(folders.tree, DATA, name)).blocks * 512;
+      }
       const growth = logged.reduce((sum, { size, previousSize }) => sum + size - previousSize, 0);
-      const before = await bytesIn(context, foldersOf(last, i).tree);
-      changes.push({ ...offered, before, after: (await bytesIn(context, folders.tree)) + growth });
+      const before = last ? await bytesIn(context, foldersOf(last, i).tree) : 0;
+      const after = (await bytesIn(context, folders.tree)) + growth;
+      changes.push({ ...offered, name: copy.sources[i]?.name ?? "", before, after });
     }
-    rejectIfEmptied(copy, changes);
-    requireSpace(context, neededBytes);
+    const shrunk = changes[findShrunk(changes)];
+    if (shrunk && !step.next)
+      throw permanentError(
+        `${shrunk.name} has been emptied, so the previous copy is kept until the managers are upgraded`,
+      );
+    requireSpace(context, needed.toPatch + (shrunk ? needed.toUnshare : 0));
   };
   try {
     await withinSpace(outer, copy.id, transfer);
@@ -84,6 +93,38 @@ export async function receive(outer: StepContext, step: StandbyStep): Promise<vo
     await removeTree(next);
     throw error;
   }
+  const shrunk = changes[findShrunk(changes)];
+  return {
+    numbers: Object.fromEntries(changes.map(({ name, after }) => [name, after])),
+    shrink: shrunk && { name: shrunk.name, bytes: shrunk.before, startedEmpty: shrunk.startedEmpty ?? false },
+  };
+}
+
+/** The generation is synced to disk afterwards. */
+function writeRecord(generation: string, copy: StandbyCopy): void {
+  mkdirSync(generation, { recursive: true, mode: 0o700 });
+  writeFileSync(join(generation, RECORD), StandbyCopy.encode(copy).finish());
+}
+
+/** The records of the complete generations in a copy's folder. Those from before 0.7.0 have none. */
+function recordsIn(folder: string): StandbyCopy[] {
+  return (pathExists(folder) ? readdirSync(folder) : [])
+    .filter((name) => !name.endsWith(PENDING) && pathExists(join(folder, name, RECORD)))
+    .map((name) => StandbyCopy.decode(readFileSync(join(folder, name, RECORD))));
+}
+
+/** All complete copies on this node. */
+export function listCopies(context: StepContext): StandbyCopy[] {
+  const all = folderOf(context);
+  return (pathExists(all) ? readdirSync(all) : []).flatMap((id) =>
+    recordsIn(join(all, id)).map((copy) => ({ ...copy, id })),
+  );
+}
+
+/** Undefined if the node does not have the generation. */
+export async function measure(context: StepContext, copy: StandbyCopy): Promise<Measured | undefined> {
+  const folder = await completeGeneration(context, copy);
+  return pathExists(folder) ? { bytes: await diskUsage(context, folder) } : undefined;
 }
 
 function requestOf({ copy, fromAddr, offers }: StandbyStep, index: number): Copy {
@@ -132,28 +173,24 @@ async function receiveSource(
   return logged;
 }
 
-function rejectIfEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
-  const name = copy.sources[findEmptied(changes)]?.name;
-  if (name !== undefined)
-    throw permanentError(
-      `${name} has been emptied, so the previous copy is kept: restore it with creel backup restore ${name} --snapshot standby, or accept the change with creel volume adopt ${name} ${copy.sourceNodeId}`,
-    );
-}
-
 /** A restore and a refresh may try to complete the same generation concurrently. */
 const completions = new Semaphore(1, MAX_QUEUED);
 
 /**
- * Returns the recorded generation's directory. If it is still pending, first applies its redo log and deletes the previous one.
+ * Returns the recorded generation's directory. If it is still pending, first deletes or keeps the previous one, and applies its redo log.
  */
-async function completeGeneration(
+export async function completeGeneration(
   context: StepContext,
-  { id, generation, sources }: StandbyCopy,
+  { id, generation, keptGeneration, sources }: StandbyCopy,
 ): Promise<string> {
   const folder = folderOf(context, id, generation);
   const pending = folder + PENDING;
   const apply = async (): Promise<void> => {
     if (!pathExists(pending)) return;
+    if (keptGeneration && pathExists(folderOf(context, id, keptGeneration))) {
+      mkdirSync(folderOf(context, keptGeneration), { recursive: true, mode: 0o700 });
+      move(folderOf(context, id, keptGeneration), folderOf(context, keptGeneration, keptGeneration));
+    }
     await removeAllBut(dirname(folder), generation + PENDING);
     for (const [i, { name }] of sources.entries()) await applyLog(context, name, foldersOf(pending, i));
     move(pending, folder);
@@ -167,49 +204,15 @@ async function removeAllBut(folder: string, kept: string): Promise<void> {
   for (const name of readdirSync(folder)) if (name !== kept) await removeTree(join(folder, name));
 }
 
-/** Removes all but the recorded generation. Returns whether that exists, and the capacity for the next. */
+/**
+ * Removes all but the recorded generation. Returns whether that exists, and the capacity for the next. If the node has another one
+ * instead, that stays and is returned. A record without sources removes the whole copy.
+ */
 export async function prune(context: StepContext, copy: StandbyCopy): Promise<Partial<StepResult>> {
   const folder = folderOf(context, copy.id);
   const ready = copy.generation !== "" && pathExists(await completeGeneration(context, copy));
-  await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
-  return { ready, numbers: { capacity: await capacityForCopy(context, copy.id, folder) } };
-}
-
-/** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */
-export async function unpackStandby(context: StepContext, { copy, volume }: StandbyStep): Promise<void> {
-  const index = copy.sources.findIndex(({ name }) => name === volume);
-  const from = join(await completeGeneration(context, copy), String(index), DATA);
-  if (!pathExists(from)) throw permanentError(`the standby copy of ${volume} is missing on ${hostname()}`);
-  await requireExchangeable(context, volume);
-  const scratch = await scratchFor(context, volume, { empty: true });
-  const to = isFolder(volume) ? join(stagingDirOf(context, volume), DATA) : scratch.mountpoint;
-  if (isFolder(volume)) {
-    await removeTree(dirname(to));
-    mkdirSync(dirname(dirname(to)), { recursive: true });
-    mkdirSync(dirname(to), { mode: 0o700 });
-  }
-  // hard links fail if a host directory is on another file system
-  if ((await runProgram(context, ["cp", "-alT", from, to])).code !== 0)
-    await withDiskReserve(
-      context,
-      (inner) => outputOf(inner, ["cp", "-aT", "--remove-destination", "--reflink=auto", from, to]),
-      dirname(to),
-    );
-  await flush(context, to);
-}
-
-/** Turns a copy whose original is gone into ordinary volumes, which only a user removes. */
-export async function setAside(context: StepContext, copy: StandbyCopy): Promise<void> {
-  const { id, sources } = copy;
-  const folder = await completeGeneration(context, copy);
-  for (const [i, { name: original }] of sources.entries()) {
-    const data = join(folder, String(i), DATA);
-    if (!pathExists(data)) continue;
-    const name = `${isFolder(original) ? `path${i}` : ""}${original.replace(/[^\w.-]/g, "-").slice(0, 200)}.standby-${id}`;
-    const { mountpoint } = await context.engine.volumes.create(
-      Volume.fromPartial({ name, labels: { [REPLACED_LABEL]: original } }),
-    );
-    move(statSync(data).isDirectory() ? data : dirname(data), mountpoint);
-  }
-  context.describeNode();
+  const held = ready || copy.sources.length === 0 ? [] : recordsIn(folder);
+  const kept = ready ? copy.generation : held[0]?.generation;
+  await (kept ? removeAllBut(folder, kept) : removeTree(folder));
+  return { ready, held, numbers: { capacity: await capacityForCopy(context, copy.id, folder) } };
 }

@@ -32,6 +32,7 @@ import { allInstances } from "../inventory.ts";
 import type { ContinuousBackupSettings } from "../labels.ts";
 import { assignOperationIds, operationsOn } from "../requests.ts";
 import type { VolumeInstance } from "../volume-instance.ts";
+import { ChainLineage } from "./chain-lineage.ts";
 import type { WalStreamClient } from "./nodes.ts";
 import { describeLateBaseBackup, describeUploadProblem, detectChainBreak } from "./stream-problems.ts";
 import {
@@ -62,6 +63,7 @@ export class StreamKeeper {
   readonly #context: ControllerContext;
   readonly #nodes: WalStreamClient;
   readonly #series: string;
+  readonly #lineage: ChainLineage;
   /** Ends the current wait. */
   #wake = new AbortController();
   #offered: { key: string; at: Millis } | undefined;
@@ -80,6 +82,7 @@ export class StreamKeeper {
     this.#context = context;
     this.#nodes = nodes;
     this.#series = series;
+    this.#lineage = new ChainLineage(context);
   }
 
   get #view(): StoreView {
@@ -190,12 +193,13 @@ export class StreamKeeper {
     const key = `${receiverKey} ${stream.stored} ${synchronous}`;
     let access: DatabaseAccess | undefined;
     const isOfferCurrent = this.#offered?.key === key && now - this.#offered.at <= REFRESH_MS;
-    if (!report?.streaming || !isOfferCurrent) {
+    if (!report?.streaming || report.supersededBy || !isOfferCurrent) {
       const offered = await this.#configureDatabase(stream, { synchronous, end: false });
       if (!offered) return await this.#drainReceiver();
       const current = this.#instance;
       if (!current || !isChainCurrent(this.#view, stream, current)) return true;
-      const broken = detectChainBreak(stream, offered, report);
+      const { isRewound, generation } = await this.#lineage.check(current, stream, offered, report);
+      const broken = detectChainBreak(stream, offered, report, isRewound);
       if (broken) return await this.#beginChain(instance, wanted, broken.gap);
       const { layout, start, position } = offered;
       // the database's last known WAL position, stored while the stream is down or has a problem
@@ -206,6 +210,7 @@ export class StreamKeeper {
         now - stream.seen.until < REFRESH_MS;
       await this.#update((old) => ({
         ...old,
+        generation,
         ...((!old.streaming || old.trouble) && !hasRecentPosition && position !== old.seen?.to && { seen }),
         ...(!old.chain.layout && { chain: { ...old.chain, layout }, stored: start }),
       }));

@@ -38,8 +38,8 @@ export class WalStreamClient {
 
   /** Long poll: resolves when the receiver starts or stops streaming, or after a few seconds. */
   receive(view: StoreView, stream: LogStream, access: DatabaseAccess | undefined): Promise<LogReceived> {
-    const { id: series, chain, stored, receiverId } = stream;
-    const owner = { series, clusterId: view.cluster().id, writer: writerOf(view) };
+    const { id: series, chain, stored, receiverId, generation } = stream;
+    const owner = { series, generation, clusterId: view.cluster().id, writer: writerOf(view) };
     return this.#report(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
   }
 

@@ -9,6 +9,7 @@ import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { baseFor, type RecoveryWindow, recoveryWindowsOf } from "@creel/shared/recovery-windows";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
 import { isOwnSnapshot, isRehearsal } from "../recovery.ts";
+import { formatToSecond } from "../times.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { WalStreamClient } from "./nodes.ts";
 
@@ -92,11 +93,6 @@ export function streamsIn(view: StoreView): LogStream[] {
 /** "from 2027-03-01T03:00:12Z to 2027-03-02T14:05:30Z" */
 export function formatRecoveryWindow({ from, until }: Pick<RecoveryWindow, "from" | "until">): string {
   return `from ${formatToSecond(from)} to ${formatToSecond(until)}`;
-}
-
-/** RFC 3339, rounded down to a second. */
-export function formatToSecond(time: Millis): string {
-  return `${timeText(time).slice(0, 19)}Z`;
 }
 
 /** Returns undefined if no WAL is replayed: the user named a snapshot, or the latest snapshot is newer than all WAL. */

@@ -42,9 +42,11 @@ export function detectChainBreak(
   { chain, stored }: LogStream,
   { layout, keepsChain, oldest, position }: LogOffered,
   report: LogReceived | undefined,
+  isRewound = false,
 ): { gap: string } | undefined {
   if (!chain.layout) return undefined;
   if (layout.system !== chain.layout.system) return { gap: "" };
+  if (isRewound) return { gap: "a disk has returned to a state before the last WAL upload" };
   const reached = Math.max(stored, report?.piece?.to ?? 0);
   if (!keepsChain || !isDeepStrictEqual({ ...layout }, { ...chain.layout }) || position < reached)
     return { gap: "the database's files were replaced, or its replication slot was dropped" };

@@ -2,9 +2,11 @@
 // it.
 import { compareIds } from "@creel/shared";
 import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { relationTo } from "@creel/shared/lineage";
 import { involvesVolume, isActive, operationsIn } from "../../../state/locations/mod.ts";
 import { acceptsTasks, isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { type ContinuousBackupSettings, continuousOf } from "../labels.ts";
@@ -52,6 +54,11 @@ export function isChainCurrent(
     // After a failed move the user may have reverted to the old copy.
     move.phase !== Phase.PHASE_FAILED
   );
+}
+
+/** Whether the database has returned to a state before its chain's last upload. Other data is recognized by its system identifier. */
+export function hasLeftChain(lineage: Lineage | undefined, { generation }: LogStream): boolean {
+  return generation !== undefined && ["older", "diverged"].includes(relationTo(lineage, generation));
 }
 
 /** Whether the last backup is a base of the stream's chain. */

@@ -1,12 +1,20 @@
 // The operations that change no volume: backup, verify, prune.
 import { CreelError, isCreelError, isNonEmpty, messageOf, type NonEmpty } from "@creel/shared";
+import type { LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import {
+  type BackUpVolume,
+  BackupRecord,
+  type Failure,
+  RepositorySnapshot,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { headOf } from "@creel/shared/lineage";
 import { allows, placeOn, placeText } from "@creel/shared/places";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { chainFor } from "../continuous/streams.ts";
+import { WalStreamClient } from "../continuous/nodes.ts";
+import { chainFor, hasLeftChain } from "../continuous/streams.ts";
 import { homeOn } from "../directories.ts";
 import { instancesNamed } from "../inventory.ts";
 import { dumpOf, isWholeDump } from "../labels.ts";
@@ -131,18 +139,34 @@ async function createSnapshots(
   work: OperationContext,
   instances: NonEmpty<VolumeInstance>,
 ): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
+  const streams = work.view.of(LOG_STREAMS);
+  const lineages = await work.checkLineage(instances, { advance: true });
   const { view } = work;
   const { maxPause, keepAll } = requireConfig(view);
   const notes: string[] = [];
-  const volumes = instances.map((instance) => {
+  const volumes: BackUpVolume[] = [];
+  for (const instance of instances) {
     const { name, hostname, series, createdAt, services } = instance;
+    const [lineage, stream] = [lineages.get(name), streams.get(series)];
+    const generation = lineage && headOf(lineage);
+    let chain = chainFor(view, instance);
+    // a base backup of rewound data would corrupt a replay of the chain's WAL
+    if (chain?.id && stream && (hasLeftChain(lineage, stream) || (await isReceiverRewound(work, stream))))
+      chain = { ...chain, id: "", layout: undefined };
     const [clusterId, writer] = [view.cluster().id, writerOf(view)];
-    const as = RepositorySnapshot.fromPartial({ series, volume: name, hostname, clusterId, writer });
+    const as = RepositorySnapshot.fromPartial({
+      series,
+      volume: name,
+      hostname,
+      clusterId,
+      writer,
+      generation,
+    });
     const dump = dumpOf(services, name);
     const isWhole = dump && isWholeDump(dump, services, name);
     if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
-    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, instance) };
-  });
+    volumes.push({ as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain });
+  }
   const { nodeId } = instances[0];
   const result = await work.step(nodeId, { $case: "backUpVolumes", value: { volumes, keepAll } });
   const snapshots = instances.flatMap(
@@ -156,6 +180,18 @@ async function createSnapshots(
     snapshots,
     message: [`backed up as ${ids}, ${methods}`, ...notes, result.message].filter(Boolean).join("; "),
   };
+}
+
+/** Only a receiver on the database's own node is rewound with it. It finds that out before an upload. */
+async function isReceiverRewound(
+  work: OperationContext,
+  { nodeId, receiverId, chain }: LogStream,
+): Promise<boolean> {
+  if (receiverId !== nodeId) return false;
+  const receivers = new WalStreamClient(work.context.peers, work.signal);
+  return (
+    (await receivers.request(work.view, { nodeId, chainId: chain.id }, "store")).supersededBy !== undefined
+  );
 }
 
 /** Detects a backup that is nearly empty compared with the last large one. Dump and file sizes are not comparable. */

@@ -1,5 +1,6 @@
 import { CreelError, isCreelError, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   BackupConfig,
@@ -18,8 +19,10 @@ import type { ControllerContext } from "../../../orchestration/controllers/contr
 import { asFinishedOperation, isActive } from "../../../state/locations/mod.ts";
 import { isDown, type StoreView } from "../../../state/store/mod.ts";
 import { giveUpAt } from "../down-nodes.ts";
+import { type CheckOptions, checkLineage } from "../lineage/check.ts";
 import { requireConfig } from "../settings.ts";
 import { runVolumeStep } from "../steps.ts";
+import type { VolumeInstance } from "../volume-instance.ts";
 import { valuesToRedact } from "./redaction.ts";
 
 /** Enough attempts to outlast a restart of creeld or the engine. */
@@ -123,6 +126,12 @@ export class OperationContext {
     }).catch((error: unknown) =>
       Promise.reject(withoutValues(error, valuesToRedact(this.view, { volumes }))),
     );
+  }
+
+  /** Like {@link checkLineage}, once the instances' node is up. */
+  async checkLineage(instances: VolumeInstance[], options?: CheckOptions): Promise<Map<string, Lineage>> {
+    if (instances[0]) await this.#awaitNode(instances[0].nodeId);
+    return await checkLineage({ ...this.context, signal: this.signal }, instances, options);
   }
 
   /** Retries `work` after transient errors, such as a lost connection. */

@@ -54,5 +54,7 @@ async function makeLastCopy(work: OperationContext, instances: VolumeInstance[])
     nodeId: toNodeId,
   });
   const { copy } = await prepareStandby(context, claimed);
-  return await updateStandbyCopy(context, copy, await transferGeneration(context, copy, { last: true }));
+  const transfer = await transferGeneration(context, copy, instances, { last: true });
+  if (!transfer) return await makeLastCopy(work, instances);
+  return await updateStandbyCopy(context, copy, transfer.change, transfer.writes);
 }

@@ -10,11 +10,11 @@ import { unmanagedTasks } from "../../../orchestration/loops/lost-tasks.ts";
 import { asFinishedOperation, involvesVolume, operationsIn } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { consistencyGroupsOf } from "../consistency-groups.ts";
-import { instancesNamed, recordedInstances, servicesMounting } from "../inventory.ts";
+import { allInstances, instancesNamed, recordedInstances, servicesMounting } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, previousNodeName } from "../undo.ts";
-import { formatVolumeName } from "../volume-instance.ts";
+import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
 import type { OperationContext } from "./context.ts";
 import { planNewest, unpack, unpackStandby } from "./unpack.ts";
 
@@ -33,7 +33,7 @@ export async function fillScratchVolumes(work: OperationContext): Promise<Partia
   for (const { name, take, replay: own, snapshot = work.operation.snapshot } of restored) {
     if (take !== "" || !snapshot) continue;
     if (snapshot.method === "standby") {
-      await work.retry(() => unpackStandby(work, snapshot));
+      await work.retry(() => unpackStandby(work, snapshot, name));
       continue;
     }
     const dump = restorerOf(servicesMounting(work.view, snapshot.volume), snapshot.volume);
@@ -41,7 +41,13 @@ export async function fillScratchVolumes(work: OperationContext): Promise<Partia
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
     await work.retry(() => unpack(work, toNodeId, value));
   }
-  if (kind === "move") await repeatPasses(clock, () => runCopyPass(work, false));
+  if (kind === "move") {
+    // a move deletes the standby copy, which must not be newer
+    const isMoved = ({ name, nodeId }: VolumeInstance): boolean =>
+      nodeId === work.operation.fromNodeId && involvesVolume(work.operation, name);
+    await work.retry(() => work.checkLineage(allInstances(work.view).filter(isMoved)));
+    await repeatPasses(clock, () => runCopyPass(work, false));
+  }
   return { stoppedAt: clock.now() };
 }
 
@@ -135,7 +141,7 @@ export async function installScratchVolumes(work: OperationContext): Promise<Par
   const take = Object.fromEntries(
     volumes.filter((each) => each.take !== "").map((each) => [each.name, each.take]),
   );
-  const value = { volumes: names, suffix, labels, take };
+  const value = { volumes: names, suffix, labels, take, isMove: kind === "move" };
   const installed = await work.retry(() => work.step(toNodeId, { $case: "install", value }));
   const kept = installed.message;
   return {

@@ -1,16 +1,19 @@
 // Repository operations that run on a manager: backing up the cluster state and pruning old backups.
 
-import { CreelError, isCreelError } from "@creel/shared";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isCreelError } from "@creel/shared";
 import { type Prune, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPreview } from "../../../state/feature-state/mod.ts";
-import { isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
+import { type StoreView, stackOf } from "../../../state/store/mod.ts";
+import { backedUpInstances } from "../inventory.ts";
+import { recentListing } from "../lineage/evidence.ts";
+import { rewoundInstances } from "../lineage/rewinds.ts";
 import { detectDuplicateCluster, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
+import { pickBackupManager } from "../steps.ts";
 import { surveyNodes } from "../survey.ts";
 import { type OperationContext, type OperationOutcome, permanentError } from "./context.ts";
 
@@ -68,22 +71,27 @@ export async function checkPassword(work: OperationContext): Promise<void> {
     });
 }
 
-/** What a prune may remove. A series whose latest backup is in doubt keeps all its backups. */
-export function pruneRequest(view: StoreView): Prune {
+/** What a prune may remove. A series keeps all its backups if the latest is in doubt, or may be of older data. */
+export function pruneRequest(view: StoreView, unchecked: string[] = []): Prune {
   const { keep, keepAll } = requireConfig(view);
   const spared = view
     .list(BACKUP_RECORDS)
     .flatMap(({ id, shrink, verifyFailure, lostImages }) =>
       shrink || verifyFailure || lostImages.length > 0 ? id : [],
+    )
+    .concat(
+      unchecked,
+      rewoundInstances(view).map(({ instance }) => instance.series),
     );
   return { clusterId: view.cluster().id, keep: keepAll ? undefined : keep, writer: writerOf(view), spared };
 }
 
 /** Applies the retention, and looks for another cluster with this id. */
 export async function prune(work: OperationContext): Promise<OperationOutcome> {
+  const unchecked = await lookForRewinds(work);
   const { view } = work;
   const { keepAll } = requireConfig(view);
-  const value = pruneRequest(view);
+  const value = pruneRequest(view, unchecked);
   const { id } = pickBackupManager(view);
   const { snapshots, appendOnly } = await work.step(id, { $case: "prune", value });
   const records = new Map([
@@ -100,12 +108,13 @@ export async function prune(work: OperationContext): Promise<OperationOutcome> {
   return { records, message: "the repository does not allow deletes, so the retention is off", config };
 }
 
-/** Picks the oldest ready manager. A stable choice reuses restic's cache and the images. */
-export function pickBackupManager(view: StoreView): Node {
-  const managers = view.nodes().filter((node) => node.manager && isReady(node));
-  const [first] = managers.sort((a, b) => (a.meta?.createdAt ?? 0) - (b.meta?.createdAt ?? 0));
-  if (!first) throw new CreelError("no_leader");
-  return first;
+/** Compares all data with the repository. Returns the series whose data could not be read. */
+async function lookForRewinds(work: OperationContext): Promise<string[]> {
+  const listing = await recentListing(work.context);
+  const unchecked: string[] = [];
+  for (const instance of backedUpInstances(work.view).filter(({ state }) => state === "present"))
+    await work.checkLineage([instance], { listing }).catch(() => unchecked.push(instance.series));
+  return unchecked;
 }
 
 function imagesOf(view: StoreView): string[] {

@@ -9,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
+import { keptCopiesOf } from "../../../state/locations/mod.ts";
 import { WalStreamClient } from "../continuous/nodes.ts";
 import { readCatalog } from "../plan/catalog.ts";
 import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
@@ -51,15 +52,17 @@ export async function unpack(
   await work.step(nodeId, { $case: "unpack", value: { ...request, tails } });
 }
 
-/** Fills a scratch volume from the standby copy on the restore's node. */
+/** Fills the scratch volume of `target` from a standby copy or kept generation on the restore's node. */
 export async function unpackStandby(
   work: OperationContext,
   { id, volume }: RepositorySnapshot,
+  target: string,
 ): Promise<void> {
-  const copy = work.view.list(STANDBY_COPIES).find(({ generation }) => generation === id);
+  const kept = keptCopiesOf(work.view, volume).find(({ standby }) => standby?.generation === id)?.standby;
+  const copy = kept ?? work.view.list(STANDBY_COPIES).find(({ generation }) => generation === id);
   if (!copy) throw permanentError(`the standby copy of ${volume} has changed: restore it again`);
   await work.step(work.operation.toNodeId, {
     $case: "standby",
-    value: StandbyStep.fromPartial({ action: "unpack", copy, volume }),
+    value: StandbyStep.fromPartial({ action: "unpack", copy, volume, keptTarget: kept && target }),
   });
 }

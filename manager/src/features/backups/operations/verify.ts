@@ -7,13 +7,14 @@ import { joinedServices, sentParts } from "@creel/shared/stack";
 import { assignedData } from "../../../dispatcher/secrets.ts";
 import { specWithHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isJob, isReady, type StoreView } from "../../../state/store/mod.ts";
-import { formatToSecond } from "../continuous/points.ts";
 import { restorerOf, writersOf } from "../labels.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
+import { pickBackupManager } from "../steps.ts";
+import { formatToSecond } from "../times.ts";
 import { formatVolumeName, type VolumeInstance } from "../volume-instance.ts";
 import { type OperationContext, type OperationOutcome, permanentError } from "./context.ts";
-import { checkPassword, pickBackupManager } from "./repository.ts";
+import { checkPassword } from "./repository.ts";
 import { planNewest, unpack } from "./unpack.ts";
 
 /**

@@ -2,13 +2,13 @@
 import { elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import { type Feature, nodesWithout } from "@creel/shared/features";
 import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { WalStreamClient } from "../continuous/nodes.ts";
 import { receiversOf, streamsIn } from "../continuous/points.ts";
 import { writerOf } from "../recovery.ts";
+import type { Listing } from "../steps.ts";
 
 const UNREACHABLE_MS = 90_000;
 const TAILS: Feature = { what: "reading the WAL from its receiver", level: 4, everywhere: true };
@@ -20,12 +20,6 @@ export type ReceiverReport = { volume: string; receiver: Receiver } & (
   | { state: "down"; since: Millis }
   | { state: "gone" }
 );
-
-/** The content of the repository. */
-export interface Listing {
-  snapshots: RepositorySnapshot[];
-  pieces: LogPiece[];
-}
 
 /** The input of the restore planner. */
 export interface Catalog extends Listing {

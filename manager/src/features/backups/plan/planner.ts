@@ -5,14 +5,10 @@ import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot, RestorePoints } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import {
-  findRecoveryPoint,
-  formatToSecond,
-  type RecoveryPoint,
-  recordedWalSegments,
-} from "../continuous/points.ts";
+import { findRecoveryPoint, type RecoveryPoint, recordedWalSegments } from "../continuous/points.ts";
 import { instancesNamed } from "../inventory.ts";
 import { isOwnSnapshot } from "../recovery.ts";
+import { formatToSecond } from "../times.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";

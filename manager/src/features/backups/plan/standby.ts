@@ -1,23 +1,28 @@
 // The standby copy as a source of a restore.
 
-import type { Millis } from "@creel/shared";
+import { conflict, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
-import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import type { KeptCopy, StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { WithMeta } from "@creel/shared/kind";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { isCopyOf, standbyOf } from "../../../state/locations/mod.ts";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { isAccepted, isCopyOf, keptCopiesOf, standbyOf } from "../../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
 import { allInstances, instancesNamed } from "../inventory.ts";
+import { NEWER } from "../lineage/rewinds.ts";
 import { isOwnSnapshot } from "../recovery.ts";
 import { isLost, type VolumeInstance } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";
 import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
 
-/** A lost volume's copy, with all the lost volumes in it. */
+type Restored = Pick<VolumeInstance, "name" | "series" | "hostname" | "nodeId">;
+
+/** A standby copy, with the volumes to restore from it. */
 export interface StandbySource {
   copy: StandbyCopy;
-  instances: VolumeInstance[];
+  instances: Restored[];
   /** Names of the volumes for which the repository or a WAL receiver may have newer data. */
   contested: string[];
 }
@@ -25,10 +30,12 @@ export interface StandbySource {
 /** Undefined unless the request is for the copy or for the newest data of a lost volume, and a node can restore the copy. */
 export function standbyFor(
   view: StoreView,
-  request: RestoreVolumeRequest,
+  request: RestoreVolumeRequest & { promotes?: boolean },
   time: Millis,
 ): StandbySource | undefined {
   const { Volume: name, To, Snapshot, From, Node: nodeId } = request;
+  const kept = time || request.promotes ? undefined : keptFor(view, request);
+  if (kept) return kept;
   const isChosen = Snapshot === "standby";
   const wantsBackup = (Snapshot && !isChosen) || time !== 0;
   const isRenamed = To && To !== name;
@@ -51,10 +58,44 @@ export function standbyFor(
   return { copy, instances, contested: instances.filter(mayBeNewer).map((each) => each.name) };
 }
 
+/**
+ * The kept generation that the request names. "standby" means the one from before a shrink while that is not accepted, since
+ * 0.6.0 stopped refreshing then.
+ */
+function keptFor(view: StoreView, request: RestoreVolumeRequest): StandbySource | undefined {
+  const { Volume: name, Snapshot, From, To, Only, Node: nodeId } = request;
+  const originalOf = (each: string): VolumeInstance | undefined => {
+    const all = instancesNamed(view, each);
+    return all.length > 1 ? all.find((other) => [other.hostname, other.nodeId].includes(From ?? "")) : all[0];
+  };
+  const original = originalOf(name);
+  const isWanted = (kept: WithMeta<KeptCopy>): boolean => {
+    if (Snapshot === kept.id) return true;
+    const isOfOriginal = original?.series === name || kept.standby?.sourceNodeId === original?.nodeId;
+    if (!isOfOriginal || isAccepted(view, kept)) return false;
+    return Snapshot === NEWER ? kept.reason === "newer" : Snapshot === "standby" && kept.shrink !== undefined;
+  };
+  const copy = keptCopiesOf(view, name).find((kept) => kept.standby && isWanted(kept))?.standby;
+  if (!copy) return undefined;
+  const node = nodeName(view, copy.nodeId);
+  if (!isReady(view.node(copy.nodeId)))
+    throw conflict(`the kept copy of ${name} is on ${node}, which is down`);
+  if (nodeId && nodeId !== copy.nodeId)
+    throw conflict(`the kept copy of ${name} can only be restored on ${node}`);
+  const names = Only || (To && To !== name) ? [name] : copy.sources.map((each) => each.name);
+  const instances = names.map(
+    (each) => originalOf(each) ?? { name: each, series: each, hostname: node, nodeId: "" },
+  );
+  const hasBackup = ({ series }: Restored): boolean =>
+    view.of(BACKUP_RECORDS).get(series)?.last !== undefined;
+  const contested = Snapshot === NEWER ? instances.filter(hasBackup).map((each) => each.name) : [];
+  return { copy, instances, contested };
+}
+
 /** The plan that restores a volume from the copy's recorded generation. */
 export function planOfCopy(
   { generation: id, time }: StandbyCopy,
-  { name, series, hostname }: VolumeInstance,
+  { name, series, hostname }: Restored,
 ): VolumePlan & { name: string } {
   const snapshot = RepositorySnapshot.fromPartial({
     id,

@@ -1,11 +1,11 @@
-// An emptied source must not replace the last good copy.
+// Detects a source that has lost most of its data, so that the previous generation is kept.
 import type { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { permanentError, type StepContext } from "../environment.ts";
 import { lastLines, runProgram } from "../programs.ts";
 
 /** The bytes of one source in the last generation and in the new one. */
-export interface SourceChange extends Pick<Offered, "wasAccepted" | "startedEmpty"> {
+export interface SourceChange extends Pick<Offered, "startedEmpty"> {
   before: number;
   after: number;
 }
@@ -14,10 +14,10 @@ export interface SourceChange extends Pick<Offered, "wasAccepted" | "startedEmpt
  * The index of a source that has lost its data, or -1. A small secondary directory, such as a spool, is allowed to become
  * empty.
  */
-export function findEmptied(sources: SourceChange[]): number {
-  return sources.findIndex(({ before, after, wasAccepted, startedEmpty }) => {
+export function findShrunk(sources: SourceChange[]): number {
+  return sources.findIndex(({ before, after, startedEmpty }) => {
     const matters = before >= SHRINK.bytes || sources.every((other) => other.before <= before);
-    if (wasAccepted || before === 0 || !matters) return false;
+    if (before === 0 || !matters) return false;
     return after === 0 || startedEmpty === true || hasShrunk(before, after);
   });
 }

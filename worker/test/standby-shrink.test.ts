@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { findEmptied, type SourceChange } from "../src/volumes/standby/emptied.ts";
+import { findShrunk, type SourceChange } from "../src/volumes/standby/shrink.ts";
 
 const database = { before: 60e6, after: 60e6 };
 const CASES: [string, SourceChange[], number][] = [
   ["a database that has lost half of its rows", [{ ...database, after: 30e6 }], -1],
   ["a database that is nearly empty", [{ ...database, after: 1e6 }], 0],
   ["a database that was initialized again", [{ ...database, after: 40e6, startedEmpty: true }], 0],
-  ["an adopted volume", [{ ...database, after: 0, wasAccepted: true }], -1],
   ["a small volume without files", [{ before: 5, after: 0 }], 0],
   ["a volume that always was empty", [{ before: 0, after: 0, startedEmpty: true }], -1],
   ["a spool beside a database", [database, { before: 900, after: 0 }], -1],
@@ -15,5 +14,6 @@ const CASES: [string, SourceChange[], number][] = [
 
 describe("the refresh of a standby copy", () => {
   for (const [title, sources, index] of CASES)
-    it(`${index < 0 ? "accepts" : "rejects"} ${title}`, () => assert.equal(findEmptied(sources), index));
+    it(`${index < 0 ? "drops" : "keeps"} the generation before ${title}`, () =>
+      assert.equal(findShrunk(sources), index));
 });

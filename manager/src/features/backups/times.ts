@@ -1,0 +1,7 @@
+import type { Millis } from "@creel/shared";
+import { timeText } from "@creel/shared/cron";
+
+/** RFC 3339, rounded down to a second. */
+export function formatToSecond(time: Millis): string {
+  return `${timeText(time).slice(0, 19)}Z`;
+}
