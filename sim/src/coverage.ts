@@ -1,10 +1,11 @@
 // What each workload is meant to exercise. Its checks also pass when none of that happens, so the events are counted.
 
-/** By workload: commands for services and nodes, deployments of a stack, or databases that fail over. */
+/** By workload: commands for services and nodes, deployments of a stack, databases that fail over, or disks that are rewound. */
 const SUBJECTS = {
   commands: ["faults", "commands acknowledged under faults"],
   releases: ["faults", "good releases completed under faults", "bad releases stopped under faults"],
   failover: ["faults", "automatic failovers from a lost node", "failovers without loss"],
+  snapshots: ["rewinds", "rewinds that were reported", "rewinds that were settled"],
 } as const;
 
 export type Workload = keyof typeof SUBJECTS;

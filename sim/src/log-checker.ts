@@ -43,6 +43,12 @@ export class LogChecker {
     return this.#entries.size;
   }
 
+  /** The only manager has returned to a snapshot, so terms and entries will repeat. */
+  forget(): void {
+    this.leaders.clear();
+    this.#entries.clear();
+  }
+
   /** Wraps `open` so that the events of the machine's Raft node are checked. */
   observe(machine: string, open: Opener): Opener {
     return (options, sink) =>

@@ -1,4 +1,4 @@
-// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--releases | --failover] [--trace FILE]
+// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--releases | --failover | --snapshots] [--trace FILE]
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,6 +13,7 @@ const { values } = parseArgs({
     minutes: { type: "string", default: "5" },
     releases: { type: "boolean", default: false },
     failover: { type: "boolean", default: false },
+    snapshots: { type: "boolean", default: false },
     trace: { type: "string" },
   },
 });
@@ -30,7 +31,7 @@ const first = Number(values.seed);
 const minutes = Number(values.minutes);
 let failed = 0;
 let passed = 0;
-const workload = values.failover ? "failover" : values.releases ? "releases" : "commands";
+const workload = (["failover", "releases", "snapshots"] as const).find((name) => values[name]) ?? "commands";
 const coverage = new Coverage();
 const start = Date.now();
 for (let seed = first; seed < first + Number(values.seeds); seed++) {

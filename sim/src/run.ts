@@ -7,6 +7,7 @@ import type { Coverage, Workload } from "./coverage.ts";
 import { failOverUnderFaults } from "./failover/run.ts";
 import { Faults } from "./faults.ts";
 import { deployReleases } from "./releases/run.ts";
+import { rewindDisks, snapshotSizeOf } from "./snapshots/run.ts";
 import { Users } from "./users.ts";
 import { type Size, World } from "./world.ts";
 
@@ -36,7 +37,7 @@ export async function simulate(
   const world =
     workload === "failover"
       ? new World(seed, { managers: 3, workers: seed % 2 }, 5_000)
-      : new World(seed, sizeOf(seed));
+      : new World(seed, workload === "snapshots" ? snapshotSizeOf(seed) : sizeOf(seed));
   const fail = (reason: string) => world.fail(reason);
   const onUnhandled = (error: unknown) =>
     world.fail(`unhandled error: ${error instanceof Error ? error.stack : error}`);
@@ -45,6 +46,7 @@ export async function simulate(
   try {
     if (workload === "releases") await deployReleases(world, minutes);
     else if (workload === "failover") await failOverUnderFaults(world, minutes);
+    else if (workload === "snapshots") await rewindDisks(world, minutes);
     else await runCommandsAndFaults(world, minutes, acknowledged, new SlotChecker(world.logChecker, fail));
   } catch (error) {
     onUnhandled(error);

@@ -115,7 +115,8 @@ function splitMachines(stage: Stage): Stage[] {
 
 function simulations(tier: Tier): Stage[] {
   // About one failover seed in seven loses a node for long enough. With 40, a change of the product hardly ever leaves none.
-  const [commands, releases, failovers] = tier === "long" ? ["200", "100", "100"] : ["6", "3", "40"];
+  const [commands, releases, failovers, snapshots] =
+    tier === "long" ? ["200", "100", "100", "500"] : ["6", "3", "40", "12"];
   return [
     { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
     {
@@ -129,6 +130,12 @@ function simulations(tier: Tier): Stage[] {
       area: "sim",
       rest: true,
       command: node("sim/src/main.ts", "--failover", "--minutes=2", "--seeds", failovers),
+    },
+    {
+      name: "simulation of disk snapshots",
+      area: "sim",
+      rest: true,
+      command: node("sim/src/main.ts", "--snapshots", "--minutes=4", "--seeds", snapshots),
     },
   ];
 }
