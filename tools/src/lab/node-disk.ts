@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { readMounts } from "../../../shared/src/host/mounts.ts";
@@ -60,6 +60,22 @@ export class NodeDisk {
     mkdirSync(this.mountPoint);
     for (const end = Date.now() + RELEASE_MS; run("losetup", "-j", this.#image) !== ""; await delay(50))
       if (Date.now() > end) throw new Error(`${this.#image} is still in use`);
+  }
+
+  /** Copies the mounted disk at one instant, as a provider's snapshot does. */
+  snapshot(): void {
+    this.#requireDevice();
+    run("fsfreeze", "--freeze", this.mountPoint);
+    try {
+      run("cp", "--sparse=always", this.#image, `${this.#image}.snapshot`);
+    } finally {
+      run("fsfreeze", "--unfreeze", this.mountPoint);
+    }
+  }
+
+  /** Returns the unmounted disk to its last snapshot. */
+  revert(): void {
+    renameSync(`${this.#image}.snapshot`, this.#image);
   }
 
   /** What the device has been given so far, with what was still in the page cache. */
