@@ -48,6 +48,7 @@ async function rewindPostgres(lab: Lab, shop: Shop): Promise<number> {
   // the older database soon passes the lost WAL's position
   await shop.sql("create table later as select generate_series(1, 200000)");
   await until("the problem", async () => (await reported(lab, "older-data"))[0], WAIT_MS);
+  await shop.problem(/has a gap/);
   await shop.streams();
   return time;
 }

@@ -185,9 +185,9 @@ class Receiver {
       this.#hasTail = false;
       try {
         if (!(await this.rewind.passes(context, this.repository))) return;
+        this.folder.state.uploadLimit = this.folder.state.piece.to;
         this.folder.save();
         const piece = this.folder.stage();
-        this.rewind.willUpload(piece);
         if (piece.to > piece.from || piece.until > 0) {
           const { outgoing: path, state } = this.folder;
           const lockMarker = join(this.folder.path, "may-have-locks");

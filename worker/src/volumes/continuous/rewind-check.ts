@@ -14,31 +14,23 @@ export class RewindCheck {
   /** An upload that is ahead of the directory. */
   supersededBy: LogPiece | undefined;
   readonly #folder: WalDirectory;
-  /** No upload that the directory remembers goes beyond this position. */
-  #limit: number;
   #checkedAt: Millis;
 
   /** `checkedAt`: when the directory was created, if this process did that. */
   constructor(folder: WalDirectory, checkedAt: Millis = 0) {
     this.#folder = folder;
-    this.#limit = folder.state.piece.to;
     this.#checkedAt = checkedAt;
   }
 
   /** Whether the directory may upload. Throws if the repository cannot be read. */
   async passes(context: StepContext, repository: Repository): Promise<boolean> {
-    const { id, piece } = this.#folder.state;
+    const { id, piece, uploadLimit } = this.#folder.state;
     const now = context.clock.now();
     if (!this.supersededBy && Math.abs(now - this.#checkedAt) > TRUSTED_MS) {
       const ranges = await listWalRanges(context, repository, `chain=${piece.chainId}`);
-      this.supersededBy = ranges.findLast(({ folderId, to }) => folderId === id && to > this.#limit);
+      this.supersededBy = ranges.findLast(({ folderId, to }) => folderId === id && to > uploadLimit);
     }
     this.#checkedAt = now;
     return !this.supersededBy;
-  }
-
-  /** Called before an upload. */
-  willUpload({ to }: LogPiece): void {
-    this.#limit = to;
   }
 }

@@ -38,6 +38,8 @@ interface State {
   piece: LogPiece;
   /** The position and time up to which the WAL has been uploaded. */
   stored: { to: number; until: number };
+  /** No upload has gone beyond this position. Saved before each. */
+  uploadLimit: number;
 }
 
 /** One chain's WAL segments and state on the receiving node. */
@@ -59,7 +61,10 @@ export class WalDirectory {
   static open(path: string): WalDirectory | undefined {
     const file = join(path, "state.json");
     if (!pathExists(file)) return undefined;
-    const folder = new WalDirectory(path, JSON.parse(fs.readFileSync(file, "utf8")));
+    const state: State = JSON.parse(fs.readFileSync(file, "utf8"));
+    // release 0.6.0 did not save it
+    state.uploadLimit ??= state.piece.to;
+    const folder = new WalDirectory(path, state);
     folder.endSession();
     return folder;
   }
@@ -68,7 +73,13 @@ export class WalDirectory {
   static create(path: string, owner: WalOwner, position: number, id: string): WalDirectory {
     const from = position - (position % owner.chain.layout.segmentBytes);
     const piece = { chainId: owner.chain.id, from, to: from, sure: 0, until: 0 };
-    const folder = new WalDirectory(path, { id, owner, piece, stored: { to: position, until: 0 } });
+    const folder = new WalDirectory(path, {
+      id,
+      owner,
+      piece,
+      stored: { to: position, until: 0 },
+      uploadLimit: from,
+    });
     removeTreeSync(path);
     for (const each of [folder.log, folder.outgoing]) fs.mkdirSync(each, { recursive: true, mode: 0o700 });
     fs.chownSync(folder.log, RECEIVER_OWNER.uid, RECEIVER_OWNER.gid);
