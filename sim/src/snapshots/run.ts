@@ -43,12 +43,12 @@ export class SnapshotWorkload {
     this.checker = new WriteChecker(world, this.steps);
   }
 
-  async start(): Promise<void> {
+  async start(labels: Record<string, string> = { "creel.standby": "10s" }): Promise<void> {
     const world = this.#world;
     await world.setUp();
     const spec = ServiceSpec.fromPartial({
       name: "db",
-      labels: world.machines.length > 1 ? { "creel.standby": "10s" } : {},
+      labels: world.machines.length > 1 ? labels : {},
       task: { container: { image: "db:1", mounts: [{ type: "volume", source: VOLUME, target: "/data" }] } },
       mode: { $case: "replicated", value: { replicas: 1 } },
     });

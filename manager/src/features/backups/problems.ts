@@ -5,6 +5,7 @@ import type { BackupPlace } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import type { Failure } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { wasRestoredSince } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { backedUpInstances } from "./inventory.ts";
 import { isRehearsal } from "./recovery.ts";
@@ -63,7 +64,7 @@ export function backupGaps(view: StoreView, places: BackupPlace[], now: Millis):
       const age = last ? `the last one is from ${minuteText(last.time)}` : "it has none";
       found.push({ instance, at: late, text: `the backup of ${subject} is overdue: ${age}` });
     }
-    if (instance && shrink?.from) {
+    if (instance && shrink?.from && !wasRestoredSince(view, instance.name, shrink.at)) {
       const sizes = `${humanSize(shrink.from.bytes)} on ${minuteText(shrink.from.time)}, and has ${humanSize(last?.bytes ?? 0)}`;
       const advice = `restore it with creel backup restore ${instance.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${instance.name}`;
       found.push({ instance, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${advice}` });
