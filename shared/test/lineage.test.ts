@@ -53,7 +53,7 @@ describe("the lineage of data", () => {
   });
 
   it("descends from its copy on a disk that cannot store generations", () => {
-    assert.equal(relationTo(fresh, headOf(fresh)), "descends");
+    assert.equal(relationTo(newLineage(2), headOf(fresh)), "descends");
   });
 
   it("has generations that survive a tag", () => {

@@ -26,6 +26,8 @@ export function headOf({ origin, branches }: Lineage): Generation {
 }
 
 export function relationTo(lineage: Lineage | undefined, copy: Generation): Relation {
+  // the disk cannot store a lineage, and its directories may lack a stable creation time too
+  if (copy.number === 0) return "descends";
   if (lineage?.origin !== copy.origin) return "unrelated";
   const { branches } = lineage;
   const reached = branches.find(({ branch }) => branch === copy.branch)?.number;

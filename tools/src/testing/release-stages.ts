@@ -34,6 +34,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
     files: [
       ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old"],
       ...["image-repair", "policy", "mounts", "ports", "balancing", "identity", "migration", "failover"],
+      "lineage",
     ],
     needs: [
       ...LAB_NEEDS,
