@@ -189,7 +189,7 @@ describe("when outside calls fail,", function () {
     error = "Input/output error";
     assert.equal((await scan()).allChanged, true);
     error = "No such file or directory";
-    assert.equal(String((await scan()).changed), "./rows\0");
+    assert.ok((await scan()).changed.includes("./rows\0"));
   });
 
   it("a standby copy that cannot be read is not removed as missing", async () => {

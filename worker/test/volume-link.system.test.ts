@@ -17,6 +17,7 @@ import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import { copy } from "../src/volumes/copy.ts";
 import type { StepContext } from "../src/volumes/environment.ts";
 import { Offers } from "../src/volumes/offers.ts";
+import { FILE_TIME_LAG_MS, splitAtNul } from "../src/volumes/programs.ts";
 
 const ENGINE = fileURLToPath(new URL("../../build/native/creel-engine", import.meta.url));
 const NODES = ["source", "target", "other"] as const;
@@ -77,8 +78,13 @@ describe("a volume transfer between two nodes", () => {
     } as unknown as StepContext;
   }
 
-  async function pass(node: "target" | "other", change: Partial<Offered> = {}, last = true): Promise<void> {
-    offered = await offers.add(contextOf("source"), Offer.fromPartial({ toNodeId: "target" }));
+  async function pass(
+    node: "target" | "other",
+    change: Partial<Offered> = {},
+    last = true,
+    changedSince = 0,
+  ): Promise<void> {
+    offered = await offers.add(contextOf("source"), Offer.fromPartial({ toNodeId: "target", changedSince }));
     const fromAddr = `127.0.0.1:${(network.address() as AddressInfo).port}`;
     const request = { fromAddr, fromNodeId: "source", last, offered: { ...offered, ...change } };
     await copy(contextOf(node), Copy.fromPartial(request));
@@ -132,6 +138,30 @@ describe("a volume transfer between two nodes", () => {
     assert.ok(sentBytes() > CONTENT.length && !Buffer.concat(sent).includes(WORDS));
     assert.ok(accepted.bytesWritten < 100);
   });
+
+  for (const restarts of [false, true])
+    it(`follows folders that change places between two passes${restarts ? ", also after a restart of creeld" : ""}, and sends no other file again`, async () => {
+      const at = (node: string, name: string) => join(dir, node, "data", name);
+      for (const name of ["cur", "next"]) {
+        fs.mkdirSync(at("source", `${name}/deep`), { recursive: true });
+        fs.writeFileSync(at("source", `${name}/deep/version`), name.padEnd(4));
+        fs.utimesSync(at("source", `${name}/deep/version`), 1, 1);
+      }
+      await delay(FILE_TIME_LAG_MS + 100);
+      await pass("target", {}, false);
+      if (restarts) fs.rmSync(join(dir, "folders"), { recursive: true });
+      execFileSync("sh", ["-ec", "mv cur old; mv next cur"], { cwd: at("source", "") });
+      await pass("target", {}, true, offered.at);
+      assert.equal(fs.readFileSync(at("target", "cur/deep/version"), "utf8"), "next");
+      assert.deepEqual(fs.readdirSync(at("target", "")).sort(), ["cur", "file", "old"]);
+      assert.deepEqual(splitAtNul(offered.changed).sort(), [
+        "./cur/",
+        "./cur/deep/",
+        "./old/",
+        "./old/deep/",
+      ]);
+      assert.equal(offered.allChanged, false);
+    });
 
   it("passes through creeld if a node has an older release", async () => {
     await pass("target", { relayTicket: undefined });

@@ -56,6 +56,8 @@ export class Nodes {
     sources: [{ name: this.data }],
   });
   pauses = 0;
+  /** How far the nodes' clocks are ahead of the times of files, in ms. */
+  clockAhead = 0;
   beforePause = () => {};
   afterPause = () => {};
   #generations = 0;
@@ -101,6 +103,7 @@ export class Nodes {
     const context = {
       ...contextOf(this.root, node),
       tempDir,
+      clock: { ...systemClock, now: () => systemClock.now() + this.clockAhead },
       engine: { containers },
     } as unknown as StepContext;
     try {

@@ -203,6 +203,53 @@ describe(`a standby copy on real disks (seed ${SEED})`, function () {
         );
       });
 
+  describe("of folders that change places, with files of equal size and time", () => {
+    const at = (...names: string[]) => join(nodes.data, ...names);
+    const swap = () => execFileSync("sh", ["-ec", "mv cur old; mv next cur"], { cwd: nodes.data });
+    const inodeOf = (name: string) => fs.statSync(join(nodes.stored, name)).ino;
+
+    beforeEach(async () => {
+      start("ext4", 1);
+      for (const folder of ["cur", "next"]) {
+        fs.mkdirSync(at(folder, "deep"), { recursive: true });
+        for (const [name, bytes] of Object.entries({ small: 8, "deep/small": 8, "deep/large": 2 * MB })) {
+          write(at(folder, name), 0, bytes);
+          fs.utimesSync(at(folder, name), 1, 1);
+        }
+      }
+      // A last copy looks ten minutes and a second back, and must find the files older than that.
+      nodes.clockAhead = 600_000;
+      await delay(1_100);
+      await nodes.refresh();
+    });
+    async function lastCopy(): Promise<void> {
+      nodes.source.turnReadOnly();
+      nodes.writer.state.status = "exited";
+      await nodes.refresh(await nodes.capture(true));
+      assertCopied();
+    }
+
+    it("has them in a last copy, which rewrites nothing else", async () => {
+      const before = inodeOf("base/täble");
+      swap();
+      fs.writeFileSync(at("base/new"), "");
+      await lastCopy();
+      assert.equal(inodeOf("base/täble"), before);
+    });
+
+    it("has them in a last copy after a refresh that did not arrive", async () => {
+      swap();
+      await nodes.capture();
+      await lastCopy();
+    });
+
+    it("has them in a last copy after a restart of creeld, or a refresh by 0.6.0", async () => {
+      fs.rmSync(join(nodes.root, "folders"), { recursive: true });
+      swap();
+      await lastCopy();
+    });
+  });
+
   for (const [kind, percent, disk] of [
     ["ext4", 44, 100],
     ["xfs", 70, 300],

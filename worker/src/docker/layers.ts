@@ -93,14 +93,15 @@ export class MigratedLayers {
     const { replica, path, hostname } = layer;
     return this.#withLock(replica, async () => {
       const files = this.#path(replica, "files");
+      const at = context.clock.now();
       if (!last) {
         await this.#forget(replica);
-        await this.#record(replica, { hostname, image, isWaiting: false, stagedAt: context.clock.now() });
+        await this.#record(replica, { hostname, image, isWaiting: false, stagedAt: at });
       }
       const stagedAt = this.#handovers.get(replica)?.stagedAt ?? 0;
       if (path) {
         await mkdir(files, { recursive: true });
-        const changes = await changesOf(context, path, { changedSince: last ? stagedAt : 0, last });
+        const changes = await changesOf(context, path, { changedSince: last ? stagedAt : 0, last, at });
         await applyChanges(context, changes, files, (options) =>
           rsyncLocally(context, { volume: path, last }, [...FILTERS, ...options], path, files),
         );

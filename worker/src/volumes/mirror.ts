@@ -7,23 +7,16 @@ import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
+import type { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { assertNoMounts, removeTree } from "@creel/shared/remove-tree";
+import { type Changes, changesOf, type Folders, find, movedFolders, scan, trackFolders } from "./changes.ts";
 import { freeShare } from "./disk-space.ts";
 import { permanentError, type StepContext } from "./environment.ts";
-import { cloneLarge, copyLarge, decodeRawPath, type SizedFile, selectLargeFiles } from "./large-files.ts";
+import { cloneLarge, copyLarge, decodeRawPath, selectLargeFiles } from "./large-files.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { LARGE_BYTES } from "./patch.ts";
-import {
-  changedAfter,
-  FILE_TIME_LAG_MS,
-  flush,
-  hasSeenAll,
-  lastLines,
-  outputOf,
-  runProgram,
-  splitAtNul,
-} from "./programs.ts";
+import { FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
 import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 
 /** The name of the stored folder in every snapshot of files. */
@@ -35,8 +28,6 @@ export const STANDBY = "standby";
 export const FREE_FOR_STANDBY = 0.1;
 
 const RSYNC = ["rsync", ...EXACT_COPY, "--whole-file", ...OWN_ENTRIES.map((name) => `--exclude=/${name}`)];
-/** A `find -printf` format that identifies an entry, and changes whenever the entry does. */
-const IDENTITY = "%D %i %s %C@ %T@\\n";
 /** Passes repeat until one pass, or its copy phase, is this short, or until they stop getting much shorter. */
 const SHORT_MS = { pass: 1_500, copying: 500 };
 const MAX_PASSES = 5;
@@ -51,17 +42,7 @@ type Context = Pick<StepContext, "dir" | "tempDir" | "clock" | "signal">;
 interface Progress {
   /** The mirror contains all changes before this time. */
   since: number;
-  /** Each directory's inode, to detect renames, which do not change the timestamps of the files inside. */
-  folders: Map<string, string>;
-}
-
-/** The result of a scan of the source. */
-interface Changes {
-  folders: Map<string, string>;
-  /** The folders whose entries have changed. */
-  touched: string[];
-  /** The changed non-directories. The size is 0 except for regular files without hard links. */
-  files: SizedFile[];
+  folders: Folders;
 }
 
 /** The mirror of one folder or file. */
@@ -111,7 +92,7 @@ export class Mirror {
       const startedAt = context.clock.now();
       await flush(context, this.#source);
       const [all, unchanged] = [join(context.tempDir, "all"), join(context.tempDir, "unchanged")];
-      const changes = await this.#scan(context, { all, unchanged });
+      const changes = await scan(context, this.#from, this.#progress?.since, { all, unchanged });
       const isKnown = this.#progress !== undefined && (await this.#hasSeen(context, unchanged));
       const scannedAt = context.clock.now();
       const cloned = passes === 0 && !this.#progress ? await this.#begin(context) : [];
@@ -146,7 +127,7 @@ export class Mirror {
       await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#from, this.path]);
       return;
     }
-    const changes = await this.#scan(context);
+    const changes = await scan(context, this.#from, this.#progress.since);
     await this.#copy(context, changes, false);
     this.#progress.folders = changes.folders;
   }
@@ -171,6 +152,14 @@ export class Mirror {
       join(this.dir, "progress"),
       JSON.stringify([bootId(), since, [...folders], [...this.#unfinished]]),
     );
+  }
+
+  /** What has changed in a kept mirror since an earlier offer. The next pass may read the source instead, so its folders are recorded. */
+  async changes(context: StepContext, changedSince: number, at: number): Promise<Offered> {
+    const pass = { changedSince, at, last: true, purpose: this.#purpose };
+    const progress = await this.#loadProgress();
+    if (progress) await trackFolders(context, this.#source, pass, progress.folders);
+    return await changesOf(context, this.dir, { ...pass, isMirror: true });
   }
 
   /** Changes with each `keep`. Undefined from the moment at which it is filled again or removed. */
@@ -224,43 +213,15 @@ export class Mirror {
     return code === 0 && output?.length === 0;
   }
 
-  /**
-   * Scans the source for changes. `lists` names files that receive the {@link IDENTITY} of all entries, and of unchanged ones.
-   */
-  async #scan(context: Context, lists: { all?: string; unchanged?: string } = {}): Promise<Changes> {
-    const changed = this.#progress ? changedAfter(this.#progress.since) : ["-false"];
-    const listing = (file: string | undefined) => (file ? ["-fprintf", file, IDENTITY] : ["-true"]);
-    const expression = [
-      ...OWN_ENTRIES.flatMap((name) => ["-path", `./${name}`, "-prune", "-o"]),
-      ...["(", ...listing(lists.all), ",", "-type", "d", "-printf", "D %i %P\\0", ","],
-      ...[...changed, "-printf", "%y %s,%n %P\\0", "-o", ...listing(lists.unchanged), ")"],
-    ];
-    const changes: Changes = { folders: new Map(), touched: [], files: [] };
-    for (const line of await find(context, this.#from, expression)) {
-      const end = line.indexOf(" ", 2);
-      const [type, facts, path] = [line[0], line.slice(2, end), line.slice(end + 1)];
-      if (type === "D") changes.folders.set(path, facts);
-      else if (type === "d") changes.touched.push(path);
-      else
-        changes.files.push({
-          path,
-          bytes: type === "f" && facts.endsWith(",1") ? Number.parseInt(facts, 10) : 0,
-        });
-    }
-    return changes;
-  }
-
   /** The scanned directories that exist in the mirror, excluding those that vanished during the copy. */
-  async #copiedFolders(context: Context, { folders }: Changes): Promise<Map<string, string>> {
+  async #copiedFolders(context: Context, { folders }: Changes): Promise<Folders> {
     const copied = new Set(await find(context, this.path, ["-type", "d", "-printf", "%P\\0"]));
     return new Map([...folders].filter(([path]) => copied.has(path)));
   }
 
   /** Copies the changed files regardless of size and mtime, which miss some changes. Returns whether everything was copied. */
   async #copy(context: Context, { folders, touched, files }: Changes, isLive: boolean): Promise<boolean> {
-    const moved = [...folders].flatMap(([path, inode]) =>
-      this.#progress?.folders.get(path) === inode ? [] : path,
-    );
+    const moved = movedFolders(folders, this.#progress?.folders ?? new Map());
     const cloned = new Set<string>();
     for (const path of selectLargeFiles(files)) {
       const file = { from: this.#from, to: this.path, name: decodeRawPath(path) };
@@ -312,15 +273,6 @@ export class Mirror {
       throw new CreelError("conflict", { message: `${this.#source} has changed during its backup` });
     throw permanentError(`the copy of ${this.#source} failed on ${hostname()}: ${lastLines(errors)}`);
   }
-}
-
-/** Runs find, and returns its NUL-separated output as Latin-1. Tolerates files that vanish meanwhile. */
-async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
-  const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
-  if (!hasSeenAll({ code, output, errors }))
-    throw permanentError(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
-  if (!output) throw permanentError(`${root} has too many folders and changed files`);
-  return splitAtNul(output);
 }
 
 /** The folder with a node's mirrors. */

@@ -13,7 +13,6 @@ import { permanentError, type StepContext } from "../environment.ts";
 import { resolveDataPlace } from "../folders.ts";
 import { DATA, Mirror, STANDBY } from "../mirror.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
-import { isOwnEntry } from "../mount-points.ts";
 import type { Offers } from "../offers.ts";
 import { whilePaused } from "../pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram, splitAtNul } from "../programs.ts";
@@ -59,9 +58,10 @@ export async function capture(
     STANDBY,
   );
   const captured = Captured.fromPartial({ ...times, fingerprint, version: await versionOf(context, copy) });
+  const at = context.clock.now();
   for (const { name, mountpoint } of places) {
     const mirror = new Mirror(context, mountpoint, STANDBY);
-    const changes = await changesOf(context, mirror.dir, { changedSince: copy.offeredAt, last: true });
+    const changes = await mirror.changes(context, copy.offeredAt, at);
     const startedEmpty = context.places.wasStartedEmpty(name, copy.offeredAt);
     captured.offers.push({ ...changes, startedEmpty, ...offers.addMirror(mirror, copy.nodeId) });
   }
@@ -112,12 +112,9 @@ export async function captureLast(
   copy: StandbyCopy,
 ): Promise<Captured> {
   const captured = Captured.fromPartial({ version: await versionOfLast(context, copy) });
+  const at = context.clock.now();
   for (const { name, mountpoint } of await placesOf(context, copy)) {
-    const changes = await changesAsMirror(
-      context,
-      mountpoint,
-      copy.offeredAt && copy.offeredAt - LAST_COPY_MARGIN_MS,
-    );
+    const changes = await changesAsMirror(context, mountpoint, copy.offeredAt, at);
     const startedEmpty = context.places.wasStartedEmpty(name, copy.offeredAt);
     captured.offers.push({ ...changes, startedEmpty, ...offers.addAsMirror(mountpoint, copy.nodeId) });
   }
@@ -125,12 +122,17 @@ export async function captureLast(
 }
 
 /** The changes of a source, with the paths that they would have in its mirror. */
-async function changesAsMirror(context: StepContext, path: string, changedSince: number): Promise<Offered> {
+async function changesAsMirror(
+  context: StepContext,
+  path: string,
+  changedSince: number,
+  at: number,
+): Promise<Offered> {
   if (changedSince !== 0 && !statSync(path).isDirectory())
-    return Offered.fromPartial({ at: context.clock.now(), allChanged: true });
-  const changes = await changesOf(context, path, { changedSince, last: true });
-  const names = splitAtNul(changes.changed).map((name) => name.slice("./".length));
-  const list = names.filter((name) => !isOwnEntry(name)).map((name) => `./${DATA}/${name}\0`);
+    return Offered.fromPartial({ at, allChanged: true });
+  const pass = { changedSince, at, last: true, marginMs: LAST_COPY_MARGIN_MS, purpose: STANDBY };
+  const changes = await changesOf(context, path, pass);
+  const list = splitAtNul(changes.changed).map((name) => `./${DATA}/${name.slice("./".length)}\0`);
   return { ...changes, changed: Buffer.from(list.join(""), "latin1") };
 }
 
