@@ -15,6 +15,7 @@ import {
   type CreelError,
   type Logger,
   messageOf,
+  newId,
   type Random,
   systemClock,
   systemRandom,
@@ -137,6 +138,7 @@ export async function startDaemon(
     const stackTags = new StackTags(engine, join(config.dataRoot, "stack-tags.json"), logger);
     const userPort = new UserPort();
     const dependencies: NodeDependencies = {
+      processId: newId(random),
       engine,
       taskApi,
       proxy,

@@ -37,12 +37,12 @@ export async function stopContainers(config: DaemonConfig): Promise<void> {
   await shutdown?.stopped();
 }
 
-/** Undefined if there is no other manager to notify, or the node's keys are locked. */
+/** Undefined if there is no other manager to notify, the node's keys are locked, or this machine is a clone. */
 function shutdownOf({ dataRoot, logLevel }: DaemonConfig): Shutdown | undefined {
   const logger = createLogger(logLevel, { program: "creeld" });
   try {
     const stored = new MembershipFiles(dataRoot).read();
-    if (!stored || stored.sealed) return undefined;
+    if (!stored || stored.sealed || stored.state.clone) return undefined;
     const managers = stored.state.managers.filter((addr) => addr !== stored.state.addresses.advertise);
     const peers = tlsNodeConnector(new LiveIdentity(stored.open("").identity));
     return managers.length > 0 ? new Shutdown({ peers, managers, clock: systemClock, logger }) : undefined;

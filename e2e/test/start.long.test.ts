@@ -91,7 +91,7 @@ describe("a copy of a node's data directory", () => {
 
   it("does not take the place of the node that runs", async () => {
     await copy("node3", "node4");
-    await until("it is refused", async () => /already connected from/.test(await info("node4", "Error")));
+    await until("it is refused", async () => /is a clone of node/.test(await info("node4", "Error")));
     const nodes = await on("node1").ok("node", "ls", "--format", "{{.Hostname}} {{.Status}}");
     assert.match(nodes, /^node3 Ready$/m);
     await on("node4").ok("swarm", "leave", "--force");
@@ -99,9 +99,7 @@ describe("a copy of a node's data directory", () => {
 
   it("does not vote in the place of a manager", async () => {
     await copy("node2", "node4");
-    await until("it is refused", async () =>
-      /does not belong to this machine/.test(await info("node4", "Error")),
-    );
+    await until("it is refused", async () => /is a clone of node/.test(await info("node4", "Error")));
     assert.equal(await info("node4", "ControlAvailable"), "false");
     await on("node4").ok("swarm", "leave", "--force");
     const managers = await on("node1").ok("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}");

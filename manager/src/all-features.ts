@@ -2,6 +2,7 @@ import type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
 import type { ManagerContext, ManagerFeature } from "./feature.ts";
 import { alerts } from "./features/alerts/feature.ts";
 import { backups } from "./features/backups/feature.ts";
+import { clones } from "./features/clones/feature.ts";
 import { paths } from "./features/connectivity/feature.ts";
 import { dns } from "./features/dns/feature.ts";
 import { docker } from "./features/docker/feature.ts";
@@ -30,6 +31,7 @@ export { RoutingTable } from "./features/sites/table.ts";
 /** The order of this table determines the order of the features' loops, problems and warnings. */
 const BY_NAME = {
   paths,
+  clones,
   stacks,
   previews,
   environments,

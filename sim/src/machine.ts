@@ -3,8 +3,9 @@ import { CreelError, type Logger, messageOf, type Random, seededRandom } from "@
 import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import { type Identity, LiveIdentity } from "@creel/shared/tls";
+import { type Identity, LiveIdentity, serveProcessId } from "@creel/shared/tls";
 import {
+  CloneGuard,
   changeRole,
   type Engine,
   type LeasedContainer,
@@ -13,6 +14,7 @@ import {
   leaseRenewal,
   Reconciler,
   Shutdown,
+  type Standing,
   startWorker,
   type Worker,
 } from "@creel/worker";
@@ -42,6 +44,10 @@ export class Machine {
   #identity: LiveIdentity | undefined;
   #managers: string[] = [];
   readonly #formerAddrs = new Set<string>();
+  /** The node's address according to the disk. */
+  #recordedAddr = "";
+  #standing: Standing = {};
+  #starts = 0;
   #process: Process | undefined;
   /** The processes of lease renewers, which outlive their daemons. */
   readonly #renewers = new Set<Process>();
@@ -69,6 +75,11 @@ export class Machine {
 
   get role(): NodeRole | undefined {
     return this.#identity?.current().role;
+  }
+
+  /** Whether its disk has the mark of a clone. */
+  get isClone(): boolean {
+    return this.#standing.clone !== undefined;
   }
 
   /** Whether the daemon is running. */
@@ -149,6 +160,7 @@ export class Machine {
   async shutDown(): Promise<void> {
     const process = this.#process;
     if (!process?.alive) return;
+    if (this.isClone) return this.powerOff(this.disk.pending);
     const shutdown = this.#shutdownOf(process);
     await shutdown.handOver(this.#worker?.stop);
     const manager = this.#manager;
@@ -178,6 +190,55 @@ export class Machine {
     this.#formerAddrs.add(this.addr);
     this.#env.network.lease(this.name);
     this.#managers = this.#managers.map((addr) => this.#followed(addr));
+  }
+
+  /** Another machine, switched off, with a copy of this worker's membership and volumes. */
+  clone(number: number): Machine {
+    const copy = new Machine(number, this.#env);
+    copy.#identity = this.#identity && new LiveIdentity(this.#identity.current());
+    copy.#managers = [...this.#managers];
+    copy.#recordedAddr = this.#recordedAddr;
+    copy.#standing = this.#standing;
+    for (const [name, createdAt] of this.engine.volumes) copy.engine.volumes.set(name, createdAt);
+    return copy;
+  }
+
+  /** What `node set-address` does on a clone. */
+  async becomeNode(): Promise<void> {
+    const guard = this.#cloneGuard();
+    const standing = await guard.claim();
+    await guard.reportEnd();
+    this.#standing = standing;
+    this.#recordedAddr = this.addr;
+    this.kill();
+    this.start();
+  }
+
+  /** What `swarm leave` does on a clone. */
+  async discardClone(): Promise<void> {
+    await this.#cloneGuard().reportEnd();
+    this.kill();
+    this.#identity = undefined;
+  }
+
+  #cloneGuard(): CloneGuard {
+    const process = this.#process!;
+    const peers = this.#env.rpc.peers(process, () => this.#identity?.current());
+    const ids = { nodeId: this.id, processId: `${this.name}/${this.#starts}` };
+    const addrs = { addr: this.#recordedAddr, managers: this.#managers };
+    return new CloneGuard(
+      { ...ids, ...addrs, peers, clock: process.clock, random: this.#random },
+      this.#standing,
+    );
+  }
+
+  async #onContested(process: Process): Promise<void> {
+    const clone = await this.#cloneGuard().detect();
+    if (!clone || !process.alive) return;
+    this.#standing = { ...this.#standing, clone };
+    this.kill();
+    this.engine.powerOff();
+    this.start();
   }
 
   #followed(addr: string): string {
@@ -211,7 +272,15 @@ export class Machine {
     const process = create || !this.isRunning ? this.#boot() : this.#process!;
     const identity = this.#identity!;
     this.#env.trace.log(this.name, "starts");
+    this.#starts++;
+    if (!this.isClone && ![this.addr, ""].includes(this.#recordedAddr))
+      this.#standing = { ...this.#standing, clone: await this.#cloneGuard().detect() };
+    // it ends with the process, whose clock stops
+    if (this.isClone) return await this.#cloneGuard().report(() => "eth0", new AbortController().signal);
+    if (!process.alive) return;
+    this.#recordedAddr = this.addr;
     const server = new SimulatedServer(process, identity);
+    serveProcessId(server, `${this.name}/${this.#starts}`);
     this.#env.rpc.listen(this.addr, server);
     const reconciler = new Reconciler({ clock: process.clock, logger: this.#logger("daemon") });
     const requestRole = (role: NodeRole) =>
@@ -243,6 +312,8 @@ export class Machine {
         this.#managers = addrs.map((addr) => this.#followed(addr));
       },
       onRole: requestRole,
+      claimedAt: this.#standing.claimedAt,
+      onContested: () => void this.#onContested(process),
     });
     this.#worker = worker;
     servePaths(server, this.#env, () => worker.connected());

@@ -41,6 +41,10 @@ export interface WorkerOptions {
   clock: Clock;
   random: Random;
   logger: Logger;
+  /** When the operator made this machine the node; see clones.ts. */
+  claimedAt?: number | undefined;
+  /** Another machine may have this node's identity. */
+  onContested?: () => void;
   /** The managers' addresses have changed. */
   onManagers?: (addrs: string[]) => void;
   /** The managers have changed this node's role. */
@@ -159,7 +163,7 @@ export function startWorker(options: WorkerOptions): Worker {
             );
           });
         engineInstance = node.instance;
-        return node;
+        return { ...node, description: { ...node.description, claimedAt: options.claimedAt ?? 0 } };
       },
       taskStates: () => tasks.states(),
       async assign(assignments) {
@@ -176,6 +180,7 @@ export function startWorker(options: WorkerOptions): Worker {
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
       onPlugins: (plugins) => options.onPlugins?.(plugins),
       onNeeds: (needs) => options.onNeeds?.(needs),
+      onContested: () => options.onContested?.(),
       onOpened: () => attachments.onSessionOpened(),
       onRemoved() {
         hasLeaderResponded = true;

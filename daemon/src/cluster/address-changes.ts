@@ -2,14 +2,10 @@
 
 import type { RequestedAddresses } from "@creel/api";
 import { CreelError, isCreelError } from "@creel/shared";
-import { type NodePathsServer, NodePathsService } from "@creel/shared/gen/cluster/v1/control.ts";
-import { type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import type { DispatcherConnector } from "@creel/worker";
 import { hostOf, type NodeAddresses, uplinkAddress, withHost } from "./addresses.ts";
 import type { MembershipState } from "./membership-files.ts";
 import { interfaceAddresses, isLocal, machineId, ownAddress, successorOf } from "./own-addresses.ts";
-
-const PROBE_TIMEOUT_MS = 2_000;
 
 /**
  * Fills in `held` for addresses stored by releases before 0.4.0, while the machine still has them. Those releases did not
@@ -77,6 +73,11 @@ export function lostAddress({ dataPath, own, held }: NodeAddresses): string | un
   return addresses.find((address) => address !== own && !isLocal(address));
 }
 
+/** Whether the machine lacks an address that it had as this node. Unlike {@link lostAddress}, that includes one behind NAT. */
+export function isElsewhere(addresses: NodeAddresses): boolean {
+  return lostAddress(addresses) !== undefined || (addresses.own !== undefined && !isLocal(addresses.own));
+}
+
 /** Whether a manager may start. At another address it could be a clone, and a copy of a Raft log must not vote. */
 export function canStartManagerHere({ managers, addresses }: MembershipState): boolean {
   const { advertise, dataPath, own = dataPath } = addresses;
@@ -86,24 +87,6 @@ export function canStartManagerHere({ managers, addresses }: MembershipState): b
 /** Whether the machine id matches the one recorded when the addresses were chosen. */
 export function isSameMachine({ machine }: NodeAddresses): boolean {
   return machine === machineId();
-}
-
-/** Whether a manager with this identity runs at the address. */
-export async function isManagerRunningAt(identity: Identity, addr: string): Promise<boolean> {
-  const peers = tlsNodeConnector(new LiveIdentity(identity));
-  using peer = peers.open<NodePathsServer>(
-    NodePathsService,
-    addr,
-    { nodeId: identity.nodeId },
-    PROBE_TIMEOUT_MS,
-  );
-  try {
-    await peer.calls.clock({});
-    return true;
-  } catch {
-    // nothing listens there, or a different node does
-    return false;
-  }
 }
 
 /** The error for a manager that cannot start because its machine's address has changed. */

@@ -4,12 +4,26 @@ import { type EngineClient, TASK_LABEL } from "@creel/worker";
 /** Time allowed for a container to exit after its grace period. */
 const KILL_TIMEOUT_MS = 120_000;
 
+/** Stops the containers of tasks, each after its grace period, and returns their ids. */
+export async function stopTaskContainers(engine: EngineClient): Promise<string[]> {
+  const { containers } = await engine.containers.list({ all: true, labels: { [TASK_LABEL]: "" } });
+  return await Promise.all(
+    containers.map(async ({ id, spec }) => {
+      const timeoutMs = (spec?.stopTimeoutSeconds ?? 0) * 1000 + KILL_TIMEOUT_MS;
+      // it may have stopped or gone already
+      await engine.containers
+        .stop({ id, timeoutSeconds: 0, defaultTimeout: true, signal: "" }, { timeoutMs })
+        .catch(() => {});
+      return id;
+    }),
+  );
+}
+
 /**
  * Removes the cluster's resources from this node: first task containers, each after its grace period, then overlay networks.
  * Standalone containers are disconnected from those networks.
  */
 export async function removeClusterResources(engine: EngineClient, logger: Logger): Promise<void> {
-  const { containers } = await engine.containers.list({ all: true, labels: { [TASK_LABEL]: "" } });
   const remove = (
     kind: string,
     id: string,
@@ -21,12 +35,7 @@ export async function removeClusterResources(engine: EngineClient, logger: Logge
         logger.warn({ [kind]: id, error: messageOf(error) }, `could not remove a ${kind} of the cluster`);
     });
   await Promise.all(
-    containers.map(async ({ id, spec }) => {
-      const timeoutMs = (spec?.stopTimeoutSeconds ?? 0) * 1000 + KILL_TIMEOUT_MS;
-      // errors are ignored: the forced removal kills the container anyway
-      await engine.containers
-        .stop({ id, timeoutSeconds: 0, defaultTimeout: true, signal: "" }, { timeoutMs })
-        .catch(() => {});
+    (await stopTaskContainers(engine)).map(async (id) => {
       const removal = engine.containers.remove({ id, force: true, volumes: true });
       await remove("container", id, removal, "no_such_container");
     }),

@@ -11,6 +11,8 @@ import type { TaskApi } from "./task-api.ts";
 
 /** Dependencies of a node's cluster membership. */
 export interface NodeDependencies {
+  /** Random; tells this creeld from that of a clone. */
+  processId: string;
   engine: EngineClient;
   engineSupervisor: EngineSupervisor;
   taskApi: TaskApi;

@@ -22,7 +22,8 @@ import { publicAddresses } from "./public-addresses.ts";
 import { fetchDriverSecret } from "./secret-drivers.ts";
 
 /** The parts of a member that its worker uses. */
-interface WorkerContext extends Pick<WorkerOptions, "storage" | "onManagers" | "onRole" | "onTrustedRoots"> {
+interface WorkerContext
+  extends Pick<WorkerOptions, "storage" | "onManagers" | "onRole" | "onTrustedRoots" | "onContested"> {
   identity: LiveIdentity;
   /** Its `managers` change while the worker runs. */
   state: MembershipState;
@@ -100,6 +101,8 @@ export function startMemberWorker(
     clock,
     random,
     logger: logger.child({ part: "worker" }),
+    claimedAt: state.claimedAt,
+    onContested: member.onContested,
     onManagers: member.onManagers,
     onRole: member.onRole,
     onTrustedRoots: member.onTrustedRoots,

@@ -75,6 +75,8 @@ export class Member {
   #lastLostAddress: LostAddress | undefined;
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
+  /** Called when another machine may have this node's identity. */
+  onContested: () => void = () => {};
 
   constructor(dependencies: NodeDependencies, files: MembershipFiles, stored: OpenMembership) {
     this.#dependencies = dependencies;
@@ -262,6 +264,7 @@ export class Member {
       lostAddress: () => this.#lostAddress(),
       isOwnManager: (addr) => this.#isOwnManager(addr),
       onManagers: (addrs) => this.#setManagers(addrs),
+      onContested: () => this.onContested(),
       onRole: (role) => this.#setRole(role),
       onTrustedRoots: (roots) => this.#setTrustedRoots(roots),
     });

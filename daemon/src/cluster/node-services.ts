@@ -2,7 +2,7 @@ import { type Manager, serveAnnouncements } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterServer } from "@creel/shared/tls";
+import { type ClusterServer, serveProcessId } from "@creel/shared/tls";
 import { nodeStreams, type Worker } from "@creel/worker";
 import { serveAudit } from "../audit/nodes.ts";
 import { serveProxy } from "../proxy/service.ts";
@@ -26,7 +26,7 @@ interface RunningNode {
 
 /** Registers the gRPC services that every node offers to the rest of the cluster. */
 export function serveNodeServices(
-  { engine, taskApi, proxy, auditLog, dataRoot, clock, logger }: NodeDependencies,
+  { engine, taskApi, proxy, auditLog, dataRoot, processId, clock, logger }: NodeDependencies,
   { server, nodeId, dataPathAddr, worker, highMemory, manager, signal }: RunningNode,
 ): void {
   const containerOf: Worker["containerOf"] = (taskId) => worker.containerOf(taskId);
@@ -41,6 +41,7 @@ export function serveNodeServices(
     if (!running) throw new CreelError("worker_not_manager");
     return await running.linearizableView();
   });
+  serveProcessId(server, processId);
   serveAudit(server, auditLog);
   new UsageMeter({ engine: engine.containers, proxy, highMemory, dataRoot, clock, logger }).serve(
     server,

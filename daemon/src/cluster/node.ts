@@ -11,15 +11,17 @@ import {
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
+import type { CloneGuard } from "@creel/worker";
 import {
   followedAddresses,
-  isManagerRunningAt,
+  isElsewhere,
   isSameMachine,
   managerMoved,
   withHeldAddresses,
   withNodeAddresses,
 } from "./address-changes.ts";
 import { hostOf } from "./addresses.ts";
+import { cloneGuard, IdleClone } from "./clone.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { findOnThisNode } from "./image-exchange.ts";
 import { Member, type StartMode } from "./member.ts";
@@ -36,7 +38,8 @@ const ADDRESS_CHECK_MS = 5_000;
  * - `inactive`: not part of a cluster. `init`, `join` and `restore` lead to `pending`.
  * - `pending`: the membership is starting. It becomes `active`, or `inactive` again if `init` or `join` fails.
  * - `active`: worker and manager are running. `leave` leads to `inactive`, as in all other states.
- * - `error`: an existing membership could not start. It is retried every few seconds, in state `pending`.
+ * - `error`: an existing membership could not start. It is retried every few seconds, in state `pending`. A clone
+ *   stays in this state until `setAddress` makes it the node.
  * - `locked`: the manager's keys are encrypted. `unlock` leads to `pending`.
  */
 export class ClusterNode implements ClusterBackend {
@@ -44,6 +47,8 @@ export class ClusterNode implements ClusterBackend {
   readonly #dependencies: NodeDependencies;
   readonly #listeners = new Set<(event: ClusterEvent) => void>();
   #member: Member | undefined;
+  #clone: IdleClone | undefined;
+  #lookingForOriginal: Promise<void> | undefined;
   #state: LocalNode["state"] = "inactive";
   #error = "";
   #stopped = false;
@@ -79,12 +84,12 @@ export class ClusterNode implements ClusterBackend {
   async #restart(found: OpenMembership, mode: StartMode): Promise<void> {
     const addresses = withHeldAddresses(found.state.addresses);
     const stored = { ...found, state: { ...found.state, addresses } };
-    if (addresses !== found.state.addresses) this.#saveAddresses(stored.state);
+    if (addresses !== found.state.addresses) this.#saveState(stored.state);
     try {
-      await this.#startMember(
-        { ...stored, state: (await this.#adoptNewAddress(stored)) ?? stored.state },
-        mode,
-      );
+      const clone = stored.state.clone ?? (isElsewhere(addresses) && (await this.#guard(stored).detect()));
+      if (this.#stopped) return;
+      if (clone) return await this.#becomeClone({ ...stored, state: { ...stored.state, clone } });
+      await this.#startMember({ ...stored, state: this.#adoptNewAddress(stored) ?? stored.state }, mode);
       this.#state = "active";
     } catch (error) {
       this.#state = "error";
@@ -104,8 +109,40 @@ export class ClusterNode implements ClusterBackend {
     }
   }
 
+  #guard(stored: OpenMembership): CloneGuard {
+    return cloneGuard(this.#dependencies, stored);
+  }
+
+  /** Marks this machine as a clone. Its member, if any, has stopped. */
+  async #becomeClone(stored: OpenMembership): Promise<void> {
+    this.#member = undefined;
+    this.#clone?.stop();
+    this.#clone = new IdleClone(this.#dependencies, stored);
+    this.#state = "error";
+    this.#error = messageWithHint(this.#clone.error);
+    this.#saveState(stored.state);
+    await this.#clone.start();
+  }
+
+  /** Restarts a running member as a clone, if it is one. */
+  #lookForOriginal(member: Member): Promise<void> {
+    const look = async (): Promise<void> => {
+      const clone = await this.#guard(member.storedMembership()).detect();
+      if (!clone) return;
+      await this.runTransition(async () => {
+        if (this.#member !== member || this.#stopped) return;
+        const stored = member.storedMembership();
+        await this.startAgain({ ...stored, state: { ...stored.state, clone } });
+      });
+    };
+    this.#lookingForOriginal ??= look().finally(() => {
+      this.#lookingForOriginal = undefined;
+    });
+    return this.#lookingForOriginal;
+  }
+
   /** Saves and returns the state with the machine's new address. Undefined if unchanged, or if this may be a cloned manager. */
-  async #adoptNewAddress({ state, identity }: OpenMembership): Promise<MembershipState | undefined> {
+  #adoptNewAddress({ state, identity }: OpenMembership): MembershipState | undefined {
     const addresses = followedAddresses(state.addresses);
     if (!addresses) return undefined;
     const { logger } = this.#dependencies;
@@ -113,26 +150,22 @@ export class ClusterNode implements ClusterBackend {
     const mayBeClone =
       identity.role === NodeRole.NODE_ROLE_MANAGER &&
       !(this.#member?.manager && this.#member.startedAtItsAddress);
-    if (
-      mayBeClone &&
-      (!isSameMachine(addresses) || (await isManagerRunningAt(identity, state.addresses.advertise)))
-    )
-      return undefined;
+    if (mayBeClone && !isSameMachine(addresses)) return undefined;
     logger.warn(
       { from: state.addresses.advertise, to: addresses.advertise },
       "this node follows its machine's address",
     );
     const moved = withNodeAddresses(state, addresses);
-    this.#saveAddresses(moved);
+    this.#saveState(moved);
     return moved;
   }
 
-  #saveAddresses(state: MembershipState): void {
+  #saveState(state: MembershipState): void {
     try {
       this.files.writeState(state);
     } catch (error) {
-      // the next start finds the address again
-      this.#dependencies.logger.warn({ error: messageOf(error) }, "could not save this node's address");
+      // the next start finds the address, or the original of a clone, again
+      this.#dependencies.logger.warn({ error: messageOf(error) }, "could not save this node's state");
     }
   }
 
@@ -141,10 +174,17 @@ export class ClusterNode implements ClusterBackend {
     const check = async (): Promise<void> => {
       const stored = this.#state === "active" ? this.#member?.storedMembership() : undefined;
       if (!stored) return;
-      const state = this.#member?.hasGainedAddress ? stored.state : await this.#adoptNewAddress(stored);
+      const state = this.#member?.hasGainedAddress ? stored.state : this.#adoptNewAddress(stored);
       if (state && !this.#stopped) await this.startAgain({ ...stored, state });
     };
     this.#addressCheck = clock.after(ADDRESS_CHECK_MS, async () => {
+      const member = this.#state === "active" ? this.#member : undefined;
+      // The node may have been off, or the network down, when the member started. A worker that has the session is the node.
+      const mayBeClone =
+        member?.startedAtItsAddress === false &&
+        isElsewhere(member.state.addresses) &&
+        (member.identity.current().role === NodeRole.NODE_ROLE_MANAGER || !member.connected);
+      if (mayBeClone) await this.#lookForOriginal(member);
       await this.runTransition(check).catch((error: unknown) =>
         logger.warn({ error: messageOf(error) }, "could not check this node's address"),
       );
@@ -163,6 +203,7 @@ export class ClusterNode implements ClusterBackend {
     // the member may have failed earlier; the restart reports any error that persists
     await this.#member?.stop().catch(() => {});
     whenStopped?.();
+    if (!stored.state.clone) await this.endClone();
     await this.#restart(stored, mode);
     return this.#error || undefined;
   }
@@ -172,7 +213,24 @@ export class ClusterNode implements ClusterBackend {
     this.#stopped = true;
     this.#addressCheck?.cancel();
     this.#retry?.cancel();
+    this.#clone?.stop();
     await this.#member?.stop();
+  }
+
+  /** Why this machine stays out of its cluster, if it is a clone. */
+  get cloneError(): CreelError | undefined {
+    return this.#clone?.error;
+  }
+
+  /** The membership of the member or clone. */
+  storedMembership(): OpenMembership | undefined {
+    return this.#clone?.stored ?? this.#member?.storedMembership();
+  }
+
+  /** Tells the managers that this machine is no longer a clone. */
+  async endClone(): Promise<void> {
+    await this.#clone?.end();
+    this.#clone = undefined;
   }
 
   get member(): Member | undefined {
@@ -181,7 +239,7 @@ export class ClusterNode implements ClusterBackend {
 
   local(): LocalNode {
     const member = this.#member;
-    const { nodeId: id = "", clusterId = "" } = member?.identity.current() ?? {};
+    const { nodeId: id = "", clusterId = "" } = this.storedMembership()?.identity ?? {};
     return {
       state: this.#state,
       id,
@@ -242,6 +300,7 @@ export class ClusterNode implements ClusterBackend {
     const manager = this.#member?.manager;
     if (manager) return manager;
     if (this.#state === "locked") throw new CreelError("swarm_locked");
+    if (this.#clone) throw this.#clone.error;
     if (this.#member?.isManagerBlocked) throw managerMoved(this.#member.state.addresses);
     if (this.#state === "error") throw new CreelError("membership_failed", { message: this.#error });
     if (this.#member?.managerFailure)
@@ -298,6 +357,7 @@ export class ClusterNode implements ClusterBackend {
       };
       this.#unsubscribeEvents = manager?.onEvent(emit) ?? (() => {});
     };
+    member.onContested = () => void this.#lookForOriginal(member);
     this.#member = member;
     this.#error = "";
     await member.start(mode);

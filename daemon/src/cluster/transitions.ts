@@ -3,15 +3,11 @@ import { type JoinOptions, joinCluster, newCluster, recertify, restoreCluster } 
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isPublic } from "@creel/shared/public-address";
-import {
-  addressChangeRequest,
-  isManagerRunningAt,
-  lostAddress,
-  withNodeAddresses,
-} from "./address-changes.ts";
+import { addressChangeRequest, isElsewhere, withNodeAddresses } from "./address-changes.ts";
 import { hostOf, managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
 import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
+import { cloneGuard } from "./clone.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { leaveGroup, leaveWarning } from "./leave.ts";
 import type { Member } from "./member.ts";
@@ -40,7 +36,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
   /** Replaces a cluster that has lost its quorum by one with this manager only, which keeps the cluster's state. */
   async function forceNewCluster(request: RequestedAddresses): Promise<string> {
     if (hasState("locked")) throw new CreelError("swarm_locked");
-    const stored = node.member?.storedMembership();
+    const stored = node.storedMembership();
     if (!stored) throw new CreelError("stopped", { what: "this node's cluster membership" });
     if (stored.identity.role !== NodeRole.NODE_ROLE_MANAGER) throw new CreelError("worker_not_manager");
     const current = stored.state.addresses;
@@ -50,7 +46,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       dataPathAddr: request.dataPathAddr || current.dataPath,
       followAddress: request.advertiseAddr === "" && (current.held?.every(({ follows }) => follows) ?? false),
     });
-    const state = { ...stored.state, addresses, managers: [addresses.advertise] };
+    const state = { ...stored.state, addresses, managers: [addresses.advertise], clone: undefined };
     const save = () => files.writeState(state);
     const message = await node.startAgain({ ...stored, state }, { forceNewCluster: true }, save);
     if (message) throw new CreelError("internal", { message });
@@ -98,7 +94,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
 
     setAddress: serialized(async ({ advertiseAddr, dataPathAddr, remoteAddrs, followAddress = false }) => {
       if (hasState("locked")) throw new CreelError("swarm_locked");
-      const stored = node.member?.storedMembership();
+      const stored = node.storedMembership();
       if (!stored) throw new CreelError("not_in_swarm");
       const before = stored.state.addresses;
       const managers = [...new Set([...remoteAddrs.map(managerAddress), ...stored.state.managers])];
@@ -107,9 +103,11 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
           ? before
           : await resolve({ ...addressChangeRequest(before, advertiseAddr, dataPathAddr), followAddress });
       const isManager = stored.identity.role === NodeRole.NODE_ROLE_MANAGER;
-      if (isManager && lostAddress(before) && (await isManagerRunningAt(stored.identity, before.advertise)))
-        throw new CreelError("node_copied", { id: stored.identity.nodeId, addr: hostOf(before.advertise) });
-      const state = withNodeAddresses({ ...stored.state, managers }, addresses);
+      const mayBeClone = stored.state.clone || (isManager && isElsewhere(before));
+      const standing = mayBeClone
+        ? await cloneGuard(dependencies, { ...stored, state: { ...stored.state, managers } }).claim()
+        : {};
+      const state = withNodeAddresses({ ...stored.state, ...standing, managers }, addresses);
       files.writeState(state);
       const message = await node.startAgain({ ...stored, state });
       if (message) throw new CreelError("membership_failed", { message });
@@ -121,6 +119,9 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
     leave: serialized(async (force) => {
       if (hasState("inactive")) throw new CreelError("not_in_swarm");
       if (hasState("locked") && !force) throw new CreelError("locked_leave");
+      const isManager = node.storedMembership()?.identity.role === NodeRole.NODE_ROLE_MANAGER;
+      if (node.cloneError && isManager && !force) throw node.cloneError;
+      await node.endClone();
       const manager = node.member?.manager;
       if (manager && !force) throw new CreelError("last_manager", { detail: leaveWarning(manager) });
       if (manager) await leaveGroup(manager, dependencies);

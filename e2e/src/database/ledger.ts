@@ -28,16 +28,17 @@ export class Ledger {
   /** The version that was deployed last. */
   version = 0;
 
-  private constructor(lab: Lab) {
+  private constructor(lab: Lab, entries: Lab["nodes"]) {
     this.lab = lab;
-    this.client = new LedgerClient(lab.nodes.map(({ address }) => address));
+    this.client = new LedgerClient(entries.map(({ address }) => address));
   }
 
-  static async start(lab: Lab): Promise<Ledger> {
+  /** `entries`: the nodes through which the client connects. */
+  static async start(lab: Lab, entries = lab.nodes): Promise<Ledger> {
     takeOffline(lab);
     await loadEverywhere(lab, [await programsImage()]);
     await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
-    const ledger = new Ledger(lab);
+    const ledger = new Ledger(lab, entries);
     await ledger.release("node1");
     return ledger;
   }

@@ -12,7 +12,7 @@ import { NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
-import type { NodeServer } from "@creel/shared/tls";
+import type { IdentitySource, NodeServer } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
 import { trustedRoots } from "../cluster/ca/root-rotation.ts";
 import type { CoreContext } from "../cluster/context.ts";
@@ -52,6 +52,7 @@ const MAX_SESSIONS_PER_TURN = 64;
 export class Dispatcher {
   readonly #replica: Replica;
   readonly #server: NodeServer;
+  readonly #identity: IdentitySource;
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #batcher: Batcher;
@@ -70,10 +71,11 @@ export class Dispatcher {
   /** Since the last flush. */
   #tableChanges = 0;
 
-  constructor({ replica, server, clock, logger }: CoreContext, routing: Routing) {
+  constructor({ replica, server, identity, clock, logger }: CoreContext, routing: Routing) {
     this.#replica = replica;
     this.#routing = routing;
     this.#server = server;
+    this.#identity = identity;
     this.#clock = clock;
     this.#log = logger.child({ part: "dispatcher" });
     this.#batcher = new Batcher((actions) => this.#replica.propose(actions), clock);
@@ -215,12 +217,14 @@ export class Dispatcher {
       const addr = peerHost(stream.getPeer());
       const older = this.#sessions.get(peer.nodeId);
       // A node that has moved to another address waits until the heartbeats of its old session are missed.
+      // The refusal makes it check whether it is a clone.
       if (older?.open && older.addr !== addr)
         throw new CreelError("node_copied", { id: peer.nodeId, addr: older.addr });
       // Shows the agent immediately that the connection is accepted.
       stream.sendMetadata(new Metadata());
       const session: Session = new Session(stream, peer, addr, {
         replica: this.#replica,
+        identity: this.#identity,
         logger: this.#log,
         clock: this.#clock,
         batcher: this.#batcher,

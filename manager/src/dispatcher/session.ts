@@ -33,7 +33,7 @@ export const PROTOCOL = 1;
 const MAX_PENDING_REPORTS = 16;
 
 /** The dispatcher's components that a session uses. */
-export interface SessionContext extends Pick<CoreContext, "replica" | "logger" | "clock"> {
+export interface SessionContext extends Pick<CoreContext, "replica" | "logger" | "clock" | "identity"> {
   batcher: Batcher;
   presence: Presence;
   draining: DrainingTasks;
@@ -158,6 +158,7 @@ export class Session {
   /** Opens the session once the node's new state is committed. */
   async #register(hello: Hello): Promise<void> {
     const { replica, presence, draining, onReady } = this.#context;
+    this.#refuseReplacedMachine(hello);
     this.#state = "joining";
     this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
     const running = new Set(hello.tasks?.running);
@@ -168,6 +169,15 @@ export class Session {
     this.#state = "open";
     this.sendWelcome(replica.view());
     onReady();
+  }
+
+  /** Throws if the operator has made another machine the node. The leader's own may have been restored from a backup. */
+  #refuseReplacedMachine({ description }: Hello): void {
+    const { replica, identity } = this.#context;
+    const node = replica.view().node(this.nodeId);
+    const isReplaced = (description?.claimedAt ?? Infinity) < (node?.description?.claimedAt ?? 0);
+    if (isReplaced && this.nodeId !== identity.current().nodeId)
+      throw new CreelError("node_copied", { id: this.nodeId, addr: node?.status?.addr ?? "" });
   }
 
   async #storeAttachments(report: AttachmentReport): Promise<void> {

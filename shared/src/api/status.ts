@@ -12,6 +12,7 @@ export type ProblemKind =
   | "disk-full"
   | "disk-failed"
   | "address-lost"
+  | "node-cloned"
   | "unencrypted-traffic"
   | "replicas-missing"
   | "crash-loop"

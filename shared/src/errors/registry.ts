@@ -294,7 +294,13 @@ export const ERRORS = {
   node_copied: {
     ...ABORTED,
     text: "node {id} is already connected from {addr}",
-    hint: "if this machine's data directory is a copy, run creel swarm leave --force here, then creel swarm join",
+    hint: "if this machine's data directory is a copy, run creel swarm leave --force here, then creel swarm join; to replace that machine, shut it down first",
+  },
+  node_cloned: {
+    ...PRECONDITION,
+    status: 500,
+    text: "this machine is a clone of node {id}, which {seen}",
+    hint: "to discard this copy of the node, run creel swarm leave --force here; to use it instead, shut down the other machine and run creel node set-address INTERFACE here",
   },
   mount_in_the_way: {
     ...PRECONDITION,

@@ -63,6 +63,9 @@ export const IPV6_FIREWALLS: Feature = { what: "checking firewall rules for IPv6
 /** Tasks that accept IPv6 visitors over an ingress network without IPv6. Only a task's node needs it. */
 export const VISITOR_PATHS: Feature = { what: "keeping the addresses of IPv6 visitors", level: 6 };
 
+/** The records of clones, which an older leader would never remove. */
+export const CLONE_REPORTS: Feature = { what: "reporting a clone of a node", level: 6 };
+
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 

@@ -21,6 +21,7 @@ export {
 } from "./identity.ts";
 export { callLeader, isRetryable, type LeaderCallOptions } from "./leader.ts";
 export { type NodeConnection, type NodeConnector, tlsNodeConnector } from "./node-connector.ts";
+export { isOtherProcessAt, serveProcessId } from "./node-process.ts";
 export { isReachable, tryPort } from "./reachable.ts";
 export {
   type AuthenticatedCall,

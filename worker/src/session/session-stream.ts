@@ -38,6 +38,8 @@ export interface SessionHandlers {
   onRefusal(refusal: AttachmentRefusal): void;
   /** The managers have removed this node from the cluster, and given its tasks to others. */
   onRemoved(): void;
+  /** The leader has given the session to another connection with this node's identity. */
+  onContested?(): void;
 }
 
 export interface SessionStreamOptions {

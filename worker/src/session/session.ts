@@ -150,6 +150,8 @@ export class Session {
         await this.#assigned;
         this.#options.handlers.onRemoved();
       }
+      if (isCreelError(error, "node_copied") || isCreelError(error, "session_replaced"))
+        this.#options.handlers.onContested?.();
       const unreachable = isCreelError(error, "remote_unreachable") && !established;
       if (established) backoff.reset();
       if (!unreachable) unreachableBackoff.reset();

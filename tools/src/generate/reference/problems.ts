@@ -148,6 +148,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a machine no longer has its node's [address](../cluster/nodes.md#change-a-nodes-ip-address)",
     "15 s",
   ],
+  "node-cloned": [
+    "a [clone](../cluster/node-failure.md#clones-of-a-node) of a node's machine is running",
+    "at once",
+  ],
   "quorum-at-risk": [
     "a manager is unreachable, and the cluster loses quorum if one more fails",
     "as part of that node's alert; otherwise 5 s, or 60 s if the node is not down",
