@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { ClonesService } from "@creel/shared/gen/cluster/v1/clones.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Machine } from "../src/machine.ts";
+import type { SimulatedServer } from "../src/rpc.ts";
 import { World } from "../src/world.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
@@ -10,6 +11,7 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
   let world: World;
   let original: Machine;
   let copy: Machine;
+  let servers: SimulatedServer[];
 
   const done = async <T>(work: Promise<T>) => (await world.waitFor(work, 30_000)) as T;
   const leader = () => world.leader() ?? assert.fail("there is no leader");
@@ -34,7 +36,6 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
   function removeClonesService(): void {
     for (const server of servers) server.remove(ClonesService);
   }
-  let servers: { remove(service: typeof ClonesService): void }[];
 
   beforeEach(async () => {
     world = new World(SEED, { managers: 3, workers: 1 });
@@ -94,7 +95,7 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
     }
   });
 
-  it("is found by the managers if it cannot reach the node, which has a new address", async () => {
+  it("is found by the managers if the node has had a new address since the snapshot", async () => {
     await powerOff(original);
     original.changeAddress();
     await start(original);
@@ -108,7 +109,7 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
     for (const { name } of others) world.network.block("node5", name);
     await start(copy);
     assert.equal(copy.isClone, false);
-    world.network.reset();
+    for (const { name } of others) world.network.unblock("node5", name);
     await world.advance(20_000);
     await powerOff(original);
     assert.deepEqual([copy.isClone, runsOn()], [true, []]);

@@ -39,6 +39,7 @@ export class Startup {
     await this.#waitForLeader(JOIN_TIMEOUT_MS);
     await this.#bootstrap();
     await this.#catchUp();
+    if (this.#options.forceNewCluster) await this.#updateAddress();
     const isVoter = () => {
       const { voters, id, removed } = this.#raft.status();
       if (removed) throw new CreelError("node_removed", { id: this.#nodeId });
