@@ -1,29 +1,16 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { Ledger } from "../../src/database/ledger.ts";
+import { clone } from "../../src/faults/clones.ts";
 import { nodeState } from "../../src/faults/faults.ts";
 import { loadTestImages } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
-/** Boots `to` from a copy of the disk of `from`, which reboots for that. `isFirst`: the copy boots before the original. */
-async function clone(lab: Lab, from: string, to: string, isFirst = false): Promise<void> {
-  const data = (node: string) => join(lab.dir, node, "data");
-  for (const node of [from, to]) await lab.kill(node);
-  rmSync(data(to), { recursive: true });
-  execFileSync("cp", ["-a", data(from), data(to)]);
-  const [first, second] = isFirst ? [to, from] : [from, to];
-  await lab.restart(first);
-  await until(`${first} is back`, async () => (await stateOf(lab, first)) === "active");
-  await lab.restart(second);
-}
-
-const stateOf = (lab: Lab, node: string) => creel(lab, node).ok("info", "-f", "{{.Swarm.LocalNodeState}}");
 const statusOf = async (lab: Lab, node: string) => (await creel(lab, node).run(["status"])).stdout;
 
 /** Waits until `status` names the clone, and returns the arguments of the command that it advises for this choice. */

@@ -32,7 +32,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   "git-install": { files: ["install"], needs: [...LAB_NEEDS, ...quickNeeds("install")], alone: true },
   upgrades: {
     files: [
-      ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old"],
+      ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old", "clones"],
       ...["image-repair", "policy", "mounts", "ports", "balancing", "identity", "migration", "failover"],
       "lineage",
     ],
