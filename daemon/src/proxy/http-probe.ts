@@ -74,8 +74,19 @@ function headersOf({ host, isRoute, https, loads, cookie }: Check): Record<strin
   };
 }
 
+/**
+ * A published port may belong to Redis, which logs a security warning at a `Host` header. The unpaired apostrophe in this
+ * earlier one is a syntax error to Redis, so it closes the connection first.
+ */
+const PURPOSE = { "x-creel-check": "a release's published port" };
+
 function requestHttp1(socket: Socket, check: Check): Promise<Reply> {
-  const headers = { ...headersOf(check), host: check.host, connection: "close" };
+  const headers = {
+    ...(!check.isRoute && PURPOSE),
+    ...headersOf(check),
+    host: check.host,
+    connection: "close",
+  };
   // as lenient as the proxy, or more
   const options = { path: check.path, headers, insecureHTTPParser: true, maxHeaderSize: 1 << 20 };
   return new Promise((resolve, reject) => {
