@@ -28,7 +28,10 @@ function deployOptions(command: Command): Command {
       "--now",
       "emergency deployment: cancel earlier deployments, skip the probation and never roll back",
     )
-    .option("--strict", "fail without deploying if a setting cannot take effect")
+    .option(
+      "--strict",
+      "fail without deploying if a setting cannot take effect, or an empty volume would replace data",
+    )
     .option("--build", "also build services that have both build and image")
     .option("--no-build", "do not build images")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")

@@ -16,6 +16,7 @@ import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { checkOrphans, orphansOf, pruneFields } from "./orphans.ts";
+import { refuseReplacedData } from "./replaced-data.ts";
 
 /** A deployment request, and the summary to show before it is sent. */
 export interface Plan {
@@ -44,11 +45,18 @@ export async function plan(
   ])
     context.warn(`WARNING: ${warning}`);
   recordKeptName(project, prepared, o);
+  const removed = prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [];
+  const ExternalVolumes = Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
+    volume.external ? (volume.name ?? key) : [],
+  );
+  // A preview's data is disposable.
+  if (o.strict && !o.yes && !context.environment?.preview)
+    await refuseReplacedData(context, prepared, removed, ExternalVolumes);
   const summary = summaryOf(
     name,
     prepared,
     source,
-    prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
+    removed,
     prune ? [] : checkOrphans(context, name, stack, prepared),
   );
   const requested = named.length > 0 ? named : keys;
@@ -57,9 +65,7 @@ export async function plan(
     ...prepared.body,
     ...(prune && pruneFields(context, name, stack, prepared)),
     Recreate: recreated.map((key) => clusterName(name, key)),
-    ExternalVolumes: Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
-      volume.external ? (volume.name ?? key) : [],
-    ),
+    ExternalVolumes,
     Record: recordOf(prepared, source, o.resetEnvironment),
     Target: targetOf(context, o),
     Timeout: o.timeout,
