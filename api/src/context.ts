@@ -2,7 +2,7 @@ import type { Builder } from "@creel/builder";
 import type { Clock, Logger } from "@creel/shared";
 import type { Finding } from "@creel/shared/api/doctor";
 import type { OwnFiles } from "@creel/shared/api/system";
-import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeResources, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
 import type {
@@ -48,7 +48,13 @@ export interface ApiContext {
   /** Measures what the data root holds besides the engine's objects. */
   measureOwnFiles?(): Promise<OwnFiles>;
   /** Records which tags are removed with a stack's history. */
-  stackTags?: { add(tag: string, stack: string): Promise<void>; forget(tag: string): Promise<void> };
+  stackTags?: {
+    add(tag: string, stack: string): Promise<void>;
+    forget(tag: string): Promise<void>;
+    has(tag: string, digest: string): Promise<boolean>;
+  };
+  /** For a limited user, whose view hides registry credentials: the services whose credentials their lookups may use. */
+  ownServices?(): Promise<Service[]>;
   /** Checks the machine, as `creel doctor` does there. */
   examineMachine?(): Promise<Finding[]>;
   /** Tells the leader that this machine is about to shut down; resolves after the handover. */

@@ -23,6 +23,18 @@ export interface ResolvedImage {
   warnings: string[];
   /** When it got the tag on a node, in seconds since the epoch; absent if it has none there. */
   taggedAt?: number | undefined;
+  /** It was built or loaded on a node, and is in no registry. */
+  isBuild?: boolean;
+  /** Why the registry that the image came from could not be checked for a newer one. */
+  unchecked?: string | undefined;
+}
+
+/** When an image was last built, in seconds since the epoch; undefined if that is unknown. */
+export function builtAt({ image, isBuild, taggedAt = 0 }: ResolvedImage): number | undefined {
+  const nanos = BigInt(image.createdNanos);
+  const created = nanos > NO_REAL_TIME ? Number(nanos / 1_000_000_000n) : 0;
+  // A build from the cache keeps an old creation time.
+  return Math.max(created, isBuild ? taggedAt : 0) || undefined;
 }
 
 /** Decides which image a name means, by the rule in docs/reference/service-lifecycle.md. `pull`: `missing` takes a node's image first, `never` only that. */
@@ -58,6 +70,7 @@ export async function resolveImage(
     return {
       image: chosen.image,
       taggedAt: chosen.tagged ? chosen.since : undefined,
+      isBuild,
       source: sourceText(ref, chosen.image, where),
       warnings: [...warnings, ...passedOver(ref, found, chosen.image, chosen.since), ...unasked],
     };
@@ -87,7 +100,8 @@ export async function resolveImage(
       ? !hasRegistry(ref) || error.status === 404
       : !hasRegistry(ref) && !best.tagged && error.code !== "registry_rate_limited";
     const warning = `image ${ref}: could not check its registry for a newer one: ${messageOf(error)}`;
-    return isExpected ? fromNode(best) : fromNode(best, warning);
+    if (isExpected) return fromNode(best);
+    return { ...fromNode(best, warning), unchecked: isBuild ? undefined : messageOf(error) };
   }
   const known = found.filter(({ image }) => image.digest === remote.digest);
   if (best && isTrusted(best) && !known.includes(best)) {

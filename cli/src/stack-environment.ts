@@ -10,6 +10,14 @@ export interface StackEnvironment {
   variables: Record<string, string>;
   /** Names and paths of the resources that may be shared with other environments. */
   shared: string[];
+  /** The only ports that are published, as `SERVICE` or `SERVICE:CONTAINER_PORT`; undefined for all. */
+  publish?: string[] | undefined;
+  /** Services with both `build` and `image` are built. */
+  alwaysBuilds?: boolean | undefined;
+  /** As with `--with-registry-auth`. */
+  sendsLogin?: boolean | undefined;
+  /** `creel init` has written its file. */
+  isFromInit?: boolean;
   /** The project name: the same in all checkouts, environments and previews. */
   project: string;
   /** For a preview: the stack that supplies fallback cluster values. */

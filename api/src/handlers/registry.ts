@@ -1,14 +1,15 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { Filters } from "@creel/shared/filters";
-import type { SearchResult } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { RegistryAuth, SearchResult } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, integer, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { identicalDigests } from "../identical-images.ts";
-import { resolveImage } from "../image-digest.ts";
+import { builtAt, resolveImage } from "../image-digest.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
+import { storedCredentials, withCredentials } from "../stored-credentials.ts";
 
 const MAX_RESULTS = 100;
 const DEFAULT_RESULTS = 25;
@@ -49,21 +50,33 @@ export function registryHandlers(rest: RestTable, context: ApiContext, lookups: 
 
   rest.add("GET /distribution/*name/json", "deploy:image", async (request) => {
     const { name } = request.params;
-    const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
-    const result = await resolveImage(context, name, auth, text(request.query, "pull")).catch(
-      (error: unknown) => {
-        lookups.note(name, undefined);
-        throw error;
-      },
-    );
+    const given = readRegistryAuth(request.headers[AUTH_HEADER]);
+    const stack = text(request.query, "stack");
+    const lookUp = async (auth: RegistryAuth | undefined) => ({
+      auth,
+      result: await resolveImage(context, name, auth, text(request.query, "pull")),
+    });
+    const withStored = async () => {
+      const services = stack
+        ? ((await context.ownServices?.()) ?? (await context.cluster.view()).services())
+        : [];
+      return await withCredentials(storedCredentials(services, stack, name), lookUp);
+    };
+    const { auth, result } = await (given ? lookUp(given) : withStored()).catch((error: unknown) => {
+      lookups.note(name, undefined);
+      throw error;
+    });
     lookups.note(name, result);
-    const { image: found, source, warnings, taggedAt } = result;
+    const { image: found, source, warnings, taggedAt, unchecked } = result;
     return {
       ...(flag(request.query, "details") && {
         Source: source,
         Warnings: warnings,
         Volumes: found.volumes,
         TaggedAt: taggedAt,
+        BuiltAt: builtAt(result),
+        FromUp: (await context.stackTags?.has(name, found.digest)) || undefined,
+        Unchecked: unchecked,
         Identical: await identicalDigests(context, name, found, auth),
       }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },

@@ -16,6 +16,7 @@ import { limitedSelectors } from "./limited-logs.ts";
 import { limitedMonitor } from "./limited-monitor.ts";
 import { limitedRoutes } from "./limited-routes.ts";
 import { limitedVolumes } from "./limited-volumes.ts";
+import { changeableServices } from "./objects.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
@@ -41,6 +42,7 @@ export function limitedContext(context: ApiContext, user: LimitedUser): ApiConte
     engine,
     builder: createBuilder({ engine, clock, logger, registry }),
     allowInsecureBuilds: false,
+    ownServices: async () => changeableServices(await scope()),
     cluster: limitedCluster(context, user, scopeOf, limitEngine),
     membership: onlyMethods({}, (call) => refusal(user, `do this with the cluster: ${call}`)),
     events: clusterEvents(context.events, scope),

@@ -4,13 +4,15 @@ import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type NetworkSpec,
   type SecretSpec,
+  type Service,
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-reference";
 import { policyOf, RULE_LABELS } from "@creel/shared/policy";
-import { credentialsFor } from "@creel/shared/stack";
+import { credentialsFor, STACK_LABEL } from "@creel/shared/stack";
 import type { ImageContext } from "../image-digest.ts";
+import { storedCredentials, withCredentials } from "../stored-credentials.ts";
 import { only, unlisted, unlistedLabels } from "./allow-list.ts";
 import { checkImageUse, ownsImage } from "./images.ts";
 import type { Scope } from "./scope.ts";
@@ -62,17 +64,28 @@ async function checkImage(scope: Scope, images: ImageContext, spec: ServiceSpec)
   if (found.some((each) => each.image.digest === digest)) return;
   const request = {
     ref: `${withoutTag(image)}@${digest}`,
-    auth,
     registry: images.registry(),
     withConfig: false,
     architectures: [],
   };
-  await images.engine.images.resolve(request, { timeoutMs: REGISTRY_TIMEOUT_MS }).catch((error: unknown) => {
+  const logins = auth
+    ? [auth]
+    : storedCredentials(changeableServices(scope), spec.labels[STACK_LABEL], image);
+  await withCredentials(logins, (auth) =>
+    images.engine.images.resolve({ ...request, auth }, { timeoutMs: REGISTRY_TIMEOUT_MS }),
+  ).catch((error: unknown) => {
     if (!isCreelError(error)) throw error;
     throw scope.refuse(
       `run ${image}: no node has this digest under that name, and its registry says: ${error.message}`,
     );
   });
+}
+
+/** The user's services, except those to which an admin has given more. */
+export function changeableServices(scope: Scope): Service[] {
+  return scope.view
+    .services()
+    .filter(({ spec }) => scope.owns(spec) && unlistedInTask(scope, spec.task).length === 0);
 }
 
 /** The user does not see a service's credentials, so they cannot send them again. */

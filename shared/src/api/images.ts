@@ -73,6 +73,12 @@ export interface ResolvedImage {
   Volumes?: string[];
   /** With `details`: when the image was tagged on a node, in seconds since the epoch. */
   TaggedAt?: number;
+  /** With `details`: when it was last built, in seconds since the epoch. */
+  BuiltAt?: number;
+  /** With `details`: `creel up` has given the image this tag on this manager. */
+  FromUp?: boolean;
+  /** With `details`: why a node's copy was taken without checking its registry. */
+  Unchecked?: string;
   /** With `details`: other digests under which services run the same image with this tag. */
   Identical?: string[];
 }
@@ -157,7 +163,8 @@ export interface ImageApi {
   };
   "GET /images/search": { query: FilterQuery & { term: string; limit?: number }; response: SearchResult[] };
   "GET /distribution/*name/json": {
-    query: { details?: boolean; pull?: "missing" | "never" };
+    /** `stack`: without credentials in the request, use those that are stored with this stack's services. */
+    query: { details?: boolean; pull?: "missing" | "never"; stack?: string };
     response: ResolvedImage;
   };
   "POST /build": {

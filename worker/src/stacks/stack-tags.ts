@@ -39,6 +39,15 @@ export class StackTags {
     await this.#change(async (records) => [...records.filter(({ tag }) => tag !== record.tag), record]);
   }
 
+  /** Whether a tag is recorded, and still means the recorded image, which has this digest. */
+  async has(ref: string, digest: string): Promise<boolean> {
+    const record = (await this.#read()).find(({ tag }) => tag === fullName(ref));
+    const image = record && (await this.#images.inspect({ ref }).catch(unless("no_such_image")));
+    if (!image || image.id !== record.imageId) return false;
+    const isPushed = image.repoDigests.some((name) => digestOf(name) === digest);
+    return isPushed || (await this.#images.getManifest({ ref })).digest === digest;
+  }
+
   /** Stops tracking a tag because a user has set it, so it is never removed. */
   forget(ref: string): Promise<void> {
     return this.#change(async (records) => records.filter(({ tag }) => tag !== fullName(ref)));
@@ -82,12 +91,16 @@ export class StackTags {
     }
   }
 
+  async #read(): Promise<StackTag[]> {
+    return await readFile(this.#path, "utf8")
+      .then((text) => JSON.parse(text) as StackTag[])
+      // without the file, old tags stay until a prune
+      .catch(() => []);
+  }
+
   #change(change: (records: StackTag[]) => Promise<StackTag[]>): Promise<void> {
     return this.#semaphore.run(async () => {
-      const records = await readFile(this.#path, "utf8")
-        .then((text) => JSON.parse(text) as StackTag[])
-        // without the file, old tags stay until a prune
-        .catch(() => []);
+      const records = await this.#read();
       const before = JSON.stringify(records);
       const after = JSON.stringify((await change(records)).slice(-MAX_RECORDS));
       if (after === before) return;

@@ -8,7 +8,7 @@ import { decodeText, IgnorePatterns, parseIgnoreFile } from "@creel/shared/text"
 import { CONTEXT_URL } from "../../options/files.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
 import { writeTar } from "../container/cp/tar.ts";
-import { type DirectoryContext, filesOf, writeContext } from "./directory.ts";
+import { type ContextFile, type DirectoryContext, filesOf, writeContext } from "./directory.ts";
 import { indexFiles } from "./file-index.ts";
 import { FileSync, shouldSync } from "./file-sync.ts";
 
@@ -75,13 +75,18 @@ export function openFiles(location: string): Promise<BuildContext> {
   return openDirectory(location, undefined, Buffer.from("FROM scratch\nCOPY . /\n"));
 }
 
+/** The entries of a directory that a build would get; `file` is the option --file. */
+export function listContext(location: string, file: string | undefined): ContextFile[] {
+  const path = findDockerfile(realpathSync(location), file);
+  return filesOf(directoryContext(location, path, readFileSync(path)));
+}
+
 /** `path` is the Dockerfile's location, or undefined if its content did not come from a file. */
-async function openDirectory(
+function directoryContext(
   location: string,
   path: string | undefined,
   dockerfileContent: Buffer,
-  { maySync, signal }: SyncOptions = {},
-): Promise<BuildContext> {
+): DirectoryContext {
   const root = realpathSync(location);
   const { text } = decodeText(dockerfileContent);
   const specificIgnoreFile = path === undefined ? "" : `${path}.dockerignore`;
@@ -94,7 +99,7 @@ async function openDirectory(
   // The name depends only on the content, so that repeated builds hit the cache.
   const hidden = `.dockerfile.${createHash("sha256").update(text).digest("hex").slice(0, 16)}`;
   const dockerfile = isInside ? inside : hidden;
-  const context: DirectoryContext = {
+  return {
     root,
     dockerfile,
     ignore: new IgnorePatterns(parseIgnoreFile(ignored, ignoreFile && basename(ignoreFile))),
@@ -106,6 +111,17 @@ async function openDirectory(
           [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n`,
         },
   };
+}
+
+async function openDirectory(
+  location: string,
+  path: string | undefined,
+  dockerfileContent: Buffer,
+  { maySync, signal }: SyncOptions = {},
+): Promise<BuildContext> {
+  const context = directoryContext(location, path, dockerfileContent);
+  const { dockerfile } = context;
+  const { text } = decodeText(dockerfileContent);
   const hash = createHash("sha256");
   const common = {
     dockerfile,

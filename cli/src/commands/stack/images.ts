@@ -2,11 +2,13 @@ import { setMaxListeners } from "node:events";
 import { invalid } from "@creel/shared/errors";
 import {
   digestOf,
+  fullName,
   isImageId,
   splitReference,
   withDefaultTag,
   withoutDigest,
 } from "@creel/shared/image-reference";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { Option } from "commander";
 import { IMAGE } from "../../compose/convert/specs.ts";
 import type { CurrentService, StackObjects } from "../../compose/existing.ts";
@@ -14,7 +16,7 @@ import type { Context } from "../../context.ts";
 import type { Promotion } from "../../environments/promotion.ts";
 import { DaemonError, ignoreStatus } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
-import { clientWithAuth } from "../image/pull.ts";
+import { registryAuthOf } from "../image/pull.ts";
 
 type PullPolicy = "always" | "missing" | "never";
 
@@ -39,10 +41,18 @@ export interface ImageOptions {
 
 /**
  * The result of resolving a tag. `taggedAt` is when a node tagged the image, in Unix seconds, or 0 if none did. `identical`
- * lists other digests of the same image.
+ * lists other digests of the same image. `unchecked` says why a node's copy was taken without checking its registry.
  */
 export type ImageResolution =
-  | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number; identical: string[] }
+  | {
+      pinned: string;
+      source: string | undefined;
+      volumes: string[];
+      taggedAt: number;
+      identical: string[];
+      isFromUp: boolean;
+      unchecked: string | undefined;
+    }
   | { error: string };
 
 /** Resolves image tags to digests, and caches the results for one command. */
@@ -54,12 +64,18 @@ export class ImageLookups {
   /** Messages that describe where each pinned image came from. */
   readonly #sources = new Map<string, string>();
   readonly #volumes = new Map<string, string[]>();
+  readonly #builtAt = new Map<string, number | undefined>();
+  /** The deployed stack, whose stored credentials the lookups use. */
+  readonly #stack: string | undefined;
+  /** By registry. */
+  readonly #logins = new Map<string, string | undefined>();
   readonly #cancel = new AbortController();
   #warn: Context["warn"];
 
   constructor(context: Context, current: StackObjects["services"], o: ImageOptions) {
     this.#context = context;
     this.#deployedServices = new Map(current.map((service) => [service.Spec.Name, service]));
+    this.#stack = current[0]?.Spec.Labels?.[STACK_LABEL];
     this.#options = o;
     this.#warn = context.warn;
     setMaxListeners(0, this.#cancel.signal);
@@ -82,7 +98,7 @@ export class ImageLookups {
     return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
   }
 
-  /** Returns the image reference with its digest, or the plain tag if resolution is disabled or fails. */
+  /** Returns the image reference with its digest, or the plain tag if resolution is disabled or fails. A requested pull must succeed. */
   async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
     const { resolveImage = "always" } = this.#options;
     const promoted = this.#options.promotion?.pinned(service, withDefaultTag(image));
@@ -102,6 +118,11 @@ export class ImageLookups {
     const found = await this.resolve(tag, pullPolicy);
     if ("error" in found && policy === "never")
       throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
+    const failure = "error" in found ? found.error : found.unchecked;
+    if (failure && policy === "always" && [this.#options.pull, pullPolicy].includes("always"))
+      throw invalid(
+        `${service}: cannot pull ${tag}: ${failure}\nTo deploy without pulling it, use --pull missing`,
+      );
     if ("pinned" in found) return preferDeployedDigest(found, this.deployedImage(service, tag));
     if (!tag.includes("@") && !this.#sources.has(tag))
       this.#warn(
@@ -180,6 +201,11 @@ export class ImageLookups {
     return this.#volumes.get(pinned);
   }
 
+  /** When an image that was looked up was last built, in Unix seconds, if that is known. */
+  builtAt(pinned: string): number | undefined {
+    return this.#builtAt.get(pinned);
+  }
+
   /** The VOLUME paths of an image that was built. */
   async volumesOfBuilt(id: string): Promise<string[]> {
     return this.#volumes.get(id) ?? (await this.#inspectVolumes(id));
@@ -198,6 +224,21 @@ export class ImageLookups {
     return volumes;
   }
 
+  /** The user's encoded credentials for an image's registry, if the option or the environment asks to send them. */
+  loginFor(image: string): string | undefined {
+    if (this.#options.withRegistryAuth) return registryAuthOf(image);
+    if (!this.#context.environment?.sendsLogin) return undefined;
+    const registry = registryOf(image);
+    try {
+      if (!this.#logins.has(registry)) this.#logins.set(registry, registryAuthOf(image));
+    } catch (error) {
+      // The environment's images may all be public.
+      this.#warn(`WARNING: continuing without your login for ${registry}: ${(error as Error).message}`);
+      this.#logins.set(registry, undefined);
+    }
+    return this.#logins.get(registry);
+  }
+
   /** Prints where an image came from, at most once. */
   printSource(pinned: string): void {
     const source = this.#sources.get(pinned);
@@ -207,17 +248,20 @@ export class ImageLookups {
 
   async #fetch(name: string, pull: PullPolicy): Promise<ImageResolution> {
     const context = this.#context;
-    const client = this.#options.withRegistryAuth ? clientWithAuth(context, name) : context.client;
+    const login = this.loginFor(name);
+    const client = login ? context.client.with({ "x-registry-auth": login }) : context.client;
     try {
       const found = await client.call("GET /distribution/*name/json", {
         params: { name },
-        query: { details: true, ...(pull !== "always" && { pull }) },
+        query: { details: true, stack: this.#stack, ...(pull !== "always" && { pull }) },
         signal: this.#cancel.signal,
       });
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
       for (const warning of found.Warnings ?? []) this.#warn(warning);
-      this.#volumes.set(pinned, found.Volumes ?? []);
-      for (const digest of found.Identical ?? []) this.#volumes.set(`${name}@${digest}`, found.Volumes ?? []);
+      for (const each of [pinned, ...(found.Identical ?? []).map((digest) => `${name}@${digest}`)]) {
+        this.#volumes.set(each, found.Volumes ?? []);
+        this.#builtAt.set(each, found.BuiltAt);
+      }
       this.#sources.set(pinned, found.Source ?? "");
       return {
         pinned,
@@ -225,13 +269,22 @@ export class ImageLookups {
         volumes: found.Volumes ?? [],
         taggedAt: found.TaggedAt ?? 0,
         identical: found.Identical ?? [],
+        isFromUp: found.FromUp ?? false,
+        unchecked: found.Unchecked,
       };
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error;
-      return { error: error.message };
+      if (error.status !== 401 && error.status !== 403) return { error: error.message };
+      const setting = context.environment ? " (or registry_auth: true in creel.yaml)" : "";
+      const flag = login ? "" : `, and deploy with --with-registry-auth${setting}`;
+      return {
+        error: `${error.message}. If the image is private, run creel login ${registryOf(name)}${flag}`,
+      };
     }
   }
 }
+
+const registryOf = (image: string): string => fullName(image).split("/")[0] ?? "";
 
 /** Keeps the deployed reference if the resolved image is the same one under another digest. */
 function preferDeployedDigest(

@@ -20,6 +20,12 @@ export function trackedFiles(folder: string): string[] | undefined {
   return found === undefined ? undefined : splitOnNul(found);
 }
 
+/** When the last commit that changed a directory was made, in Unix seconds; undefined if it has uncommitted changes. */
+export function committedAt(folder: string): number | undefined {
+  if (git(folder, ["--no-optional-locks", "status", "--porcelain", "--", "."]) !== "") return undefined;
+  return Number(git(folder, ["log", "-1", "--no-show-signature", "--format=%ct", "--", "."])) || undefined;
+}
+
 /** The subset of `paths` (relative to `folder`) that git ignores. */
 export function ignoredFiles(folder: string, paths: string[]): string[] {
   return paths.length === 0

@@ -10,6 +10,7 @@ import { servicesKeepingImages, servicesKeepingMigratedImages } from "./kept-ima
 import type { Project, Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { promote } from "./promote.ts";
+import { warnOfStaleImages } from "./stale-images.ts";
 
 /** The images of a deployment. */
 export interface Images {
@@ -43,6 +44,10 @@ export async function build(
     promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder)),
     resolveImages(context, project, cluster, { ...o, promotion }, keeping),
   ]);
+  const kept = keys
+    .filter((key) => !promotion && !images.built.has(key))
+    .map((key) => ({ key, builtAt: images.lookups.builtAt(images.ofServices.get(key)?.image ?? "") }));
+  warnOfStaleImages(context, stack, kept);
   return { ...images, commit };
 }
 

@@ -17,7 +17,6 @@ import { volumesSource } from "../../../compose/dependencies.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import { Credentials } from "../../../config/credentials.ts";
 import type { Context } from "../../../context.ts";
-import { registryAuthOf } from "../../image/pull.ts";
 import { dropHostAccess } from "../host-access.ts";
 import { checkEnvironmentIsolation } from "../isolation.ts";
 import type { PreparedDeployment } from "../prepared.ts";
@@ -61,7 +60,7 @@ export async function convert(
     preserveAnonymousVolumes,
   );
   if (!o.isLikeDocker) keepProxiedAddresses(name, stack, declared);
-  const services = await withImagesAndHooks(selection, declared, images, o);
+  const services = await withImagesAndHooks(selection, declared, images);
   if (o.resolveImage !== "never" && !o.isLikeDocker)
     requireKnownVolumes(selection, cluster, images, declared);
   await pinMountedImages(selection, cluster, services, images);
@@ -137,7 +136,6 @@ async function withImagesAndHooks(
   { name, stack: { model } }: Selection,
   declared: DeployedService[],
   { ofServices, built, lookups }: Images,
-  o: Options,
 ): Promise<DeployedService[]> {
   const nameOfImage = (key: string): string =>
     withDefaultTag(imageName(name, key, model.services[key]?.image));
@@ -149,7 +147,7 @@ async function withImagesAndHooks(
     service.ImageID = build?.id;
     service.OwnImage = ownImages.includes(nameOfImage(service.key)) || undefined;
     service.BuildInputs = build?.inputs;
-    if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(image);
+    service.RegistryAuth = lookups.loginFor(image);
   };
   for (const service of declared)
     setImage(service, ofServices.get(service.key)!.image, built.get(service.key));
