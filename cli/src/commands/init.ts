@@ -16,6 +16,10 @@ export function init(command: Command, bind: Bind): void {
     .option("--hostname <name>", "production hostname")
     .option("--service <name>", "service to route the hostname to (default: the one with an HTTP port)")
     .option("--port <number>", "port the service listens on (default: from the Compose file or Dockerfile)")
+    .option(
+      "--publish <ports>",
+      "ports that stay public, such as app:22,mail, or none (default: those of compose.prod.yaml; without a hostname, the site's)",
+    )
     .option("--stack <name>", "production stack name (default: the project name)")
     .option("--context <name>", "context of the production cluster (default: the current context)")
     .option("--staging-hostname <name>", "add a staging environment with this hostname")

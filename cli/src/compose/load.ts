@@ -9,6 +9,7 @@ import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
 import { type LoaderState, normalizeStackName, Project } from "./project.ts";
 import { ignoredText } from "./read/schema.ts";
+import { passStoredVariables } from "./stored-env.ts";
 import type { Lookup } from "./variables.ts";
 
 export interface LoadOptions {
@@ -51,6 +52,10 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   isNameFromNewlyReadFile?: boolean;
   /** The stacks whose values the managers put in place of the placeholders. */
   valuesFrom?: string[];
+  /** The cluster's variables that the files do not use. Reliable only if all services were loaded. */
+  unusedValues: string[];
+  /** The ports that the files publish, but the environment does not. */
+  unpublished?: string[];
   /** Looks up a variable as interpolation does. */
   lookup: Lookup;
   /** The services that the files have, but whose profiles are not selected. */
@@ -86,14 +91,14 @@ function readStack(
   o: LoadOptions,
   problems: Problems,
 ): LoadedStack {
-  const placeholders = [...(o.clusterValues ?? [])]
-    .filter((name) => !name.startsWith("COMPOSE_"))
-    .map((name) => [name, placeholderFor(name)]);
+  const stored = [...(o.clusterValues ?? [])].filter((name) => !name.startsWith("COMPOSE_"));
+  const placeholders = stored.map((name) => [name, placeholderFor(name)]);
   const sources: LoaderState = {
     environment: { ...environment, env: { ...environment.env, ...Object.fromEntries(placeholders) } },
     problems,
     raw: o.raw ?? false,
     variables: new Map(),
+    lookedUp: new Set(),
     positions: new Map(),
     localPaths: new Map(),
     count: 0,
@@ -125,6 +130,18 @@ function readStack(
     ? { secrets: new Map(), configs: new Map() }
     : readContents(model, positions, environment.read, project.lookupFor, problems, needed);
   if (!isIncomplete) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
+  const passed = isIncomplete ? [] : passStoredVariables(model, stored, positions, problems);
+  // Only active services have looked up their bare names and secrets.
+  const used = [
+    ...sources.lookedUp,
+    ...passed,
+    ...Object.values(all.services ?? {}).flatMap(({ environment = {} }) =>
+      Object.keys(environment).filter((name) => environment[name] === null),
+    ),
+    ...[model.secrets, model.configs].flatMap((files) =>
+      Object.values(files).map((file) => file.environment),
+    ),
+  ];
   if (placeholders.length > 0) checkClusterValues(model, contents.secrets, positions, problems);
   problems.throwIfAny();
   const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;
@@ -134,6 +151,7 @@ function readStack(
     files: paths,
     folder: project.folder,
     nameInEnvFile,
+    unusedValues: stored.filter((name) => !used.includes(name)),
     lookup: project.lookup,
     inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,

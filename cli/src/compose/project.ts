@@ -26,6 +26,8 @@ export interface LoaderState {
   raw: boolean;
   /** The unsubstituted variables of a `raw` load, by name. */
   variables: Map<string, VariableUse>;
+  /** The names of the variables that were looked up. */
+  lookedUp: Set<string>;
   positions: Map<string, SourcePosition>;
   /** Project- and home-relative paths: maps the absolute path to the form written in the file. */
   localPaths: Map<string, string>;
@@ -108,6 +110,7 @@ export class Project {
     (this.#fileOwners.get(key) ?? this).lookup(name);
 
   fromEnvironment(name: string): string | undefined {
+    this.#state.lookedUp.add(name);
     return this.#parent ? this.#parent.lookup(name) : this.#state.environment.env[name];
   }
 

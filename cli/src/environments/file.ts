@@ -11,6 +11,7 @@ import { readText } from "@creel/shared/text";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { didYouMean, Problems } from "../compose/problems.ts";
 import {
+  bool,
   checked,
   dictOf,
   keyValueMap,
@@ -22,19 +23,25 @@ import {
 } from "../compose/read/schema.ts";
 import { parseYaml } from "../compose/yaml/parse.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
+import { PUBLISH_ENTRY } from "./ports.ts";
 import { hostOf, previewLabel } from "./preview-names.ts";
 
 export const ENVIRONMENTS_FILE = "creel.yaml";
 /** The `-e` name that selects the values shared by all previews. */
 export const ALL_PREVIEWS = "previews";
+/** The comment with which `creel init` begins the file. */
+export const INIT_HEADING =
+  "Deployment environments: creel up -e NAME. Do not put secrets here: see creel env set.";
 const NAME = /^[a-zA-Z0-9][\w.-]*$/;
 
 const DEFAULT_IDLE = "15m";
 
+type PreviewTemplate = StackEnvironment & Required<Pick<StackEnvironment, "sharedValuesStack" | "preview">>;
+
 /** The environments of one project, by name. */
 export class Environments extends Map<string, StackEnvironment> {
   /** The template for previews: `stack` is their name prefix, and `preview.label` is empty. */
-  previews: Required<StackEnvironment> | undefined;
+  previews: PreviewTemplate | undefined;
 }
 
 /** The keys of an environment. */
@@ -46,6 +53,9 @@ export interface Entry {
   profiles?: string[];
   variables?: Record<string, string>;
   shared?: string[];
+  publish?: string[];
+  build?: boolean;
+  registry_auth?: boolean;
 }
 
 /** The keys of `previews`. */
@@ -71,6 +81,15 @@ const ENTRY_KEYS = {
   profiles: oneOrList(scalarText),
   variables: keyValueMap(""),
   shared: oneOrList(scalarText),
+  publish: oneOrList(
+    checked(scalarText, (entry) =>
+      PUBLISH_ENTRY.test(entry)
+        ? undefined
+        : "must be a service, or a service and its container port, such as web:8000",
+    ),
+  ),
+  build: bool,
+  registry_auth: bool,
 };
 
 const durationProblem = (text: string): string | undefined =>
@@ -118,7 +137,15 @@ export function parseEnvironments(
     if (!context && scope.positions.has(`${key}.context`))
       fail(`${key}.context`, "is empty: add an entry, or remove the key");
     const shared = (entry.shared ?? []).map((each) => (/^[./]/.test(each) ? resolve(folder, each) : each));
-    return { name, context, stack, files, envFiles: env_files, profiles, variables, shared, project };
+    // A key without entries must not publish every port.
+    const publish = entry.publish ?? (scope.positions.has(`${key}.publish`) ? [] : undefined);
+    return {
+      ...{ name, context, stack, files, envFiles: env_files, profiles, variables, shared, project },
+      ...(publish && { publish }),
+      ...(entry.build && { alwaysBuilds: true }),
+      ...(entry.registry_auth && { sendsLogin: true }),
+      ...(text.includes(INIT_HEADING) && { isFromInit: true }),
+    };
   };
   const found = new Environments();
   for (const [name, entry] of Object.entries(environments)) {
@@ -225,7 +252,7 @@ export function environmentNamed(name: string, folder: string): StackEnvironment
   );
 }
 
-function previewsIn(folder: string): Required<StackEnvironment> {
+function previewsIn(folder: string): PreviewTemplate {
   const previews = findEnvironments(folder)?.previews;
   if (previews) return previews;
   throw invalid(`previews are not configured: add a previews section to ${ENVIRONMENTS_FILE}`);

@@ -6,6 +6,7 @@ import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.t
 import { UnnamedEnvironment } from "../error.ts";
 import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
 import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
+import { portEntries, publishOnly, unmatchedEntries } from "./ports.ts";
 import { makePreview } from "./preview-model.ts";
 
 /** Shell variables that are ignored, because creel.yaml defines these settings. */
@@ -35,10 +36,33 @@ export function loadEnvironment(
     stack.warnings.push(
       `WARNING: the Compose files reference .env, so ${describeEnvironment(environment)} gets values from it: give it a separate env_file, or list .env under its env_files`,
     );
+  if (environment.alwaysBuilds)
+    for (const service of Object.values(stack.model.services))
+      if (service.build && service.image) service.pull_policy ??= "build";
+  if (!preview && !options.raw) limitPorts(environment, stack);
   if (preview && !options.namesOnly && !options.raw)
     for (const note of makePreview(stack.model, project, preview, options.services))
       stack.warnings.push(note);
   return { ...stack, nameInEnvFile: undefined };
+}
+
+/** Applies `publish`. Up to release 0.6.0, `creel init` wrote none, and so left the ports of a development file open. */
+function limitPorts({ name, publish, isFromInit }: StackEnvironment, stack: LoadedStack): void {
+  const { model, inactive, warnings } = stack;
+  if (publish) {
+    for (const entry of unmatchedEntries(model, publish))
+      if (!inactive.includes(entry.replace(/:.*/, "")))
+        warnings.push(
+          `WARNING: publish of environment ${name} has ${entry}, which matches no container port under ports`,
+        );
+    stack.unpublished = publishOnly(model, publish);
+    return;
+  }
+  const open = portEntries(model, ({ host_ip = "" }) => !/^(127\.|\[?::1\]?$)/.test(host_ip));
+  if (isFromInit && open.length > 0)
+    warnings.push(
+      `WARNING: environment ${name} opens ${open.join(", ")} to anyone who can reach the nodes. In ${ENVIRONMENTS_FILE}, list the ports that should be public, as in publish: [${open[0]}], or none with publish: []`,
+    );
 }
 
 /** Throws if the project defines environments. Call it when none is selected, since the files and stack would be ambiguous. */

@@ -8,6 +8,7 @@ import { dependenciesOf, JOINING_KEYS, referencedService, volumesSource } from "
 import type { Model, Service } from "../compose/model.ts";
 import { composeLabels, policyOfService } from "../policy.ts";
 import type { PreviewOptions } from "../stack-environment.ts";
+import { unpublish } from "./ports.ts";
 import { hostOf, slugify } from "./preview-names.ts";
 
 const MAX_SITE_NAME = 16;
@@ -121,11 +122,7 @@ function referByKeys({ services }: Model): void {
 }
 
 function isolateService(service: Service): void {
-  // Without its published ports, the service needs `expose` and `restart` to count as a server instead of a job.
-  const targets = (service.ports ?? []).map(({ target }) => String(target));
-  if (targets.length > 0) service.expose = [...new Set([...(service.expose ?? []), ...targets])];
-  if (targets.length > 0 && !service.deploy?.restart_policy) service.restart ??= "always";
-  delete service.ports;
+  unpublish(service, () => true);
 
   const name = service.container_name;
   delete service.container_name;

@@ -1,16 +1,17 @@
 // Generates the override file of `creel init`. It adds a route, and replaces untracked files, which CI lacks, with cluster
 // values.
 import { existsSync } from "node:fs";
+import { basename } from "node:path";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import type { Model, Service } from "../compose/model.ts";
+import { STORED_ENV_KEY } from "../compose/stored-env.ts";
 import type { Answers } from "./answers.ts";
 import { HOST_VARIABLE, HOSTS_LABEL, type ProjectFiles } from "./project.ts";
 import { fileVariables, textIn, ValueNames, variableName } from "./values.ts";
-import { overriding, type Tree, yamlOf } from "./yaml.ts";
+import { inline, overriding, type Tree, yamlOf } from "./yaml.ts";
 
 const HEADING =
   "Creel merges this file with the other Compose files listed in creel.yaml. Docker Compose does not read it.";
-const TLS_PORT = 443;
 
 export interface Additions {
   /** The override file; undefined if none is needed. */
@@ -36,6 +37,17 @@ export function additionsFor(project: ProjectFiles, files: string[], answers: An
     { ...(key === answers.service && route.keys), ...withoutLocalEnvFiles(project, key, service, names) },
   ]);
   const secrets = localSecrets(model, isLocal, names);
+  const dotEnv = mainEnvFile(project, model);
+  const readers = services.filter(([key]) =>
+    model.services[key]?.env_file?.some(({ path }) => path === dotEnv),
+  );
+  if (dotEnv && project.pathOf(dotEnv) !== ".env")
+    for (const [name, value] of names.values) if (value !== undefined) names.noteUse(name, "", undefined);
+  for (const [key, keys] of readers) {
+    // The values of other files, such as a database's root password, stay with the services that read those.
+    const except = names.namesOfOthers(key, dotEnv ?? "");
+    keys[STORED_ENV_KEY] = except.length > 0 ? { except: inline(except) } : true;
+  }
   const replaced = [
     ...Object.values(model.services).flatMap(({ env_file = [] }) =>
       env_file.map(({ path }) => path).filter(isLocal),
@@ -51,7 +63,7 @@ export function additionsFor(project: ProjectFiles, files: string[], answers: An
   };
   const unknown = Object.entries(model.services).flatMap(([key, { env_file = [] }]) =>
     env_file
-      .filter(({ path }) => isLocal(path) && !existsSync(path))
+      .filter(({ path }) => isLocal(path) && !existsSync(path) && path !== dotEnv)
       .map(
         ({ path }) =>
           `${project.pathOf(path)} is missing, so ${key} gets none of its variables: add each as NAME: \${NAME:?} under its environment.`,
@@ -63,6 +75,14 @@ export function additionsFor(project: ProjectFiles, files: string[], answers: An
     ...(replaced.length > 0
       ? [
           `Git does not track ${[...new Set(replaced)].join(", ")}, so the services get those values from the cluster.`,
+        ]
+      : []),
+    ...(dotEnv && !existsSync(dotEnv)
+      ? [`${project.pathOf(dotEnv)} is missing: store its variables with creel env set.`]
+      : []),
+    ...(readers.length > 0
+      ? [
+          `Variables that you store later are passed to ${readers.map(([key]) => key).join(", ")}, unless they fill a secret.`,
         ]
       : []),
     ...names.notes,
@@ -89,34 +109,28 @@ function routeOf(
       !isLiteralHostEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
     ...(port !== undefined && { [`${ROUTE_LABEL}port`]: `${port}` }),
   };
-  const { ports = [] } = service;
-  // Unpublish the routed ports: two environments on one cluster could not both publish them.
-  const kept = ports.filter(
-    ({ target }) => written !== undefined || (target !== port && target !== TLS_PORT),
-  );
-  const isUnpublished = kept.length < ports.length;
   const hostsOf = (list = "") => list.split(",").map((host) => host.trim());
   const replaced = existingVariable === undefined && written !== undefined ? hostsOf(written) : [];
   const lost = replaced.filter((host) => !hostsOf(hostname).includes(host));
   return {
-    keys: {
-      ...(isUnpublished && { ports: overriding(kept) }),
-      // Without ports and a restart policy, the service would count as a job.
-      ...(isUnpublished &&
-        !service.restart &&
-        !service.deploy?.restart_policy && { restart: "unless-stopped" }),
-      ...(Object.keys(labels).length > 0 && { deploy: { labels } }),
-    },
+    keys: Object.keys(labels).length > 0 ? { deploy: { labels } } : {},
     variable,
-    notes: [
-      ...(isUnpublished ? [`${key} is served at its hostname instead of its published port.`] : []),
-      ...(lost.length > 0
+    notes:
+      lost.length > 0
         ? [
             `Production will not serve ${lost.join(", ")} unless you add it to the comma-separated ${HOST_VARIABLE} in creel.yaml.`,
           ]
-        : []),
-    ],
+        : [],
   };
+}
+
+/** The untracked env file to which a developer would add a variable: the project's `.env`, or the only one of such a name. */
+function mainEnvFile(project: ProjectFiles, { services }: Model): string | undefined {
+  const paths = Object.values(services).flatMap(({ env_file = [] }) => env_file.map(({ path }) => path));
+  const local = [...new Set(paths)].filter(
+    (path) => project.isLocal(path) && basename(path).startsWith(".env"),
+  );
+  return local.length === 1 ? local[0] : local.find((path) => project.pathOf(path) === ".env");
 }
 
 /** Replaces untracked `env_file` entries with `environment` entries that reference cluster values. */
@@ -132,6 +146,7 @@ function withoutLocalEnvFiles(project: ProjectFiles, key: string, service: Servi
     .map(([name, { path, value }]) => {
       if (value === null) return [name, null];
       const variable = names.nameFor(name, value, key, `${name} of ${project.pathOf(path)}`);
+      names.noteUse(variable, key, variable === name ? path : undefined);
       // The cluster cannot store empty values, so those variables are optional.
       return [name, `\${${variable}${value ? ":?see creel env set" : ":-"}}`];
     });

@@ -3,6 +3,8 @@ import { invalid, isCreelError } from "@creel/shared/errors";
 import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
 import { checkName } from "../config/contexts.ts";
+import { portEntries, unmatchedEntries } from "../environments/ports.ts";
+import { suggestedPorts } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 
 /** Leaves space for the `-staging` suffix. */
@@ -16,6 +18,7 @@ export interface InitOptions {
   hostname?: string;
   service?: string;
   port?: string;
+  publish?: string;
   stagingHostname?: string;
   stagingContext?: string;
   previewDomain?: string;
@@ -34,6 +37,8 @@ export interface Answers {
   hostname: string | undefined;
   service: string | undefined;
   port: number | undefined;
+  /** The ports that stay published, as in creel.yaml. */
+  publish: string[];
   stagingHostname: string | undefined;
   /** The context for staging and previews. */
   stagingContext: string | undefined;
@@ -127,6 +132,7 @@ export async function promptForEnvironments(
   const route = await promptForRoute(project, o, prompter);
   if (route.hostname === undefined && (o.stagingHostname ?? o.previewDomain ?? o.service ?? o.port))
     throw invalid("also specify the production hostname with --hostname");
+  const publish = await promptForPorts(project, route, o, prompter);
   const promptIfRouted = (question: Question) =>
     route.hostname === undefined ? undefined : prompt(question);
   const stagingHostname = await promptIfRouted({
@@ -154,7 +160,32 @@ export async function promptForEnvironments(
     },
     (stagingHostname ?? previewDomain) ? prompter : undefined,
   );
-  return { stack: stack ?? "", context, ...route, stagingHostname, stagingContext, previewDomain };
+  return { stack: stack ?? "", context, ...route, publish, stagingHostname, stagingContext, previewDomain };
+}
+
+async function promptForPorts(
+  project: ProjectFiles,
+  route: Pick<Answers, "service" | "port">,
+  o: InitOptions,
+  prompter: Prompter,
+): Promise<string[]> {
+  const { model } = project.stack;
+  const all = portEntries(model, ({ target }, key) => key !== route.service || target !== route.port);
+  const entriesOf = (list = "") => list.match(/[^,\s]+/g) ?? [];
+  const answer = await answerTo(
+    {
+      option: "--publish",
+      text: `Ports to open to the internet (${all.join(", ")})`,
+      given: o.publish,
+      defaultValue: suggestedPorts(project, route).join(",") || undefined,
+      check: answerCheck(
+        (list) => unmatchedEntries(model, entriesOf(list)).length === 0,
+        `a list of the published ports: ${portEntries(model).join(", ") || "there are none"}`,
+      ),
+    },
+    all.length > 0 ? prompter : undefined,
+  );
+  return entriesOf(answer);
 }
 
 async function promptForRoute(

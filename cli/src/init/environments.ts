@@ -2,13 +2,14 @@
 
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
+import { INIT_HEADING } from "../environments/file.ts";
+import { isListed } from "../environments/ports.ts";
 import { composeLabels } from "../policy.ts";
 import type { Answers } from "./answers.ts";
 import type { ProjectFiles } from "./project.ts";
 import { usedVariables } from "./values.ts";
 import { inline, yamlOf } from "./yaml.ts";
 
-const HEADING = "Deployment environments: creel up -e NAME. Do not put secrets here: see creel env set.";
 /** With `-preview` appended, this reaches the 30-character limit of a preview prefix. */
 const MAX_PREFIX = 22;
 
@@ -17,6 +18,8 @@ export interface EnvironmentSources {
   files: string[];
   hostVariable: string | undefined;
   profiles: string[];
+  /** The ports that it publishes. */
+  publish: string[];
   /** The local value of each variable. */
   values: ReadonlyMap<string, string | undefined>;
 }
@@ -32,6 +35,13 @@ export function environmentsText(
     files: inline(files),
     profiles: profiles.length > 0 ? inline(profiles) : undefined,
     variables: hostVariable && { [hostVariable]: host },
+    build: true,
+  });
+  // Previews publish no ports, and get no login, which anyone who can push a branch could use.
+  const permanent = (sources: EnvironmentSources, host: string | undefined) => ({
+    ...from(sources, host),
+    registry_auth: true,
+    publish: inline(sources.publish),
   });
   const words =
     stack
@@ -40,11 +50,11 @@ export function environmentsText(
       .match(/[a-z0-9]+(_[a-z0-9]+)*/g) ?? [];
   const tree = {
     environments: {
-      production: { context, stack, ...from(production, hostname) },
+      production: { context, stack, ...permanent(production, hostname) },
       staging: stagingHostname && {
         context: stagingContext,
         stack: `${stack}-staging`,
-        ...from(staging, stagingHostname),
+        ...permanent(staging, stagingHostname),
       },
     },
     previews: previewDomain && {
@@ -54,7 +64,7 @@ export function environmentsText(
       ...from(staging, "{host}"),
     },
   };
-  return yamlOf(tree, HEADING);
+  return yamlOf(tree, INIT_HEADING);
 }
 
 /**
@@ -87,11 +97,13 @@ export function variablesToSet(
 }
 
 /** The resources that staging and production cannot share on one cluster: published ports and literal hosts. */
-export function exclusiveResources(project: ProjectFiles, files: string[]): string[] {
+export function exclusiveResources(project: ProjectFiles, { files, publish }: EnvironmentSources): string[] {
   const written = project.load(files, { namesOnly: true, raw: true }).model.services;
   return Object.entries(project.load(files, { namesOnly: true }).model.services).flatMap(
     ([key, { ports = [] }]) => [
-      ...ports.flatMap(({ published }) => (published ? `port ${published} of ${key}` : [])),
+      ...ports
+        .filter((port) => isListed(publish, port, key))
+        .flatMap(({ published }) => (published ? `port ${published} of ${key}` : [])),
       ...Object.entries(composeLabels(written[key]))
         .filter(
           ([label, hosts]) =>

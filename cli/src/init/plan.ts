@@ -9,6 +9,7 @@ import {
   findEnvironments,
   parseEnvironments,
 } from "../environments/file.ts";
+import { isListed, portEntries, unmatchedEntries } from "../environments/ports.ts";
 import { additionsFor } from "./additions.ts";
 import { type Answers, type InitOptions, type Prompter, promptForEnvironments } from "./answers.ts";
 import { promptForWorkflow } from "./ci.ts";
@@ -87,6 +88,12 @@ async function planEnvironments(
   for (const [path, created] of project.created) plan.files.set(path, created);
   plan.files.set(ENVIRONMENTS_FILE, text);
 
+  const closed = portEntries(project.stack.model, (port, key) => !isListed(answers.publish, port, key));
+  if (answers.publish.length > 0) plan.notes.push(`Production publishes ${answers.publish.join(", ")}.`);
+  if (closed.length > 0)
+    plan.notes.push(
+      `Production does not publish ${closed.join(", ")}. Services still reach each other. To open a port, add it to publish in ${ENVIRONMENTS_FILE}.`,
+    );
   if (project.profiles.length > 0)
     plan.notes.push(`The environments use the profiles in COMPOSE_PROFILES: ${project.profiles.join(", ")}.`);
   const names = [...environments.keys(), ...(environments.previews ? [ALL_PREVIEWS] : [])];
@@ -111,7 +118,7 @@ async function planEnvironments(
       `${productionOverride} is also used outside production in ${ENVIRONMENTS_FILE}: check that it contains no production password, env_file or server.`,
     );
   const exclusive =
-    staging === production && answers.stagingHostname ? exclusiveResources(project, staging.files) : [];
+    staging === production && answers.stagingHostname ? exclusiveResources(project, staging) : [];
   if (exclusive.length > 0)
     plan.steps.push(
       `Staging and production both use ${exclusive.join(", ")}: on the same cluster, each needs its own.`,
@@ -136,7 +143,9 @@ function withOverrideFile(
   name: string,
 ): EnvironmentSources {
   const { text, hostVariable, notes, values } = additionsFor(project, files, answers);
-  const sources: EnvironmentSources = { files, hostVariable, values, profiles: project.profiles };
+  const unmatched = unmatchedEntries(project.load(files, { namesOnly: true }).model, answers.publish);
+  const publish = answers.publish.filter((entry) => !unmatched.includes(entry));
+  const sources: EnvironmentSources = { files, hostVariable, values, publish, profiles: project.profiles };
   if (text !== undefined) {
     let path = `${name}.yaml`;
     for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;

@@ -65,6 +65,7 @@ export class ValueNames {
   /** Notes for the user about renamed variables. */
   readonly notes: string[] = [];
   readonly lookup: Lookup;
+  readonly #uses: { name: string; service: string; file: string | undefined }[] = [];
 
   constructor(project: ProjectFiles, files: string[]) {
     this.lookup = project.lookupFor(files);
@@ -72,6 +73,18 @@ export class ValueNames {
       const value = this.lookup(name);
       if (value !== undefined || !isRequired) this.values.set(name, value);
     }
+  }
+
+  /** Records that a service gets a value from an env file. `file` is undefined if the value has another name there. */
+  noteUse(name: string, service: string, file: string | undefined): void {
+    this.#uses.push({ name, service, file });
+  }
+
+  /** The values that a service which reads this env file does not get under their own name. */
+  namesOfOthers(service: string, file: string): string[] {
+    const own = this.#uses.filter((use) => use.file === file || (use.file && use.service === service));
+    const others = this.#uses.filter((use) => !own.some(({ name }) => name === use.name));
+    return [...new Set(others.map(({ name }) => name))].sort();
   }
 
   /** `wanted` if that is free or has this value, and otherwise a name with the prefix. `source` describes the value. */

@@ -8,6 +8,7 @@ import { parse } from "yaml";
 import type { Model } from "../../src/compose/model.ts";
 import { environmentNamed, previewNamed } from "../../src/environments/file.ts";
 import { loadEnvironment } from "../../src/environments/load.ts";
+import { portEntries } from "../../src/environments/ports.ts";
 import type { InitOptions, Prompter } from "../../src/init/answers.ts";
 import { type InitPlan, planInit } from "../../src/init/plan.ts";
 
@@ -50,7 +51,7 @@ describe("creel init", () => {
     });
     const { notes, steps } = await init({ ...ALL, ci: "none" });
     assert.match(notes.join("\n"), /Production will not serve www.shop.example unless/);
-    assert.match(notes.join("\n"), /\.env is missing, so web gets none of its variables/);
+    assert.match(notes.join("\n"), /\.env is missing: store its variables/);
     assert.match(steps.join("\n"), /compose.prod.yaml is also used outside production/);
   });
 
@@ -102,12 +103,12 @@ secrets: {api-key: {file: key.txt}}`,
     });
     execFileSync("git", ["init", "-q"], { cwd: folder });
     execFileSync("git", ["add", "public.env"], { cwd: folder });
-    const plan = await init(ALL);
+    const plan = await init({ ...ALL, publish: "app:22" });
     assert.doesNotMatch(JSON.stringify([...plan.files, plan]), /marker/);
     const steps = plan.steps.join("\n");
     assert.match(
       steps,
-      /Add TAG under variables[\s\S]*values of API_KEY, DB_PASSWORD in[\s\S]*port 2222 of app, port 5432 of db/,
+      /Add TAG under variables[\s\S]*values of API_KEY, DB_PASSWORD in[\s\S]*use port 2222 of app:/,
     );
 
     for (const name of [".env", "key.txt"]) rmSync(join(folder, name));
@@ -155,6 +156,97 @@ secrets: {url: {file: url.txt}}`,
       [web?.environment?.URL, worker?.environment?.URL, web?.environment?.COLOUR, web?.environment?.LEVEL],
       [placeholderFor("URL"), placeholderFor("WORKER_URL"), "red", "info"],
     );
+  });
+
+  const DEVELOPMENT = `services:
+  web: {build: ., image: acme/shop, ports: ["8000:8000", "9229:9229"]}
+  db: {image: redis, ports: ["6379:6379"]}
+  mail: {image: mail, ports: ["25:25"]}`;
+  const production = { "compose.prod.yaml": 'services: {mail: {ports: ["25:25"]}}' };
+  const site = { hostname: "shop.example" };
+  const choices: [string, InitOptions, Record<string, string>, string[]][] = [
+    ["nothing beside a route", site, {}, []],
+    ["the site's port without a route", {}, {}, ["web:8000"]],
+    ["the ports of a production file", site, production, ["mail:25"]],
+    [
+      "the ports that the user chose",
+      { ...site, publish: "db, web:9229" },
+      production,
+      ["web:9229", "db:6379"],
+    ],
+    ["nothing if the user says so", { publish: "none" }, production, []],
+  ];
+  for (const [title, o, files, published] of choices)
+    it(`publishes ${title}, also after a port is added for development`, async () => {
+      write({ "compose.yaml": DEVELOPMENT, ...files });
+      await init(o);
+      write({ "compose.yaml": `${DEVELOPMENT}\n  search: {image: search, ports: ["9200:9200"]}` });
+      const model = modelOf("production");
+      assert.deepEqual(portEntries(model), published);
+      assert.equal(model.services.search?.restart, "always");
+    });
+
+  it("asks which ports are public, builds from the commit, and keeps the login from previews", async () => {
+    write({ "compose.yaml": DEVELOPMENT });
+    const lines = ["db:5432", "mail:25"];
+    const asked: string[] = [];
+    await init(
+      ALL,
+      async (question) => (/Ports to open/.test(question) && lines[asked.push(question) - 1]) || "",
+    );
+    assert.match(asked[0] ?? "", /\(web:9229, db:6379, mail:25\) \[none\]/);
+    assert.match(asked[1] ?? "", /^"db:5432" is not a list of the published ports/);
+    const { publish, sendsLogin } = environmentNamed("production", folder);
+    assert.deepEqual(
+      [publish, sendsLogin, previewNamed("a", folder).sendsLogin],
+      [["mail:25"], true, undefined],
+    );
+    assert.equal(modelOf("production").services.web?.pull_policy, "build");
+  });
+
+  it("warns of the open ports of a file from an earlier release, and of entries that match no port", async () => {
+    write({ "compose.yaml": DEVELOPMENT.replace('"25:', '"127.0.0.1:25:') });
+    const text = (await init({})).files.get("creel.yaml") ?? "";
+    const loadWith = (line: string) => {
+      write({ "creel.yaml": text.replace(/publish: .*/, line) });
+      const { model, warnings } = loadEnvironment(
+        environmentNamed("production", folder),
+        {},
+        { env: {}, folder },
+      );
+      return [portEntries(model).length, warnings.join()].join(" ");
+    };
+    assert.match(loadWith(""), /^4 .* opens web:8000, web:9229, db:6379 to anyone .* publish: \[\]$/);
+    assert.match(loadWith("publish: [web:80, db]"), /^1 .* has web:80, which matches no/);
+    assert.equal(loadWith("publish:"), "0 ");
+    assert.throws(() => loadWith("publish: ['80:80/tcp']"), /must be a service/);
+  });
+
+  it("passes later variables to the readers of .env, but no secret and no value of another file", async () => {
+    write({
+      "compose.yaml": `services:
+  web: {image: x, env_file: .env, environment: {MODE: fixed}}
+  db: {image: x, env_file: db.env, secrets: [key]}
+secrets: {key: {environment: KEY}}`,
+      ".env": "URL=1",
+      "db.env": "ROOT_PASSWORD=2\nURL=3",
+    });
+    await init({});
+    const { web, db } = modelOf(
+      "production",
+      "URL",
+      "DB_URL",
+      "ROOT_PASSWORD",
+      "KEY",
+      "MODE",
+      "NEW",
+    ).services;
+    assert.deepEqual(web?.environment, {
+      MODE: "fixed",
+      URL: placeholderFor("URL"),
+      NEW: placeholderFor("NEW"),
+    });
+    assert.deepEqual(Object.keys(db?.environment ?? {}), ["ROOT_PASSWORD", "URL"]);
   });
 
   it("keeps the profiles of .env", async () => {

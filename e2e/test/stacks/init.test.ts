@@ -70,7 +70,7 @@ describe("the workflows of creel init", function () {
     project.write({ ...release(2), ...compose(ci, "renamed") });
     const second = runner.commit("Second");
     assert.match(
-      await project.ok("up", "-e", "production", "--probation=0s"),
+      await project.ok("up", "-e", "production", "--no-build", "--probation=0s"),
       /history will not name commit/,
     );
     assert.equal(await lastCommit(), "");

@@ -61,7 +61,7 @@ export const AREAS: Record<string, Area> = {
   stacks: {
     paths: ["stacks"],
     needs: [...DATABASE, ...BACKUPS, "dnsmasq"],
-    longNeeds: [...DJANGO, ...REGISTRY, "ssh", "tmux", "chromium"],
+    longNeeds: [...DJANGO, ...REGISTRY, "ssh", "tmux", "chromium", "go", "lego"],
   },
   data: {
     paths: ["data"],

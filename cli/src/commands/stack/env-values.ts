@@ -38,7 +38,12 @@ export async function loadWithEnv(
   const names = new Set(variables.map(({ Name }) => Name).filter((name) => !inFile.includes(name)));
   const stack = loadFiles(context, o, { ...more, clusterValues: names });
   if (!more.namesOnly) warnOfShadowedVariables(context, stack, names);
-  return { ...stack, valuesFrom: [...new Set(variables.map(({ Stack }) => Stack))] };
+  const overridden = inFile.filter((name) => variables.some(({ Name }) => Name === name));
+  return {
+    ...stack,
+    unusedValues: [...stack.unusedValues, ...overridden].sort(),
+    valuesFrom: [...new Set(variables.map(({ Stack }) => Stack))],
+  };
 }
 
 /**

@@ -76,6 +76,7 @@ with the file and line, and ignores the key. It rejects the file if a running se
         [code(SEND_KEY), "`false`: your local data is not uploaded, and the volume starts empty."],
       ],
     ),
+    "A service accepts `x-creel-stored-env`, which [passes it the stored variables](../deploy/secrets.md#pass-all-variables-to-a-service).",
     "[Environments](../deploy/environments.md) and [previews](../deploy/previews.md) are in a file of their own, `creel.yaml`. For sizes, see [limits](limits.md).",
   ]);
 }

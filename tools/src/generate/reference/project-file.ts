@@ -8,6 +8,11 @@ const ENVIRONMENT: Record<keyof Entry, string> = {
   variables: "values for `${…}` in the compose files",
   env_files: "env files with more variables, read instead of `.env`",
   profiles: "the profiles whose services run; `--profile` adds more",
+  publish:
+    "the only `ports` that are published, as `SERVICE:CONTAINER_PORT` or `SERVICE`; `[]` for none. Without the key, all are. Previews publish none",
+  build:
+    "`true`: services with both `build` and `image` are built every time, unless they have a `pull_policy`",
+  registry_auth: "`true`: send your registry login, as `--with-registry-auth` does",
   shared:
     "the objects that it may [share with other environments](../deploy/environments.md#run-two-environments-on-one-cluster)",
 };

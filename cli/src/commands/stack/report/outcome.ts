@@ -17,6 +17,12 @@ export interface Outcome {
   state?: StackState | undefined;
   /** The settings that cannot take effect. */
   ineffective?: string[] | undefined;
+  /** The stored variables that no service uses. */
+  unusedValues?: string[] | undefined;
+  /** The ports that the files publish, but the environment does not. */
+  unpublished?: string[] | undefined;
+  /** The services in the network of their node. */
+  onHostNetwork?: string[];
   /** Only for a preview. */
   expiresAt?: string | undefined;
 }

@@ -2,18 +2,17 @@
 
 import type { StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
-import { hostPortName } from "@creel/shared/host-ports";
 import { clientClock } from "../../../clock.ts";
+import { STORED_ENV_KEY } from "../../../compose/stored-env.ts";
 import type { Context } from "../../../context.ts";
 import { Exit, errorText } from "../../../error.ts";
 import { elapsedText, ProgressLog } from "../../../live/progress-log.ts";
 import { ineffectiveLines } from "../../../output/policy.ts";
+import { exposureLines } from "./exposure.ts";
 import { nextCommand, onSameCluster } from "./next-command.ts";
 import type { Outcome, ReportOptions } from "./outcome.ts";
 import { type RunningService, readStateAfterFailure, runningLines, runningServices } from "./running.ts";
 import { type PublishedPort, portsOf, readStackState, type StackState, sitesOf } from "./sites.ts";
-
-const MAX_PORTS = 8;
 
 /** The output of `--json`. */
 export interface DeployResult {
@@ -30,6 +29,8 @@ export interface DeployResult {
   ExpiresAt?: string | undefined;
   /** The settings that cannot take effect, if there are any. */
   Ineffective?: string[] | undefined;
+  /** The stored variables that no service uses, if there are any. */
+  UnusedVariables?: string[] | undefined;
   Error?: string;
   /** The command was interrupted. A deployment that has started continues. */
   Interrupted?: true;
@@ -58,7 +59,7 @@ export async function withReport<O extends Options>(
 
   let isJsonPending = o.json;
   const printResult = (more: DeployResult): void => {
-    const { stack, deployment, isUnchanged, expiresAt, ineffective } = outcome;
+    const { stack, deployment, isUnchanged, expiresAt, ineffective, unusedValues } = outcome;
     const result: DeployResult = {
       Name: given.environment?.name,
       Stack: stack,
@@ -66,6 +67,7 @@ export async function withReport<O extends Options>(
       ...more,
       ExpiresAt: expiresAt,
       Ineffective: ineffective?.length ? ineffective : undefined,
+      UnusedVariables: unusedValues?.length ? unusedValues : undefined,
       Changes: isUnchanged ? [] : deployment?.Changes,
       Seconds: (clock.now() - start) / 1000,
     };
@@ -94,8 +96,8 @@ export async function withReport<O extends Options>(
     if (!isUnchanged)
       progress.milestone(`${name} of stack ${stack} is complete (${elapsedText(clock.now() - start)})`);
     for (const { url } of sites) (o.json ? context : given).print(url);
-    const ports = state ? portsOf(state) : [];
-    if (ports.length > 0) progress.milestone(portsLine(ports));
+    for (const line of state ? exposureLines(portsOf(state), outcome) : []) progress.milestone(line);
+    if (outcome.unusedValues?.length) context.warn(unusedValuesLine(outcome.unusedValues));
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     printResult({ Result: isDetached ? "started" : "deployed", ...(state && endpointsOf(state)) });
   } catch (error) {
@@ -138,12 +140,9 @@ function endpointsOf(state: StackState): Partial<DeployResult> {
   return { Address: Addresses[0], Addresses, Ports: portsOf(state) };
 }
 
-function portsLine(ports: PublishedPort[]): string {
-  const shown = ports.slice(0, MAX_PORTS).map(({ Port, Protocol, HostIP, Families, Service }) => {
-    const name = hostPortName({ publishedPort: Port, protocol: Protocol, hostIp: HostIP });
-    return `${name}${Families && !HostIP ? ` on ${Families.join(" and ")}` : ""} (${Service})`;
-  });
-  return `Published ports: ${shown.join(", ")}${ports.length > MAX_PORTS ? ` and ${ports.length - MAX_PORTS} more` : ""}`;
+function unusedValuesLine(names: string[]): string {
+  const [name] = names;
+  return `WARNING: no service uses the stored ${names.length > 1 ? "variables" : "variable"} ${names.join(", ")}. Add ${name}: \${${name}} to a service's environment, give the service all variables with ${STORED_ENV_KEY}: true, or run creel env rm ${name}`;
 }
 
 function causeOf(error: unknown, { deployment }: Outcome): string {

@@ -22,7 +22,9 @@ export class ReadAhead {
       const { model, folder: project } = loadFiles(context, o, { namesOnly: true, services: named });
       const services =
         named.length > 0 ? named.map((key) => model.services[key]) : Object.values(model.services);
-      const build = services.find((each) => each?.build && (o.build || !each.image))?.build;
+      const build = services.find(
+        (each) => each?.build && (o.build || !each.image || each.pull_policy === "build"),
+      )?.build;
       if (!build || build.dockerfile_inline !== undefined) return;
       const folder = build.context ?? project;
       const file = build.dockerfile ? resolve(folder, build.dockerfile) : undefined;

@@ -23,7 +23,13 @@ export async function runUp(context: Context, named: string[], o: UpOptions): Pr
 async function runStages(context: Context, named: string[], o: UpOptions): Promise<void> {
   const project = await load(context, named, o);
   const { outcome = {} } = o;
+  const { model, unusedValues, unpublished } = project.stack;
   outcome.stack = project.name;
+  outcome.unpublished = unpublished;
+  outcome.onHostNetwork = Object.keys(model.services).filter(
+    (key) => model.services[key]?.network_mode === "host",
+  );
+  if (named.length === 0) outcome.unusedValues = unusedValues;
   const cluster = await inspect(context, project, o);
   if (cluster === "already migrated") {
     outcome.isUnchanged = !outcome.deployment;

@@ -1,0 +1,135 @@
+import assert from "node:assert/strict";
+import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { buildImage } from "../../../tools/src/image.ts";
+import { redisFiles } from "../../src/apps/storefront.ts";
+import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { busyboxFiles, busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
+import { until } from "../../src/wait.ts";
+
+const UP = ["up", "--probation=0s"];
+const RUNS = "command: sleep 1000, restart: always, stop_signal: SIGKILL";
+
+describe("creel up deploys what the user meant", function () {
+  this.timeout(900_000);
+  const fixture = useLab({ nodes: 1, flags: ["--insecure-registry", "10.213.0.0/16"] });
+  before(async () => {
+    takeOffline(fixture.lab);
+    const redis = await buildImage({ tag: "redis:7", files: [...busyboxFiles(), ...redisFiles()] });
+    await loadEverywhere(fixture.lab, [await busyboxImage(), redis]);
+  });
+
+  it("looks up a private tag with the stored login, and fails if a requested pull does", async () => {
+    const { lab } = fixture;
+    const registry = await TestRegistry.start(lab, { users: { me: "password", you: "other" } });
+    const push = async (version: string) => {
+      const files = [...busyboxFiles(), { path: "version", content: Buffer.from(version) }];
+      writeFileSync(join(lab.dir, "private.tar"), await buildImage({ tag: "private:1", files }));
+      registry.put(`docker-archive:${join(lab.dir, "private.tar")}`, "private:1");
+    };
+    const shop = new Project(lab, "private").write({
+      "compose.yaml": `services: {app: {image: "${registry.address}/private:1", ${RUNS}}}`,
+    });
+    const pull = [...UP, "--pull", "always"];
+    await push("1");
+    await shop.ok("login", "-u", "me", "-p", "password", registry.address);
+    assert.match(await shop.fails(...pull), /app: cannot pull .*--with-registry-auth/);
+    await shop.ok(...UP, "--with-registry-auth");
+    const task = await shop.ok("ps", "-q");
+    await shop.ok("login", "-u", "you", "-p", "other", registry.address);
+    await shop.ok(...UP, "--with-registry-auth");
+    assert.equal(await shop.ok("ps", "-q"), task, "a new login restarts nothing");
+    await shop.ok("logout", registry.address);
+    await push("2");
+    await shop.ok(...pull);
+    assert.equal(await shop.sh("app", "cat /version"), "2");
+
+    const config = join(lab.dir, "projects", ".docker");
+    mkdirSync(config, { recursive: true });
+    await addUser(lab, config, "ci", "--role", "deployer", "--stack", "private");
+    await addUser(lab, config, "other", "--role", "deployer", "--stack", "other").then(async ({ call }) => {
+      const path = `/distribution/${registry.address}/private:1/json?stack=private`;
+      assert.equal((await call("GET", path)).status, 401);
+    });
+    await push("3");
+    shop.node = undefined;
+    await shop.ok("-c", "ci", ...pull);
+    shop.node = "node1";
+    assert.equal(await shop.sh("app", "cat /version"), "3");
+
+    await registry.stop();
+    assert.match(await shop.fails(...pull), /app: cannot pull .*\n.*--pull missing/);
+    assert.match(await shop.ok(...UP), /Nothing to change[\s\S]*could not check its registry/);
+    assert.match(await shop.ok(...UP, "--pull", "missing"), /Nothing to change/);
+  });
+
+  it("rebuilds the services of one source together, and names an image that is older than its source", async () => {
+    const source = (version: number) => ({ Dockerfile: `FROM busybox\nENV VERSION=${version}\n` });
+    const web = `web: {build: ., image: "shop-web:1", ${RUNS}}`;
+    const shop = new Project(fixture.lab, "shop").write({
+      ...source(1),
+      ".dockerignore": "compose.yaml",
+      "compose.yaml": `services: {${web}, worker: {build: {context: ., args: [ROLE=worker]}, ${RUNS}}}`,
+    });
+    const versions = () => Promise.all(["web", "worker"].map((key) => shop.sh(key, "echo $VERSION")));
+    await shop.ok(...UP);
+    assert.doesNotMatch(await shop.write(source(2)).ok(...UP), /older than its source/);
+    assert.deepEqual(await versions(), ["2", "2"]);
+    assert.doesNotMatch(await shop.ok(...UP, "--no-build"), /older than its source/);
+
+    // the user's own image is never replaced without --build
+    await shop.ok("tag", "busybox", "shop-web:1");
+    const later = new Date(Date.now() + 60_000);
+    utimesSync(join(shop.write(source(3)).dir, "Dockerfile"), later, later);
+    assert.match(await shop.ok(...UP), /WARNING: web: keeping an image that is older than its source/);
+    assert.deepEqual(await versions(), ["", "3"]);
+    assert.match(await shop.ok(...UP, "--no-build"), /WARNING: web, worker: keeping an image/);
+  });
+
+  it("puts no empty volume in place of data with --strict, unless --yes is given", async () => {
+    const blog = new Project(fixture.lab, "blog");
+    const withVolume = (name: string, { service = "db", cache = "cache", more = "" } = {}) =>
+      blog.write({
+        "compose.yaml": `services:
+  ${service}: {image: busybox, ${RUNS}, volumes: ["${name}:/data"${more}]}
+  cache: {image: busybox, ${RUNS}, volumes: ["${cache}:/data"], deploy: {labels: {creel.volumes: anywhere}}}
+volumes: {${name}: {}, ${cache}: {}, logs: {}}`,
+      });
+    const strict = [...UP, "--strict", "--prune"];
+    await withVolume("data").ok(...strict);
+    await blog.sh("db", "echo posts > /data/file");
+    const refusal = /the new volume blog_renamed would replace volume blog_data at \/data[\s\S]*--yes/;
+    assert.match(await withVolume("renamed").fails(...strict), refusal);
+    assert.match(await blog.fails("up", "--dry-run", "--strict"), refusal);
+    assert.match(await withVolume("renamed", { service: "database" }).fails(...strict), refusal);
+    await withVolume("data", { cache: "cache2", more: ", logs:/logs" }).ok(...strict);
+    assert.equal(await blog.sh("db", "cat /data/file"), "posts");
+
+    await withVolume("renamed").ok(...strict, "--yes");
+    assert.equal(await blog.sh("db", "ls /data"), "");
+    await withVolume("data").ok(...strict);
+    assert.equal(await blog.sh("db", "cat /data/file"), "posts");
+  });
+
+  it("names unused variables and public ports, and checks Redis without a security warning", async () => {
+    const cache = new Project(fixture.lab, "cache").write({
+      "compose.yaml": `services:
+  db: {image: "redis:7", command: "redis-server --port 7000 --protected-mode no --loglevel verbose", ports: ["7000:7000"]}`,
+      "values.env": "PAYMENT_KEY=1",
+    });
+    await cache.ok("env", "set", "--from-file", "values.env");
+    const output = await cache.ok("up", "--probation=2s");
+    assert.match(output, /Published ports: 7000\/tcp/);
+    assert.match(output, /no service uses the stored variable PAYMENT_KEY/);
+    const reaction = await until(
+      "Redis has got the check",
+      async () => /SECURITY ATTACK|Protocol error/.exec(await cache.ok("stack", "logs", "db"))?.[0],
+    );
+    assert.equal(reaction, "Protocol error");
+    assert.deepEqual(JSON.parse((await cache.run(["up", "--json"])).stdout).UnusedVariables, ["PAYMENT_KEY"]);
+  });
+});
