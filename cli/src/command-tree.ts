@@ -88,6 +88,7 @@ const containerInspect = lazy(() => import("./commands/container/inspect.ts"));
 const containerLifecycle = lazy(() => import("./commands/container/lifecycle.ts"));
 const containerList = lazy(() => import("./commands/container/list.ts"));
 const containerLogs = lazy(() => import("./commands/container/logs.ts"));
+const runState = lazy(() => import("./commands/compose/run-state.ts"));
 const restart = lazy(() => import("./commands/compose/restart.ts"));
 const containerRun = lazy(() => import("./commands/container/run.ts"));
 const containerStats = lazy(() => import("./commands/container/stats.ts"));
@@ -351,7 +352,13 @@ export const groups: CommandGroup[] = [
       command("logs", "show the logs of services", stackLogs.logs),
       command("exec", "run a command in a running service", stackExec.exec),
       command("run", "run a one-off task of a service", stackRun.run),
-      command("restart", "restart services with a rolling update", stackRestart.restart),
+      command("stop", "stop services, keeping their containers and replica counts", runState.stop),
+      command("start", "start stopped services", runState.start),
+      command(
+        "restart",
+        "restart the containers of services, keeping their files",
+        stackRestart.restartInPlace,
+      ),
       command(
         "cp",
         "copy files to all replicas of a service, or from one",
@@ -619,7 +626,7 @@ export const groups: CommandGroup[] = [
       command("logs", "show the logs of a stack's services", stackLogs.logs),
       command("ls", "list stacks", stacks.ls, "list"),
       command("ps", "list the tasks of a stack", stacks.ps),
-      command("restart", "restart a stack's services with a rolling update", stackRestart.restart),
+      command("restart", "replace a stack's containers with a rolling update", stackRestart.restart),
       command("rm", "remove stacks", stackRemove.rm, "remove down"),
       command("cancel", "cancel running or queued deployments", stackHistory.cancel),
       command("rollback", "roll back to an earlier deployment", stackHistory.rollback),

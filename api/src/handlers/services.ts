@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
 import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import type { ServiceNotes } from "@creel/shared/api/services";
+import { nodesWithout, RUN_STATES } from "@creel/shared/features";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -79,6 +80,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
           ? {
               ...toServiceStatus(service, view.tasksOfService(service.id), isReady),
               ...(isStablyAsleep(view, service) && { DesiredTasks: 0, Asleep: true }),
+              ...(service.stopped && { DesiredTasks: 0, Stopped: true }),
             }
           : undefined,
       }));
@@ -154,10 +156,24 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   });
 
   rest.add("POST /creel/services/:id/restart", "deploy:service", async (request, reply) => {
-    const { id } = findService(await currentView(), request.params.id);
-    await cluster.control({ kind: { $case: "restartService", value: id } });
+    const view = await currentView();
+    const { id } = findService(view, request.params.id);
+    const keepsContainers =
+      flag(request.query, "keepContainers") && nodesWithout(RUN_STATES, view.nodes()).length === 0;
+    await cluster.control({
+      kind: keepsContainers
+        ? { $case: "changeRunState", value: { id, action: "restart" } }
+        : { $case: "restartService", value: id },
+    });
     return reply.code(204).send();
   });
+
+  for (const action of ["stop", "start"] as const)
+    rest.add(`POST /creel/services/:id/${action}`, "deploy:service", async (request, reply) => {
+      const { id } = findService(await currentView(), request.params.id);
+      await cluster.control({ kind: { $case: "changeRunState", value: { id, action } } });
+      return reply.code(204).send();
+    });
 
   rest.add("POST /creel/services/:id/wake", "deploy:service", async (request) => {
     const { id } = findService(await currentView(), request.params.id);

@@ -50,6 +50,8 @@ export async function checkChange(
       return checkServiceAmongPreviews(scope, kind.value.spec, view.service(kind.value.id)?.spec);
     case "restartService":
       return scope.checkOwns("restart the service", view.service(kind.value)?.spec);
+    case "changeRunState":
+      return scope.checkOwns(`${kind.value.action} the service`, view.service(kind.value.id)?.spec);
     case "wakeService":
       return scope.checkOwns("wake the service", view.service(kind.value)?.spec);
     case "removeService":

@@ -1,5 +1,3 @@
-const STOP = "use creel scale SERVICE=0, or creel down, which keeps the volumes";
-const START = "use creel scale SERVICE=1, or creel up after creel down";
 const DEPLOY = "use creel up, which deploys the Compose file";
 const perContainer = (verb: string): string => `use creel ${verb} CONTAINER on the container's node`;
 
@@ -15,16 +13,14 @@ export const EQUIVALENTS: ReadonlyMap<string, string> = new Map(
     export: "use creel cp SERVICE:/ - for a tar archive",
     images: "use creel stack services, or creel stack config --images",
     kill: "use creel restart SERVICE, or creel exec SERVICE kill -HUP 1 to send a signal",
-    pause: "use creel scale SERVICE=0, or creel route maintenance on HOST",
+    pause: "use creel compose stop SERVICE, or creel route maintenance on HOST",
     port: "use creel stack services to list published ports, or creel port-forward SERVICE PORT",
     publish: "use creel push IMAGE for images; Compose files cannot be published",
     pull: "use creel up --pull always to pull and deploy",
     push: "use creel push IMAGE; deployments need no registry",
     rm: "use creel down SERVICE",
-    start: START,
-    stop: STOP,
     top: "use creel top SERVICE",
-    unpause: "use creel scale SERVICE=1, or creel route maintenance off HOST",
+    unpause: "use creel compose start SERVICE, or creel route maintenance off HOST",
     volumes: "use creel volume ls --cluster",
     wait: "use creel job run JOB, which waits for the job to exit",
     watch: "run creel up after each change",

@@ -1,5 +1,5 @@
 import type { Service } from "@creel/shared/api/services";
-import { replicaName } from "@creel/shared/compose-names";
+import { replicaAliases } from "@creel/shared/compose-names";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -36,12 +36,14 @@ export async function findByComposeName(
 }
 
 function match(service: Service, name: string): NamedReplica | undefined {
-  const { Name, Labels, Mode } = service.Spec;
+  const { Name, Labels, Mode, TaskTemplate } = service.Spec;
   const { containerName, runOf, preStartOf } = factsIn(Labels);
   if (runOf ?? preStartOf) return undefined;
   if (containerName === name) return { service, reference: Name };
   const slot = Mode?.Replicated ? Number(/-(\d{1,7})$/.exec(name)?.[1] ?? 0) : 0;
-  if (replicaName({ serviceName: Name, serviceLabels: Labels ?? {}, slot }) !== name) return undefined;
+  const spec = { networks: TaskTemplate?.Networks?.map(({ Aliases }) => ({ aliases: Aliases ?? [] })) ?? [] };
+  if (!replicaAliases({ serviceName: Name, serviceLabels: Labels ?? {}, slot, spec }).includes(name))
+    return undefined;
   return { service, reference: slot ? `${Name}.${slot}` : Name };
 }
 

@@ -77,6 +77,8 @@ export const CHANGING: [line: string, error?: RegExp][] = [
     "down shop_web",
     "exec shop_web true",
     "restart shop_web",
+    "stop shop_web",
+    "start shop_web",
     "cp values shop_web:/uploads/file",
     "scale shop_web=0",
     "up -p shop",

@@ -77,7 +77,13 @@ export function updateService(request: UpdateService, context: RequestContext): 
   const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
   checkPublishedPorts(existing.id, resolved, view);
   const scaling = scalingAfter(existing, resolved, intent === "set", clock.now());
-  const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec, scaling };
+  const service: Service = {
+    ...existing,
+    spec: resolved,
+    previousSpec: existing.spec,
+    scaling,
+    stopped: undefined,
+  };
   const rollback = request.rollback && !existing.jobStatus;
   const rollbackStatus = rollback
     ? UpdateStatus.fromPartial({

@@ -28,6 +28,8 @@ export function changeText(view: StoreView, { kind, subject, detail }: Cause): s
   switch (kind) {
     case CauseKind.CAUSE_UPDATE:
       return "the service was updated";
+    case CauseKind.CAUSE_STOPPED:
+      return "the service was stopped";
     case CauseKind.CAUSE_ROLLBACK:
       return "the service was rolled back";
     case CauseKind.CAUSE_NODE_DOWN:

@@ -1,4 +1,4 @@
-import { replicaName } from "@creel/shared/compose-names";
+import { replicaAliases } from "@creel/shared/compose-names";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { stackDomain } from "@creel/shared/stack";
 import { isPreview } from "../state/feature-state/mod.ts";
@@ -21,6 +21,7 @@ export function aliasNames(view: StoreView, service: Service, networkId: string,
 /** The DNS names that Compose gives one replica, such as `shop-web-1`. */
 export function replicaNames(service: Service, slot: number): string[] {
   const stack = stackOf(service);
-  const name = replicaName({ serviceName: service.spec.name, serviceLabels: service.spec.labels, slot });
-  return stack && name ? [name, `${name}.${stackDomain(stack)}`] : [];
+  const { name: serviceName, labels: serviceLabels, task: spec } = service.spec;
+  const names = replicaAliases({ serviceName, serviceLabels, slot, spec });
+  return stack ? names.flatMap((name) => [name, `${name}.${stackDomain(stack)}`]) : [];
 }

@@ -57,6 +57,8 @@ export interface Service extends Stored {
     CompletedTasks: number;
     /** Creel extension: the service is scaled to zero, and no tasks are desired until it wakes. */
     Asleep?: boolean;
+    /** Creel extension: no tasks are desired until the service is started. */
+    Stopped?: boolean;
   };
 }
 
@@ -106,7 +108,17 @@ export interface ServiceApi {
   /** Returns a service's resolved policy, with the reason for each item. */
   "GET /creel/services/:id/policy": { response: PolicyFact[] };
   /** Replaces the service's tasks, and changes nothing else. */
-  "POST /creel/services/:id/restart": { status: 204 };
+  "POST /creel/services/:id/restart": {
+    query: {
+      /** Restarts the containers of a service of `creel up` one after another, with their files. Needs managers of 0.7.0. */
+      keepContainers?: boolean;
+    };
+    status: 204;
+  };
+  /** Stops the service's tasks. It keeps its number of replicas, and a service of `creel up` also its containers. */
+  "POST /creel/services/:id/stop": { status: 204 };
+  /** Starts a stopped service, and replicas that have exited. */
+  "POST /creel/services/:id/start": { status: 204 };
   /** Wakes a service that sleeps, and keeps it awake for at least a minute. Repeat it to wait for the service, or to keep it longer. */
   "POST /creel/services/:id/wake": { response: { State: "awake" | "waking" | "failed" } };
   "DELETE /services/:id": { status: 200 };

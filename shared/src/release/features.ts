@@ -57,6 +57,9 @@ export const KEPT_ADDRESSES: Feature = { what: "keeping a replica's address thro
 /** `StackPath.created`, which keeps a second stack of the project out of the directory. */
 export const CREATED_PATHS: Feature = { what: "creating a missing path on a node", level: 6 };
 
+/** `Service.stopped`, and restarts that keep the containers. */
+export const RUN_STATES: Feature = { what: "stopping or starting a service", level: 6 };
+
 /** `NodeFirewall.InspectIpv6`, and the records of its results. */
 export const IPV6_FIREWALLS: Feature = { what: "checking firewall rules for IPv6", level: 6 };
 

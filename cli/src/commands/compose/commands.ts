@@ -8,7 +8,7 @@ import type { Syntax } from "../../scope/arguments.ts";
 import { withName } from "../../scope/syntax.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { type FileOptions, projectOf, projectOptions } from "../stack/files.ts";
-import { findServices, shortName, splitSlot } from "../stack/objects.ts";
+import { findServices, keyOfService, splitSlot } from "../stack/objects.ts";
 
 type PsOptions = TaskListOptions & FileOptions & JsonOptions & { all?: boolean; services?: boolean };
 
@@ -27,7 +27,7 @@ async function listTasks(context: Context, names: string[], o: PsOptions): Promi
   const services = await findServices(context.client, stack, names, { status: true });
   if (services.length === 0) return context.warn(`Nothing found in stack: ${stack}`);
   if (o.services) {
-    const keys = services.map(({ Spec }) => shortName(stack, Spec.Name));
+    const keys = services.map(keyOfService);
     return printReport(context, { json: o.format === "json" }, keys, keys);
   }
   const isAnyState = o.all || o.filter?.some((filter) => filter.startsWith("desired-state="));
@@ -39,10 +39,11 @@ async function listTasks(context: Context, names: string[], o: PsOptions): Promi
     o,
     ({ DesiredState }) => isAnyState || ["running", "ready"].includes(DesiredState),
   );
-  const asleep = services.flatMap(({ Spec, ServiceStatus }) =>
-    ServiceStatus?.Asleep ? shortName(stack, Spec.Name) : [],
-  );
-  if (asleep.length > 0) context.warn(`Scaled to zero until the next request: ${asleep.join(", ")}`);
+  const states = { Asleep: "Scaled to zero until the next request", Stopped: "Stopped" } as const;
+  for (const state of ["Asleep", "Stopped"] as const) {
+    const keys = services.filter(({ ServiceStatus }) => ServiceStatus?.[state]).map(keyOfService);
+    if (keys.length > 0) context.warn(`${states[state]}: ${keys.join(", ")}`);
+  }
 }
 
 /** Gives a command the project options. Its arguments then name only that project's services, and an empty list means all of them. */

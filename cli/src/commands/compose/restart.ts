@@ -12,7 +12,7 @@ import { type StopOptions, sendToEach, stopOptions } from "../container/lifecycl
 import { inspectContainer } from "../container/locate.ts";
 import { restartServices } from "../service/restart.ts";
 import { projectOf } from "../stack/files.ts";
-import { shortName } from "../stack/objects.ts";
+import { keyOfService } from "../stack/objects.ts";
 
 /** `creel restart`: Docker's command for containers, and Compose's for services. */
 export function restart(command: Command, bind: Bind): void {
@@ -37,10 +37,10 @@ async function run(context: Context, names: string[], o: StopOptions): Promise<v
   // outside a project, there is no depends_on to follow
   const stack = await projectOf(context, {}).catch(() => undefined);
   if (stack === undefined || services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack))
-    return await restartServices(context, services, {});
+    return await restartServices(context, services, { keepContainers: true });
   const { restartStack } = await import("../stack/restart.ts");
-  const keys = services.map(({ Spec }) => shortName(stack, Spec.Name));
-  await restartStack(context, keys, { deps: true });
+  const keys = services.map(keyOfService);
+  await restartStack(context, keys, { deps: true, keepContainers: true });
 }
 
 /**

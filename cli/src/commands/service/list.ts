@@ -61,6 +61,7 @@ function replicas(service: Service): string {
     CompletedTasks: done = 0,
   } = service.ServiceStatus ?? {};
   if (service.ServiceStatus?.Asleep) return `${running}/${desired} (asleep)`;
+  if (service.ServiceStatus?.Stopped) return `${running}/${desired} (stopped)`;
   const job = service.Spec.Mode.ReplicatedJob;
   if (job) return `${running}/${desired} (${done}/${job.TotalCompletions ?? desired} completed)`;
   return `${running}/${desired}`;

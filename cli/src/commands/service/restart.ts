@@ -15,11 +15,18 @@ export function restart(command: Command, bind: Bind): void {
   examples(command, "creel service restart web");
 }
 
-/** Replaces the tasks of services, and waits for the new ones. */
-export async function restartServices(context: Context, services: Service[], o: WaitOptions): Promise<void> {
+/** Replaces the tasks of services, and waits for the new ones. With `keepContainers`, they restart the same containers. */
+export async function restartServices(
+  context: Context,
+  services: Service[],
+  o: WaitOptions & { keepContainers?: boolean },
+): Promise<void> {
   const ids = new Map(services.map(({ ID, Spec }) => [Spec.Name, ID]));
   await forEachName(context, [...ids.keys()], async (name) => {
-    await context.client.call("POST /creel/services/:id/restart", { params: { id: ids.get(name) ?? name } });
+    await context.client.call("POST /creel/services/:id/restart", {
+      params: { id: ids.get(name) ?? name },
+      query: { keepContainers: o.keepContainers },
+    });
     return `Restarting ${name}`;
   });
   await waitFor(context, [...ids.values()], o);

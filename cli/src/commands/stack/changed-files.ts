@@ -6,7 +6,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import { resolveBindPaths } from "../../compose/paths/resolve.ts";
 import type { Context } from "../../context.ts";
 import type { FileOptions } from "./files.ts";
-import { fetchObjects, shortName } from "./objects.ts";
+import { fetchObjects, keyOfService } from "./objects.ts";
 import { filesInUse } from "./run-spec.ts";
 import { clusterPaths } from "./up/cluster-paths.ts";
 import { queryNodePaths } from "./up/inspect.ts";
@@ -26,7 +26,7 @@ export async function warnOfChangedFiles(
   const sent = new Map(
     services
       .filter((each) => uploadedFilesOf(each).length > 0)
-      .map((each) => [shortName(stack, each.Spec.Name), uploadedFilesOf(each)]),
+      .map((each) => [keyOfService(each), uploadedFilesOf(each)]),
   );
   const [first] = sent.keys();
   try {

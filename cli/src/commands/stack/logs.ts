@@ -12,7 +12,7 @@ import { demultiplex, write } from "../../rest/frames.ts";
 import { parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 import { lineSink } from "../service/logs.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
-import { findServices, shortName, splitSlot } from "./objects.ts";
+import { findServices, keyOfService, shortName, splitSlot } from "./objects.ts";
 
 const COLOURS = ["cyan", "yellow", "green", "magenta", "blue"] as const;
 
@@ -44,7 +44,10 @@ export function logs(command: Command, bind: Bind): void {
 async function run(context: Context, names: string[], o: StackLogOptions): Promise<void> {
   const { client } = context;
   const stack = await projectOf(context, o);
-  const deployed = (await findServices(client, stack, [])).map(({ Spec }) => Spec.Name);
+  const keyByName = new Map(
+    (await findServices(client, stack, [])).map((each) => [each.Spec.Name, keyOfService(each)]),
+  );
+  const deployed = [...keyByName.keys()];
   const wanted = names.map((text) => {
     // a service's own name may end with a number
     const { key, slot } = deployed.includes(clusterName(stack, text))
@@ -65,7 +68,7 @@ async function run(context: Context, names: string[], o: StackLogOptions): Promi
   }
   const service = wanted.map(({ selector }) => selector);
   const shown = wanted.length > 0 ? wanted.map(({ name }) => name) : deployed;
-  const format = lineFormat(stack, shown, o);
+  const format = lineFormat((name) => keyByName.get(name) ?? shortName(stack, name), shown, o);
   const keys = wanted.map(({ key }) => key);
   const stream = await searchLogs(client, { ...query, stack, service }).catch((error: unknown) =>
     explainMissing(client, stack, keys, error),
@@ -92,12 +95,12 @@ function splitLine(line: string): Line {
 }
 
 /** Returns a line formatter that assigns a colour to each service, including removed ones. */
-function lineFormat(stack: string, services: string[], o: StackLogOptions): Format {
+function lineFormat(keyOf: (name: string) => string, services: string[], o: StackLogOptions): Format {
   const known = [...services];
-  let width = Math.max(0, ...known.map((name) => shortName(stack, name).length + 2));
+  let width = Math.max(0, ...known.map((name) => keyOf(name).length + 2));
   return ({ service, slot }, { time, details, text }) => {
     if (!known.includes(service)) known.push(service);
-    const short = shortName(stack, service);
+    const short = keyOf(service);
     width = Math.max(width, short.length + 2);
     const name = `${short}${slot ? `.${slot}` : ""}`.padEnd(width);
     const colour = COLOURS[known.indexOf(service) % COLOURS.length]!;

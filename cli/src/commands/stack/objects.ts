@@ -1,4 +1,5 @@
 import type { Service } from "@creel/shared/api/services";
+import { composeKey } from "@creel/shared/compose-names";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -44,6 +45,19 @@ export function shortName(stack: string, service: string): string {
   return service.startsWith(`${stack}_`) ? service.slice(stack.length + 1) : service;
 }
 
+/** A stack's service's key in the compose file. */
+export function keyOfService({ Spec: { Name, Labels, TaskTemplate } }: Service): string {
+  return composeKey(
+    Labels?.[STACK_LABEL] ?? "",
+    Name,
+    TaskTemplate.Networks?.flatMap(({ Aliases }) => Aliases ?? []) ?? [],
+  );
+}
+
+export function isJobService({ Spec: { Mode } }: Service): boolean {
+  return Boolean(Mode.ReplicatedJob || Mode.GlobalJob);
+}
+
 /** Finds services of a stack by short or full name, or all if `names` is empty. Excludes the one-off services of `stack run`. */
 export async function findServices(
   client: Client,
@@ -56,7 +70,7 @@ export async function findServices(
     .filter(({ Spec }) => factsIn(Spec.Labels).runOf === undefined)
     .sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
   if (names.length === 0) return all;
-  const known = all.map(({ Spec }) => shortName(stack, Spec.Name));
+  const known = all.map(keyOfService);
   return names.map((name) => {
     const service =
       all.find(({ Spec }) => Spec.Name === clusterName(stack, name)) ??

@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { clusterName } from "@creel/shared/compose-names";
 import type { Model } from "../model.ts";
 
 /** Names and labels of a stack's objects in the cluster. */
@@ -10,15 +10,7 @@ export interface StackNames {
   of(kind: "networks" | "volumes" | "secrets" | "configs", key: string): string;
 }
 
-const MAX_NAME = 63;
-
-/** The name in the cluster of a service or network. It has to be a DNS label, which a key of a compose file need not be. */
-export function clusterName(stack: string, key: string): string {
-  const name = `${stack}_${key}`;
-  if (name.length <= MAX_NAME && /^[\w-]*[a-zA-Z0-9]$/.test(name)) return name;
-  const suffix = `-${createHash("sha256").update(name).digest("hex").slice(0, 6)}`;
-  return name.replaceAll(".", "-").slice(0, MAX_NAME - suffix.length) + suffix;
-}
+export { clusterName };
 
 /** The name of a service's image. Without `image`, the built image is named after the service. */
 export function imageName(stack: string, key: string, image: string | undefined): string {

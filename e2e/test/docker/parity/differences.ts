@@ -36,14 +36,6 @@ export const DIFFERENCES: Difference[] = [
     facts: [[/stale-pid: runs again/, "false", "true"]],
   },
   {
-    row: "`restart` keeps the container and its files",
-    scenario: "lifecycle",
-    facts: [
-      [/^restart: \w+: same container|^restart: web: same host name/, "true", "false"],
-      [/^restart: (db|web): file in \/etc/, "kept", "none"],
-    ],
-  },
-  {
     row: "The host name changes with each update",
     scenario: "lifecycle",
     facts: [
@@ -60,7 +52,11 @@ export const DIFFERENCES: Difference[] = [
     row: "A log lasts as long as its container",
     scenario: "lifecycle",
     facts: [
-      [/^(crash|reboot|restart): \w+: docker logs/, "true", "false"],
+      [
+        /^(crash|reboot|restart|start again): \w+: docker logs|^up after stop: web: docker logs/,
+        "true",
+        "false",
+      ],
       [/^(update|scale down|up again): runs in compose logs/, "1", /^[56]$/],
     ],
   },
@@ -97,7 +93,7 @@ export const DIFFERENCES: Difference[] = [
   {
     row: "Anonymous volumes survive updates",
     scenario: "lifecycle",
-    facts: [[/^(restart|update): db: file in \/app/, "kept", "none"]],
+    facts: [[/^update: db: file in \/app/, "kept", "none"]],
   },
   {
     row: "Anonymous volumes start empty after `down`",

@@ -25,7 +25,7 @@ async function crash(side: Side, service: string): Promise<void> {
   await side.docker.run(["exec", await side.container(service), "sh", "-c", CRASH]);
 }
 
-/** Start, crash, reboot, restart, update, scale and down. */
+/** Start, crash, reboot, restart, stop, update, scale and down. */
 export async function lifecycle(side: Side): Promise<void> {
   const observer = await startAndCrash(side);
   await side.reboot();
@@ -34,6 +34,14 @@ export async function lifecycle(side: Side): Promise<void> {
   await observer.observe("unchanged", []);
   await side.ok("restart");
   await observer.observe("restart");
+  await side.ok("stop");
+  side.note("stop", { containers: await side.docker.ok("ps", "-q") });
+  await side.ok("start");
+  await observer.observe("start again");
+  await side.ok("stop", "web");
+  side.note("stop one", { containers: (await side.docker.ok("ps", "-q")).split("\n").length });
+  await side.ok("up");
+  await observer.observe("up after stop", ["web"]);
   side.project.write(shopFiles({ version: 2 }));
   await side.ok("up");
   await observer.observe("update", ["db", "web"]);
@@ -51,6 +59,10 @@ export async function lifecycle(side: Side): Promise<void> {
     ),
     "addresses of the service": await side.sh("db", "nslookup -type=a web. | grep -c ^Name"),
   });
+  await side.ok("stop", "web");
+  await side.ok("start", "web");
+  const started = await side.containers("web");
+  side.note("stop and start", { "same replicas": started.sort().join() === replicas.toSorted().join() });
   side.project.write(shopFiles({ version: 2 }));
   await side.ok("up");
   await observer.observe("scale down", []);
@@ -128,6 +140,17 @@ export async function deployments(side: Side): Promise<void> {
     }),
     "with a device": await deploy({ device: { devices: ["/dev/zero:/dev/more"] } }),
     "has the device": await side.sh("device", "test -c /dev/more && echo true || echo false"),
+  });
+  await deploy({ "laravel.test": {} });
+  const [dotted] = (
+    await side.docker.ok("ps", "-q", "--filter=label=com.docker.compose.service=laravel.test")
+  ).split("\n");
+  side.note("a key with a dot", {
+    "has its label": Boolean(dotted) || "no",
+    "container name": await side.sh(
+      "app",
+      `timeout 10 wget -qO- http://${side.name}-laravel.test-1/ || echo no`,
+    ),
   });
   const healthcheck = { test: "test -e /dev/shm/well", interval: "1s", start_period: "5m" };
   const deployed = deploy({ slow: { healthcheck } });

@@ -26,6 +26,9 @@ export function creationText(view: StoreView, cause: Cause): string {
   switch (cause.kind) {
     case CauseKind.CAUSE_MODE:
       return "the service spec requires it";
+    case CauseKind.CAUSE_STOPPED:
+    case CauseKind.CAUSE_ENDED:
+      return "the service was started";
     case CauseKind.CAUSE_RESTART:
       return cause.count === 0
         ? `replaced an earlier task${cause.detail && `: ${failureText(cause.detail)}`}`

@@ -105,6 +105,7 @@ export class Progress {
 
 function wantedCount(view: StoreView, service: Service): number {
   const { mode, task } = service.spec;
+  if (service.stopped) return 0;
   if (mode?.$case === "replicated") return expectedReplicas(view, service);
   if (mode?.$case === "replicatedJob") return mode.value.totalCompletions;
   return view.nodes().filter((node) => acceptsTasks(node) && task && fitsSpec(task, node)).length;

@@ -99,7 +99,8 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
 
 /** Whether the task exited on its own and the restart policy leaves its slot empty. */
 function hasExitedPermanently(view: StoreView, service: Service, task: TaskRecord): boolean {
-  if (task.desiredState === TaskState.TASK_STATE_REMOVE || !exitedOnItsOwn(task)) return false;
+  if (service.stopped || task.desiredState === TaskState.TASK_STATE_REMOVE || !exitedOnItsOwn(task))
+    return false;
   return isJob(service) || !isPerNode(service) || !isUnavailable(view.node(task.nodeId));
 }
 

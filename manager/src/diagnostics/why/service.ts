@@ -144,6 +144,7 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   const name = service.spec?.name ?? service.id;
   const { desired: wanted, running, completed } = replicas;
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
+  if (service.stopped) return `${name}: stopped; start it with creel compose start`;
   if (isStablyAsleep(view, service)) return `${name}: asleep`;
   const notServing = currentPortFailures(view, service).length;
   return `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;

@@ -104,7 +104,11 @@ export function currentFailure(view: StoreView, { route, service }: Claim): Site
 
 const watchedClaims = (view: StoreView): Claim[] =>
   servedClaims(view).filter(
-    (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && isAwake(view, claim.service),
+    (claim) =>
+      !claim.route.redirect &&
+      !maintenanceOf(view, claim) &&
+      isAwake(view, claim.service) &&
+      !claim.service.stopped,
   );
 
 /** Creates the monitoring state, resuming any failure that a previous leader recorded. */

@@ -160,7 +160,8 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
       }),
     );
   const mode = service.spec?.mode;
-  const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
+  const hasReplicas = !service.stopped && (mode?.$case !== "replicated" || mode.value.replicas > 0);
+  const awaited = hasReplicas || records.some(isWanted);
   return {
     serviceId: service.id,
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),

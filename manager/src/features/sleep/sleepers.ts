@@ -31,7 +31,7 @@ function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service 
 }
 
 /**
- * The services that may sleep, by id. Excludes services that a user scaled to 0, and services with a dependent that never
+ * The services that may sleep, by id. Excludes services that a user stopped or scaled to 0, and services with a dependent that never
  * sleeps or does not exist. Empty while any node's proxy is too old to request a wake.
  */
 export const sleepersOf = perView((view): Map<string, Sleeper> => {
@@ -43,7 +43,8 @@ export const sleepersOf = perView((view): Map<string, Sleeper> => {
     if (!service || !policy || visited.has(service.id)) return service && sleepers.get(service.id);
     visited.add(service.id);
     const { spec } = service;
-    if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas === 0) return undefined;
+    if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas === 0 || service.stopped)
+      return undefined;
     const dependents = policy.dependents.map((name) => visit(dependentOf(view, spec, name)));
     if (!dependents.every((each) => each !== undefined)) return undefined;
     const sleeper: Sleeper = { ...policy, service, dependents, dependencies: [], companions: [] };

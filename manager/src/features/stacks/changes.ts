@@ -190,7 +190,10 @@ function stepOf(
     const details = [wantsJob ? "becomes a job" : "is no longer a job"];
     return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
   }
-  if (differences.length + rerunReasons.length === 0) return { step: { ...step, changes: false } };
+  if (differences.length + rerunReasons.length === 0)
+    return current.stopped
+      ? { step, change: { action: "update", details: ["is stopped"] } }
+      : { step: { ...step, changes: false } };
   const isReplaced = replacesTasks(differences);
   if (!isReplaced && rerunReasons.length > 0) step.forceUpdate++;
   const details = isReplaced ? differences : [...differences, ...rerunReasons];

@@ -1,5 +1,6 @@
-import { CANCELLING } from "@creel/shared/features";
+import { CANCELLING, RUN_STATES } from "@creel/shared/features";
 import { withWrites } from "../../control/proposal.ts";
+import { changeRunState } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup, leftovers } from "./deployments/cleanup.ts";
@@ -29,6 +30,7 @@ export const stacks = {
       retries: true,
     },
     cancelDeployments: { propose: cancelDeployments, needs: CANCELLING, retries: true },
+    changeRunState: { propose: changeRunState, needs: RUN_STATES, retries: true },
     storeStackValue: { propose: storeStackValue },
     changeStackEnv: { propose: changeStackEnv },
     forgetStack: { propose: forgetStack },

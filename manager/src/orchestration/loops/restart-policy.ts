@@ -57,7 +57,7 @@ export function mayRestart(
 export function hasExitedForGood(service: Service, slot: TaskRecord[], now: Millis): boolean {
   const last = slot.at(-1);
   if (last?.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
-  const isCurrent = last.specVersion === service.specVersion;
+  const isCurrent = last.specVersion === service.specVersion && last.updatedAt >= (service.startedAt ?? 0);
   return isCurrent && exitedOnItsOwn(last) && !mayRestart(service, slot, last, now);
 }
 

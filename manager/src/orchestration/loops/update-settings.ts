@@ -1,7 +1,7 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { policyOf } from "@creel/shared/policy";
-import { hasMembers } from "../../state/store/mod.ts";
+import { hasMembers, isUpdating } from "../../state/store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {
@@ -14,6 +14,8 @@ export interface UpdateSettings {
   startFirst: boolean;
   /** Old tasks stay beside their replacements for now. */
   keepsOld: boolean;
+  /** New tasks restart the containers of the old ones, which stop at once. */
+  reusesContainers: boolean;
 }
 
 const DEFAULTS: UpdateConfig = {
@@ -32,6 +34,7 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
   const startsFirst = isRollback(service)
     ? config.order === "start-first" && !hasMembers(service)
     : policyOf(service.spec).updates.order === "start-first";
+  const reusesContainers = isUpdating(service) && service.updateStatus?.keptVersion !== undefined;
   return {
     // members are serialized by member-stops.ts instead
     parallelism:
@@ -41,7 +44,8 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
     failureAction:
       action === "continue" || (action === "rollback" && !isRollback(service)) ? action : "pause",
     maxFailureRatio: config.maxFailureRatio,
-    startFirst: startsFirst || plan?.startFirst === true,
+    startFirst: !reusesContainers && (startsFirst || plan?.startFirst === true),
+    reusesContainers,
     keepsOld: plan?.keepsOld === true,
   };
 }

@@ -14,6 +14,7 @@ import {
   couldNotStart,
   hasChangesOf,
   inBatches,
+  isReady,
   isWanted,
   occupiesNode,
   type StoreView,
@@ -115,6 +116,14 @@ interface AssignmentBatch {
   complete: boolean;
 }
 
+/** The causes of tasks that stay on their container's node. An update has a container only if it is a restart. */
+const IN_PLACE_CAUSES: ReadonlySet<CauseKind | undefined> = new Set([
+  CauseKind.CAUSE_RESTART,
+  CauseKind.CAUSE_STOPPED,
+  CauseKind.CAUSE_ENDED,
+  CauseKind.CAUSE_UPDATE,
+]);
+
 interface RoundContext {
   view: StoreView;
   usage: Usage;
@@ -146,20 +155,34 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
     .toArray();
   if (restarts.length > 0) return { assignments: restarts, complete: restarts.length === tasks.size };
   const restoreCounts = excludeReplacedTasks(view, usage, tasks.values().take(limit).toArray());
-  const batch = assignEach(tasks, limit, bestNodePlacer(round, requirements));
+  const place = bestNodePlacer(round, requirements);
+  const batch = assignEach(tasks, limit, (task) => {
+    // the container's node may have room once the previous task has released it
+    const source = restartedTask(round, task);
+    return source && occupiesNode(source) && isReady(view.node(source.nodeId))
+      ? "waiting for the previous task to stop"
+      : place(task);
+  });
   restoreCounts();
   return batch;
 }
 
-/** Assigns the successor of a task that has exited to the node with its container, if that node still suits it. */
+/** The task that has exited or was stopped, and whose container this one should restart. */
+function restartedTask({ view, containerSource }: RoundContext, task: TaskRecord): TaskRecord | undefined {
+  const { kind, subject } = task.madeBy ?? {};
+  const source = IN_PLACE_CAUSES.has(kind) ? containerSource(view, task) : undefined;
+  const isPredecessor = kind !== CauseKind.CAUSE_RESTART || source?.id === subject;
+  return source && isPredecessor && !couldNotStart(source) ? source : undefined;
+}
+
+/** Assigns the successor of a task that has ended to the node with its container, if that node still suits it. */
 function assignToContainer(
-  { view, usage, now, containerSource }: RoundContext,
+  round: RoundContext,
   requirements: Requirements,
   task: TaskRecord,
 ): TaskAssignment[] {
-  const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
-  const restarts = source && source.id === task.madeBy?.subject && !couldNotStart(source);
-  const nodeId = restarts ? source.nodeId : originalDockerNode(view, task);
+  const { view, usage, now } = round;
+  const nodeId = restartedTask(round, task)?.nodeId ?? originalDockerNode(view, task);
   if (!nodeId || usage.node(nodeId)?.failurePenalty(task.serviceId, now)) return [];
   const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];

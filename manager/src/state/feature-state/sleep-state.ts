@@ -68,10 +68,12 @@ export function isAsleep(view: StoreView, { id }: Pick<Service, "id">): boolean 
   return phase === "asleep" || phase === "due" || phase === "failed";
 }
 
-/** The number of replicas that should run now; 0 if the service is asleep or not replicated. */
+/** The number of replicas that should run now; 0 if the service is asleep, stopped or not replicated. */
 export function wantedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
-  return mode?.$case === "replicated" && !isAsleep(view, service) ? mode.value.replicas : 0;
+  return mode?.$case === "replicated" && !service.stopped && !isAsleep(view, service)
+    ? mode.value.replicas
+    : 0;
 }
 
 /**
@@ -80,7 +82,9 @@ export function wantedReplicas(view: StoreView, service: Service): number {
  */
 export function expectedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
-  return mode?.$case === "replicated" && !isStablyAsleep(view, service) ? mode.value.replicas : 0;
+  return mode?.$case === "replicated" && !service.stopped && !isStablyAsleep(view, service)
+    ? mode.value.replicas
+    : 0;
 }
 
 /** The sleeps that a deployment ends: those of changed services, of their dependencies, and of services that failed to wake. */

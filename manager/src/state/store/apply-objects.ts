@@ -126,6 +126,8 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
     specVersion: sameVersion ? existing.specVersion : tx.index,
     previousSpec: service.previousSpec,
     scaling: service.scaling,
+    stopped: service.stopped,
+    startedAt: service.startedAt,
     updateStatus,
     jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
   });

@@ -93,7 +93,7 @@ export class LoadScaler implements Controller {
 
 /** Excludes stopped services, and sleeping or waking ones, whose sleep a service change would interrupt. */
 function isServing(view: StoreView, { service, replicas }: AutoscaledService): boolean {
-  return replicas > 0 && isAwake(view, service);
+  return replicas > 0 && !service.stopped && isAwake(view, service);
 }
 
 /** Skips services without a ready task: their queued requests do not justify more tasks, which may not become ready either. */

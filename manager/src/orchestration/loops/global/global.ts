@@ -22,6 +22,8 @@ export const global: Loop = (view, changed, context) => {
 };
 
 function reconcile(view: StoreView, service: Service, { now, newId }: LoopContext): Action[] {
+  if (service.stopped)
+    return stopTasks(view.recordsOfService(service.id).filter(isWanted), newCause(CauseKind.CAUSE_STOPPED));
   const slots = slotsOf(view, service);
   const create: NewTask[] = [];
   const stop: TaskRecord[] = [];

@@ -1,4 +1,5 @@
 // Decides whether a task reuses its predecessor's container. The rules are in docs/reference/service-policy.md.
+import { isDeepStrictEqual } from "node:util";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
@@ -31,7 +32,7 @@ export function containerSource(view: StoreView, task: TaskRecord): TaskRecord |
   const slot = tasksInSlot(view, service, task);
   const runs = lastRuns(slot.filter(({ id }) => id !== task.id));
   const last = runs.at(-1);
-  if (!last || isLive(last) || last.specVersion !== task.specVersion) return undefined;
+  if (!last || isLive(last) || !hasSameContainer(service, last, task)) return undefined;
   if (last.desiredState === TaskState.TASK_STATE_REMOVE || last.stoppedBy?.kind === CauseKind.CAUSE_VOLUME)
     return undefined;
   const failures = runs
@@ -40,6 +41,15 @@ export function containerSource(view: StoreView, task: TaskRecord): TaskRecord |
       (run) => hasFailedToStart(run) && !hasListened(service, run) && !lackedDependency(view, service, run),
     );
   return failures.length < MAX_FAILED_RESTARTS ? last : undefined;
+}
+
+/** A restart has its own spec version, but changes nothing in the container. */
+function hasSameContainer({ updateStatus }: Service, last: TaskRecord, task: TaskRecord): boolean {
+  return (
+    last.specVersion === task.specVersion ||
+    (last.specVersion >= (updateStatus?.keptVersion ?? Number.POSITIVE_INFINITY) &&
+      isDeepStrictEqual({ ...last.spec, forceUpdate: 0 }, { ...task.spec, forceUpdate: 0 }))
+  );
 }
 
 /**

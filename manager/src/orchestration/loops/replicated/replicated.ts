@@ -19,6 +19,11 @@ import type { Loop, LoopContext } from "../loop.ts";
 import { hasExitedForGood } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
+const RESUMED_CAUSES: ReadonlySet<CauseKind | undefined> = new Set([
+  CauseKind.CAUSE_NODE_DOWN,
+  CauseKind.CAUSE_STOPPED,
+]);
+
 /** Keeps as many slots filled as the service has replicas. */
 export function replicated(): Loop {
   /** Services that still have empty slots because they reached their limit of pending tasks. */
@@ -47,6 +52,8 @@ function reconcile(
   context: LoopContext,
   throttled: Set<string>,
 ): Action[] {
+  if (service.stopped)
+    return stopTasks(view.recordsOfService(service.id).filter(isWanted), newCause(CauseKind.CAUSE_STOPPED));
   if (isAsleep(view, service)) {
     // remove ended tasks too: one that is not to be restarted would still fill its slot when the service wakes
     return markForRemoval(view.recordsOfService(service.id), "the service sleeps");
@@ -82,11 +89,10 @@ function markForRemoval(tasks: TaskRecord[], detail = ""): Action[] {
   return setDesiredState(ids, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE, { detail }));
 }
 
-/** Picks the slots to fill: first those whose tasks were lost with a node that may return, then the lowest free numbers. */
+/** Picks the slots to fill: first those that were stopped, or lost with a node that may return, then the lowest free numbers. */
 function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]>, count: number): number[] {
   const isLost = (task: TaskRecord | undefined) =>
-    task?.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
-    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN;
+    task?.desiredState === TaskState.TASK_STATE_SHUTDOWN && RESUMED_CAUSES.has(task.stoppedBy?.kind);
   const lost = new Set([...empty].flatMap(([slot, tasks]) => (isLost(tasks.at(-1)) ? slot : [])));
   const slots = [...lost].sort((a, b) => a - b).slice(0, count);
   for (let slot = 1; slots.length < count; slot++) if (!filled.has(slot) && !lost.has(slot)) slots.push(slot);

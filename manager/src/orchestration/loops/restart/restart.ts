@@ -66,7 +66,7 @@ function replace(view: StoreView, task: TaskRecord, { now, newId }: LoopContext)
   const slot = tasksInSlot(view, service, task);
   if (isJob(service) && !isOfCurrentRun(service, task)) return stop;
   const replaced = slot.some((t) => isWanted(t) && byAge(t, task) > 0);
-  if (replaced || !mayRestart(service, slot, task, now)) return stop;
+  if (replaced || service.stopped || !mayRestart(service, slot, task, now)) return stop;
   // The update replaces the remaining task of the slot.
   if (task.specVersion !== service.specVersion && slot.some(isLive)) return stop;
   if (isPerNode(service) && isUnavailable(view.node(task.nodeId))) return stop;

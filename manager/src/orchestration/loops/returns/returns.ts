@@ -50,7 +50,8 @@ export const returns: Loop = (view, changed, { now }) => {
 /** Whether the loss of the node was the only reason to stop the task, and there has been no other since. */
 function mayResume(view: StoreView, node: Node, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
-  if (!service || isFinished(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
+  if (!service || service.stopped || isFinished(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN)
+    return false;
   if (task.stoppedBy?.kind !== CauseKind.CAUSE_NODE_DOWN || isDrained(node)) return false;
   const isCurrent = isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion;
   return isCurrent && fitsSpec(task.spec, node) && suitsData(view, task);

@@ -133,16 +133,16 @@ function updateSlots(
     rosterOf(view, service).pendingStops.some(({ task, reason }) => task === member && reason !== "update");
   const hasTurn = ({ old }: SlotState) =>
     !old.some((task) => memberWait(view, task, now) || (isDelayed && acceptsTraffic(task)));
-  const replacement: NewTask[] = outdated
-    .filter((s) => hasTurn(s) && !s.old.some(isLeaving))
-    .slice(0, free)
-    .map(({ key }) => ({
-      id: newId(),
-      slot: typeof key === "number" ? key : 0,
-      nodeId: typeof key === "string" ? key : "",
-      desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
-    }));
-  const stop = slots.filter((s) => mayStopOld(s, settings) && hasTurn(s)).flatMap((s) => s.old);
+  const due = outdated.filter((s) => hasTurn(s) && !s.old.some(isLeaving)).slice(0, free);
+  const replacement: NewTask[] = due.map(({ key }) => ({
+    id: newId(),
+    slot: typeof key === "number" ? key : 0,
+    nodeId: typeof key === "string" ? key : "",
+    desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
+  }));
+  const stopsNow = (s: SlotState) =>
+    (settings.reusesContainers && due.includes(s)) || (mayStopOld(s, settings) && hasTurn(s));
+  const stop = slots.filter(stopsNow).flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   const actions = [...createTasks(service.id, replacement, cause), ...stopTasks(stop, cause)];
   const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
