@@ -83,6 +83,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.affinity.away": ["db"],
   "creel.balance": ["sticky"],
   "creel.drain": ["stop-first"],
+  "creel.accept-risks": ["one-replica"],
   "creel.stacks": ["blog"],
   "creel.build": ["true"],
   "creel.public-address": ["203.0.113.7"],

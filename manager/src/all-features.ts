@@ -2,6 +2,7 @@ import type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
 import type { ManagerContext, ManagerFeature } from "./feature.ts";
 import { alerts } from "./features/alerts/feature.ts";
 import { backups } from "./features/backups/feature.ts";
+import { checklist } from "./features/checklist/feature.ts";
 import { clones } from "./features/clones/feature.ts";
 import { paths } from "./features/connectivity/feature.ts";
 import { dns } from "./features/dns/feature.ts";
@@ -55,6 +56,7 @@ const BY_NAME = {
   docker,
   alerts,
   plugins,
+  checklist,
 };
 
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);

@@ -186,6 +186,11 @@ function activeServices(
     project.fromEnvironment("COMPOSE_PROFILES") ??
     (given.length > 0 ? "" : project.fromEnvFile("COMPOSE_PROFILES"));
   const profiles = [...given, ...(byDefault ?? "").split(",").map((name) => name.trim())];
+  const known = [...new Set(Object.values(all).flatMap((each) => each.profiles ?? []))];
+  for (const name of given.filter((each) => !["", "*", ...known].includes(each)))
+    problems.warnings.add(
+      [`no service has the profile ${name}`, didYouMean(name, known)].filter(Boolean).join(": "),
+    );
   for (const name of named.filter((each) => !Object.hasOwn(all, each)))
     problems.add(
       undefined,

@@ -1,4 +1,5 @@
 import { Writable } from "node:stream";
+import { stripVTControlCharacters } from "node:util";
 import type { Client } from "./client.ts";
 import { demultiplex } from "./frames.ts";
 
@@ -31,6 +32,7 @@ export async function lastLogLines(
   } catch {
     // Best effort: the task's failure is reported without its log.
   }
+  text = stripVTControlCharacters(text);
   const lines = text.trimEnd().split(/\r?\n/).slice(-LINES);
   return text.trim() === "" ? [] : [`The last lines of ${name}:`, ...lines.map((line) => `  | ${line}`)];
 }

@@ -78,6 +78,33 @@ volumes: {v: {driver_opts: {type: none, o: bind, device: ${path}}}}`;
     }
   });
 
+  it("fails no backup as an external volume with o=bind", async () => {
+    const server = project("server/music", "node2").write({
+      "compose.yaml": `${COMPOSE.replace("./data", "music").replace("restart:", "deploy: {placement: {constraints: [node.hostname==node2]}}, restart:")}
+volumes: {music: {external: true}}`,
+    });
+    const socket = `unix://${fixture.lab.socket("node2")}`;
+    await server.ok(
+      "-H",
+      socket,
+      "volume",
+      "create",
+      "-o",
+      "type=none",
+      "-o",
+      "o=bind",
+      "-o",
+      `device=${server.dir}`,
+      "music",
+    );
+    await server.ok(...UP);
+    await until("it is listed as a gap", async () =>
+      /music .*a driver or a device/.test((await server.run(["backup", "status"])).stdout),
+    );
+    await server.ok("backup", "run");
+    await server.ok("down");
+  });
+
   it("needs no grant for the stack's deployer, unless it is outside the project", async () => {
     const { lab } = fixture;
     const compose = (version: number, more = "") => ({

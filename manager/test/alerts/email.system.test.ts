@@ -8,7 +8,7 @@ import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { parseSmtpUrl } from "@creel/shared/smtp-url";
 import { SMTPServer, type SMTPServerOptions } from "smtp-server";
 import { shouldGiveUp } from "../../src/features/alerts/delivery.ts";
-import { sendEmail } from "../../src/features/alerts/email.ts";
+import { greetingName, sendEmail } from "../../src/features/alerts/email.ts";
 import { webhookRequest } from "../../src/features/alerts/formats.ts";
 
 const PASSWORD = "s3cret/#?%@";
@@ -105,6 +105,32 @@ describe("email alerts", () => {
     assert.deepEqual(failure, { message: "the server rejected the login (535)", isPermanent: true });
   });
 
+  it("greets with a fully qualified host name", async () => {
+    let name = "";
+    await send({
+      onMailFrom(_from, { hostNameAppearsAs }, done) {
+        name = hostNameAppearsAs;
+        done();
+      },
+    });
+    assert.match(name, /^[\w-]+(\.[\w-]+)+$/);
+    assert.deepEqual(
+      ["node1", "node1.localdomain", "a.example.org"].map((host) => greetingName(host, "c@example.test")),
+      ["node1.example.test", "node1.example.test", "a.example.org"],
+    );
+  });
+
+  it("reports the server's reason for a rejection, unless it has the password", async () => {
+    const reject = async (reason: string) =>
+      (await send({ onMailFrom: (_from, _session, done) => done(new Error(reason)) }))?.message;
+    assert.equal(
+      await reject("domain not verified"),
+      "the server rejected the sender (550 domain not verified)",
+    );
+    for (const echo of [PASSWORD, btoa(PASSWORD)])
+      assert.equal(await reject(`bad ${echo}`), "the server rejected the sender (550)");
+  });
+
   it("retries after a temporary error, but not if some recipients have the message", async () => {
     const busy = Object.assign(new Error("later"), { responseCode: 451 });
     const deferred = await send({ onRcptTo: (_to, _session, done) => done(busy) });
@@ -113,7 +139,7 @@ describe("email alerts", () => {
       onRcptTo: ({ address }, _, done) => done(address.startsWith("b") ? new Error("unknown") : undefined),
     });
     assert.ok(partial && shouldGiveUp(1, partial));
-    assert.match(partial.message, /recipient b@example.test$/);
+    assert.match(partial.message, /recipient b@example.test \(550 unknown\)$/);
   });
 
   for (const hook of ["onConnect", "onAuth"])

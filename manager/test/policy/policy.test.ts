@@ -190,6 +190,17 @@ describe("a setting that cannot take effect", () => {
     );
   });
 
+  it("includes an exclusion that matches no mount", () => {
+    const texts = (path: string) =>
+      ineffectiveRisks(
+        cluster(spec({ labels: { "creel.backup.exclude": path } }, { mounts: [DATA] })).view,
+      ).map(({ Summary }) => Summary);
+    assert.deepEqual(texts("/dta"), [
+      "service web: creel.backup.exclude has no effect on /dta: nothing is mounted there; it mounts /data",
+    ]);
+    assert.deepEqual(texts("/data/,/var/cache/app"), []);
+  });
+
   it("includes a backup of data that is excluded or cannot be backed up", () => {
     const excluded = { ...DATA, volumeLabels: { "creel.backup": "false" } };
     const nfs = { ...DATA, volumeOptions: { type: "nfs", device: ":/export" } };

@@ -3,6 +3,7 @@ import type { ChangeRunState } from "@creel/shared/gen/cluster/v1/control.ts";
 import { RestartPolicy, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
 import { healthOf } from "../../src/diagnostics/status/health.ts";
+import { heldUntil } from "../../src/orchestration/loops/connection-holds.ts";
 import { acceptsTraffic } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "./cluster.ts";
 
@@ -84,6 +85,17 @@ describe("stop, start and restart", () => {
       }
     });
   }
+
+  it("hold the requests while the only replica restarts", () => {
+    const cluster = deployed(service("web", "web:1"));
+    let isHeld = false;
+    cluster.onApply = (view) => {
+      const current = view.service(idOf(cluster)) ?? assert.fail();
+      isHeld ||= !cluster.running("web").some(acceptsTraffic) && heldUntil(view, current) !== undefined;
+    };
+    change(cluster, "restart");
+    assert.ok(isHeld);
+  });
 
   it("leave it to service restart to create new containers", () => {
     const cluster = deployed(web());

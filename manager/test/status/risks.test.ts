@@ -16,7 +16,10 @@ describe("the cluster's risks", () => {
   const risks = (): string[] => {
     const { Healthy, Risks = [] } = cluster.status();
     assert.ok(Healthy, cluster.problems().join());
-    return Risks.map(({ Kind, Summary, Advice }) => `${Kind}: ${Summary}; ${Advice}`);
+    // checklist.test.ts has the items that apply to any cluster with a service
+    return Risks.filter(({ Kind }) => !["no-alerts", "local-backups"].includes(Kind)).map(
+      ({ Kind, Summary, Advice }) => `${Kind}: ${Summary}; ${Advice}`,
+    );
   };
 
   it("include two managers, but not three", () => {

@@ -1,3 +1,5 @@
+import type { RISK_KINDS } from "../labels/risk-kinds.ts";
+
 /** The machine-readable type of a problem. */
 export type ProblemKind =
   | "no-leader"
@@ -75,22 +77,7 @@ export interface Problem {
 export const EXPIRING_USERS_ID = "expiring/users";
 
 /** The machine-readable type of a risk. */
-export type RiskKind =
-  | "two-managers"
-  | "shared-hostname"
-  | "closed-ports"
-  | "unfiltered-ipv6"
-  | "overlapping-network"
-  | "full-network"
-  | "ineffective-setting"
-  | "no-failover"
-  | "standby-pause"
-  | "data-shrunk"
-  | "kept-copies"
-  | "near-memory-limit"
-  | "no-backups"
-  | "alerts-refused"
-  | "no-heartbeat";
+export type RiskKind = (typeof RISK_KINDS)[number];
 
 /** Nothing is wrong yet, but a single failure could cause downtime or data loss. */
 export interface Risk {

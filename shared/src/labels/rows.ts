@@ -1,5 +1,6 @@
 // The rows of the label table, except those for routes.
 import { parsePublicAddresses } from "../host/public-address.ts";
+import { RISK_KINDS } from "./risk-kinds.ts";
 import {
   boolean,
   command,
@@ -16,6 +17,7 @@ import {
   portAndPath,
   positive,
   serviceNames,
+  someOf,
   text,
   timeZone,
 } from "./values.ts";
@@ -229,6 +231,13 @@ export const OTHER_LABELS = {
     value: oneOf("stop-first"),
     meaning: "`stop-first`: when a task moves to another node, the old one stops before the new one starts.",
     default: "the new one starts first, unless they would share data",
+  },
+  "creel.accept-risks": {
+    value: someOf(RISK_KINDS, "kinds of risks, such as one-replica,no-check"),
+    on: ["service", "cluster"],
+    meaning:
+      "The [risks](problems.md#accept-a-risk) that are deliberate, such as `one-replica,no-check`. On the cluster, `creel swarm update --accept-risk` sets it.",
+    default: "none",
   },
   "creel.stacks": {
     value: list,

@@ -130,6 +130,19 @@ const split = (given: string): string[] => given.split(",").map((item) => item.t
 /** A comma-separated list of strings. */
 export const list: ValueType<string[]> = { expected: "a list", parse: split };
 
+/** Some of a fixed set of keywords, separated by commas. */
+export function someOf<const T extends string>(choices: readonly T[], expected: string): ValueType<T[]> {
+  const isChoice = (word: string): word is T => choices.some((each) => each === word);
+  return {
+    expected,
+    choices,
+    parse(given) {
+      const words = split(given);
+      return words.every(isChoice) ? words : undefined;
+    },
+  };
+}
+
 /** Names of services, separated by commas. */
 export const serviceNames: ValueType<string[]> = {
   expected: `the names of up to ${MAX_NAMES} services, such as web,admin`,

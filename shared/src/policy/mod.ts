@@ -1,3 +1,4 @@
+export { RISK_KINDS } from "../labels/risk-kinds.ts";
 export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
 export type { Affinity } from "./affinity.ts";
 export { backupExclusion, volumeBackupOf } from "./backup.ts";
@@ -6,7 +7,15 @@ export { updateOrder } from "./copies.ts";
 export { isTemplate, localVolumes, meetsMaxLoss, mountText } from "./data.ts";
 export { areRelated } from "./dependencies.ts";
 export { hostnameSource, type Identity, mountsApiSocket } from "./identity.ts";
-export { policyOf, policyOfTask, type ServicePolicy, sharedWith, validPolicyOf } from "./policy.ts";
+export {
+  acceptedRisksIn,
+  policyOf,
+  policyOfTask,
+  type ServicePolicy,
+  sharedWith,
+  validPolicyOf,
+  withAcceptedRisks,
+} from "./policy.ts";
 export { ONE_OFF_MS, type Role } from "./role.ts";
 export { addressesOf, type LabelledRoute, type RouteOptions, secretsOfRoute } from "./routes.ts";
 export {

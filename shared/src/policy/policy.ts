@@ -1,5 +1,6 @@
 // Resolves a service's spec into its policy. Other code reads the policy, never the labels.
 
+import type { RiskKind } from "../api/status.ts";
 import { invalid } from "../errors/error.ts";
 import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
 import type { Check } from "../gen/creel/cluster/v1/probation.ts";
@@ -67,6 +68,8 @@ interface SpecPolicy extends RecoveryPolicy {
   members: Members | undefined;
   affinities: Affinity[];
 
+  /** The risks that are deliberate for this service. */
+  acceptedRisks: RiskKind[];
   /** A label overrides its inferred role or dependencies. */
   hasOverrides: boolean;
   /** The services that its labels name, which should exist. */
@@ -120,6 +123,17 @@ export function validPolicyOf(spec: PolicySpec, section: Section): ServicePolicy
 /** The stacks, or patterns of them, with which an admin has shared a network, secret or config. */
 export function sharedWith(object: { labels: Labels } | undefined): string[] {
   return readLabel(object?.labels, "creel.stacks") ?? [];
+}
+
+/** The risks that an admin has accepted for the whole cluster. */
+export function acceptedRisksIn(clusterLabels: Labels | null | undefined): RiskKind[] {
+  return readLabel(clusterLabels, "creel.accept-risks") ?? [];
+}
+
+/** The cluster's labels with other accepted risks. */
+export function withAcceptedRisks(clusterLabels: Labels | null | undefined, kinds: RiskKind[]): Labels {
+  const { "creel.accept-risks": _, ...others } = clusterLabels ?? {};
+  return kinds.length > 0 ? { ...others, "creel.accept-risks": [...new Set(kinds)].join() } : others;
 }
 
 function withStack(
@@ -176,6 +190,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     sleep: settings.resolve("sleep", () => resolveSleep(settings, spec, routes, scaling)),
     members: settings.resolve("members", () => resolveMembers(settings, spec)),
     affinities: settings.resolve("affinity", () => resolveAffinities(settings, spec)) ?? [],
+    acceptedRisks: settings.get("creel.accept-risks") ?? [],
     hasOverrides: (settings.get("creel.role") ?? settings.get("creel.depends-on")) !== undefined,
     references: referencesOf(settings),
     issues: settings.issues,

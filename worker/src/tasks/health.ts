@@ -1,4 +1,5 @@
 // Messages about the results of health checks.
+import { stripVTControlCharacters } from "node:util";
 import type { HealthResult } from "@creel/shared/gen/engine/v1/container.ts";
 
 /** The managers receive at most this many characters of a health check's output. */
@@ -8,7 +9,7 @@ const NOT_FOUND = 127;
 
 /** Keeps both ends of a long output: the cause often comes last, after a progress meter or a traceback. */
 function oneLine(output: string): string {
-  const text = output.trim().replace(/\s+/g, " ");
+  const text = stripVTControlCharacters(output).trim().replace(/\s+/g, " ");
   return text.length <= MAX_OUTPUT
     ? text
     : `${text.slice(0, MAX_OUTPUT / 3)} … ${text.slice((-2 * MAX_OUTPUT) / 3)}`;

@@ -1,4 +1,5 @@
 // A compose file's `post_start` and `pre_stop`.
+import { stripVTControlCharacters } from "node:util";
 import { type Clock, messageOf } from "@creel/shared";
 import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Engine } from "../dependencies.ts";
@@ -24,7 +25,7 @@ export async function runHooks(
   try {
     for (const hook of hooks) {
       const { exitCode, output } = await calls.retry(() => engine.exec(containerId, hook, abort.signal));
-      const lastLine = output.trim().split("\n").at(-1)!.slice(0, MAX_OUTPUT);
+      const lastLine = stripVTControlCharacters(output).trim().split("\n").at(-1)!.slice(0, MAX_OUTPUT);
       if (exitCode !== 0) return `exited with code ${exitCode}${lastLine && `: ${lastLine}`}`;
     }
     return "";

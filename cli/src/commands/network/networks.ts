@@ -71,6 +71,19 @@ async function createNetwork(
       ...(auxiliary.length > 0 && { AuxiliaryAddresses: Object.fromEntries(auxiliary) }),
     };
   });
+  const used = config.flatMap((each) => [
+    each.Gateway,
+    each.IPRange,
+    ...Object.values(each.AuxiliaryAddresses ?? {}),
+  ]);
+  const given = {
+    gateway: o.gateway,
+    "ip-range": o.ipRange,
+    "aux-address": Object.values(keyValues(o.auxAddress)),
+  };
+  for (const [option, values = []] of Object.entries(given))
+    for (const value of values.filter((each) => !used.includes(each)))
+      warn(`WARNING: --${option} ${value} has no effect: it needs a --subnet of its own address family`);
   const { Id, Warning } = await client.call("POST /networks/create", {
     body: {
       Name: name,

@@ -14,7 +14,7 @@ import { Lines } from "../../output/pretty.ts";
 import { policyOfSpec } from "../../policy.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { type RuleOptions, ruleChanges, ruleOptions, ruleText, withRuleChanges } from "./scale-rule.ts";
-import { applyOptions, type FindId } from "./spec.ts";
+import { applyOptions, type FindId, unmatchedRemovals } from "./spec.ts";
 import { changeOptions, createOptions, type SpecOptions, specOptions } from "./spec-options.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "./tasks.ts";
 import { type WaitOptions, waitFor, waitOptions } from "./wait.ts";
@@ -84,6 +84,8 @@ export function update(command: Command, bind: Bind): void {
 async function updateService(context: Context, name: string, o: Options): Promise<void> {
   const service = await findService(context, name);
   if (o.rollback) return rollBackService(context, name, o, service);
+  for (const option of await unmatchedRemovals(service.Spec, o, idFinder(context)))
+    context.warn(`WARNING: ${option} matches nothing in service ${name}`);
   const spec = await applyOptions(service.Spec, o, idFinder(context));
   const { client, query } = imageRequest(context, spec, o);
   showNotes(context, await postUpdate({ ...context, client }, service, spec, query), o);

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type {
   Attachment,
   GenericResource,
@@ -82,6 +83,23 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
   }
   merge(result, "EndpointSpec", { Ports: portsOf(spec.EndpointSpec?.Ports, o), Mode: o.endpointMode });
   return result;
+}
+
+/** The `--x-rm` options, with their values, that remove nothing from the spec. */
+export async function unmatchedRemovals(spec: ServiceSpec, o: SpecOptions, idOf: FindId): Promise<string[]> {
+  const unmatched: string[] = [];
+  for (const [key, values] of Object.entries(o)) {
+    if (!key.endsWith("Rm") || !Array.isArray(values)) continue;
+    const without = (removed: unknown[]) =>
+      applyOptions(structuredClone(spec), { healthcheck: true, [key]: removed }, idOf);
+    const option = `--${key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+    for (const value of values)
+      if (isDeepStrictEqual(await without([value]), await without([])))
+        unmatched.push(
+          `${option} ${typeof value === "string" ? value : `${value.target}/${value.protocol}`}`,
+        );
+  }
+  return unmatched;
 }
 
 async function referencesOf(

@@ -1,6 +1,7 @@
 // Commands on a stack's deployments: `history`, `cancel`, `rollback` and `why stack`.
 
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
+import type { Subject } from "@creel/shared/api/status";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
@@ -11,11 +12,13 @@ import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
+import { problemLines, riskLines } from "../status/status.ts";
 import { author } from "./author.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { showRollback } from "./dry-run.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { causeLines, failedLogs, followCancellation, followDeployment } from "./follow.ts";
+import { stackFilter } from "./objects.ts";
 import { probationOption } from "./probation-option.ts";
 import { type Outcome, type ReportOptions, reportOptions } from "./report/outcome.ts";
 import { withReport } from "./report/report.ts";
@@ -209,9 +212,22 @@ export function whyStack(command: Command, bind: Bind): void {
 export async function explainStack(context: Context, stack: string, o: { json?: boolean }): Promise<boolean> {
   const all = await context.client.call("GET /creel/deployments", { query: { stack } });
   const last = all.find(({ EndedAt }) => !EndedAt) ?? all.at(0);
-  if (!last) return false;
-  for (const line of o.json ? [JSON.stringify(last, undefined, 2)] : await explain(context, last))
-    context.print(line);
+  const services = await context.client.call("GET /services", { query: stackFilter(stack) });
+  if (!last && services.length === 0) return false;
+  const status = await context.client.call("GET /creel/status");
+  const concernsStack = ({ Subject }: { Subject: Subject }) =>
+    Subject.Kind === "stack" ? Subject.Name === stack : services.some(({ ID }) => ID === Subject.ID);
+  // the deployment's own lines explain its failure
+  const Problems = status.Problems.filter((each) => concernsStack(each) && each.Kind !== "deployment-failed");
+  const Risks = status.Risks?.filter(concernsStack) ?? [];
+  const lines = o.json
+    ? [JSON.stringify({ ...last, Problems, Risks }, undefined, 2)]
+    : [
+        ...(last ? await explain(context, last) : [`${stack}: not deployed by creel up`]),
+        ...(Problems.length > 0 ? ["", "Problems:", ...Problems.flatMap(problemLines)] : []),
+        ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines)] : []),
+      ];
+  for (const line of lines) context.print(line);
   return true;
 }
 

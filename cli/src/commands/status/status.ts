@@ -17,6 +17,9 @@ export const MARKS: Record<Severity, [string, "red" | "yellow" | "dim"]> = {
   pending: ["…", "dim"],
 };
 
+const ACCEPT_HINT =
+  "If a risk is deliberate: creel swarm update --accept-risk KIND, or the service's label creel.accept-risks=KIND";
+
 /** `creel status` */
 export function status(command: Command, bind: Bind): void {
   command
@@ -44,12 +47,15 @@ function statusLines(found: ClusterStatus, limit: number): string[] {
     `${paint(found.Healthy ? "green" : "red", describeHealth(found))}: ${describeCounts(found)}`,
     ...Problems.slice(0, limit).flatMap(problemLines),
     ...more,
-    ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines)] : []),
+    ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines), paint("dim", ACCEPT_HINT)] : []),
   ];
 }
 
-function riskLines({ Summary, Advice }: Risk): string[] {
-  return [`${paint("yellow", "·")} ${printable(Summary)}`, `    ${printable(Advice)}`];
+export function riskLines({ Kind, Summary, Advice }: Risk): string[] {
+  return [
+    `${paint("yellow", "·")} ${printable(Summary)}`,
+    `    ${printable(Advice)} ${paint("dim", `[${printable(Kind)}]`)}`,
+  ];
 }
 
 /** "All is well", or "2 problems". */
@@ -71,7 +77,7 @@ export function describeCounts({ Nodes, Managers, Services, Tasks }: ClusterStat
   ].join(", ");
 }
 
-function problemLines({ Severity, Summary, Causes }: Problem): string[] {
+export function problemLines({ Severity, Summary, Causes }: Problem): string[] {
   const [mark, colour] = MARKS[Severity];
   const causes = Severity === "pending" ? [] : Causes;
   return [

@@ -1,7 +1,10 @@
+import type { RiskKind } from "@creel/shared/api/status";
 import type { SwarmSpec } from "@creel/shared/api/swarm";
 import { invalid } from "@creel/shared/errors";
+import { acceptedRisksIn, RISK_KINDS, withAcceptedRisks } from "@creel/shared/policy";
 import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
+import { didYouMean } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { parseSubnet } from "../../machines/addresses.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
@@ -34,6 +37,8 @@ export interface ClusterSettings extends NetworkSettings {
   externalCa?: string[];
   autolock?: boolean;
   hostAccess?: boolean;
+  acceptRisk?: RiskKind[];
+  acceptRiskRm?: RiskKind[];
 }
 
 function parseBoolean(text: string): boolean {
@@ -44,6 +49,17 @@ function parseBoolean(text: string): boolean {
 function parseName(text: string): string {
   if (/^\P{Cc}{1,64}$/u.test(text) && text.trim() !== "") return text;
   throw new InvalidArgumentError("expected a single-line name of up to 64 characters");
+}
+
+function collectRisks(text: string, before: RiskKind[] = []): RiskKind[] {
+  const kinds = text.split(",").map((word) => {
+    const kind = RISK_KINDS.find((each) => each === word);
+    if (kind) return kind;
+    throw new InvalidArgumentError(
+      didYouMean(word, [...RISK_KINDS]) || "expected a kind that creel status shows, such as one-manager",
+    );
+  });
+  return [...before, ...kinds];
 }
 
 function collectPool(text: string, before: string[] = []): string[] {
@@ -90,6 +106,13 @@ export function settingOptions(command: Command): Command {
 /** The cluster's spec with the options applied. */
 export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSettings): Spec {
   const spec: SwarmSpec = { ...before, ...(o.name && { Name: o.name }) };
+  if (o.acceptRisk ?? o.acceptRiskRm) {
+    const kinds = [...acceptedRisksIn(spec.Labels), ...(o.acceptRisk ?? [])];
+    spec.Labels = withAcceptedRisks(
+      spec.Labels,
+      kinds.filter((kind) => !o.acceptRiskRm?.includes(kind)),
+    );
+  }
   merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit, SpreadAfter: o.spreadAfter });
   merge(spec, "Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat });
   // Passed on so that the daemon rejects external CAs with an explanation.
@@ -129,28 +152,31 @@ async function warnOfNodesIn({ client, warn }: Context, pool: string): Promise<v
 
 /** `creel swarm update` */
 export function update(command: Command, bind: Bind): void {
-  routeSettingOptions(settingOptions(command), parseBoolean).action(
-    bind(async (context: Context, o: ClusterSettings & RouteSettings) => {
-      const { client, print } = context;
-      if (Object.keys(o).length === 0) throw invalid("specify at least one setting to change: see --help");
-      await changeRouteSettings(context, o);
-      if (withoutRouteSettings(o).length === 0) return print("Swarm updated.");
-      if (o.encryptTraffic === false) context.warn("Existing encrypted networks remain encrypted.");
-      const { Version, Spec } = await client.call("GET /swarm");
-      const before = Spec.EncryptionConfig;
-      await client.call("POST /swarm/update", {
-        query: { version: Version.Index },
-        body: withSettings(Spec, o),
-      });
-      await requireNetworkSettings(client, o);
-      for (const pool of o.defaultAddrPool ?? []) await warnOfNodesIn(context, pool);
-      if (o.defaultAddrPool) context.warn("Existing networks keep their subnets until you recreate them.");
-      print("Swarm updated.");
-      if (!o.autolock || before?.AutoLockManagers) return;
-      const { UnlockKey } = await client.call("GET /swarm/unlockkey");
-      print(autolockText(UnlockKey));
-    }),
-  );
+  routeSettingOptions(settingOptions(command), parseBoolean)
+    .option("--accept-risk <kind>", "hide a risk that is deliberate from creel status", collectRisks)
+    .option("--accept-risk-rm <kind>", "show an accepted risk again", collectRisks)
+    .action(
+      bind(async (context: Context, o: ClusterSettings & RouteSettings) => {
+        const { client, print } = context;
+        if (Object.keys(o).length === 0) throw invalid("specify at least one setting to change: see --help");
+        await changeRouteSettings(context, o);
+        if (withoutRouteSettings(o).length === 0) return print("Swarm updated.");
+        if (o.encryptTraffic === false) context.warn("Existing encrypted networks remain encrypted.");
+        const { Version, Spec } = await client.call("GET /swarm");
+        const before = Spec.EncryptionConfig;
+        await client.call("POST /swarm/update", {
+          query: { version: Version.Index },
+          body: withSettings(Spec, o),
+        });
+        await requireNetworkSettings(client, o);
+        for (const pool of o.defaultAddrPool ?? []) await warnOfNodesIn(context, pool);
+        if (o.defaultAddrPool) context.warn("Existing networks keep their subnets until you recreate them.");
+        print("Swarm updated.");
+        if (!o.autolock || before?.AutoLockManagers) return;
+        const { UnlockKey } = await client.call("GET /swarm/unlockkey");
+        print(autolockText(UnlockKey));
+      }),
+    );
   examples(
     command,
     "creel swarm update --task-history-limit 10",

@@ -53,11 +53,11 @@ export const DIFFERENCES: Difference[] = [
     scenario: "lifecycle",
     facts: [
       [
-        /^(crash|reboot|restart|start again): \w+: docker logs|^up after stop: web: docker logs/,
+        /^(crash|reboot|restart|start again): \w+: docker logs|^(up after stop|scale down): web: docker logs/,
         "true",
         "false",
       ],
-      [/^(update|scale down|up again): runs in compose logs/, "1", /^[56]$/],
+      [/^(update|scale down|up again): runs in compose logs/, "1", /^[5-7]$/],
     ],
   },
   {

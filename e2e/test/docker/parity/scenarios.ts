@@ -147,7 +147,7 @@ export async function deployments(side: Side): Promise<void> {
   ).split("\n");
   side.note("a key with a dot", {
     "has its label": Boolean(dotted) || "no",
-    "container name": await side.sh(
+    "reaches its replica": await side.sh(
       "app",
       `timeout 10 wget -qO- http://${side.name}-laravel.test-1/ || echo no`,
     ),

@@ -2,6 +2,7 @@
 
 import type { Risk } from "@creel/shared/api/status";
 import { hostnameOf } from "@creel/shared/node-name";
+import { acceptedRisksIn, policyOf } from "@creel/shared/policy";
 import { formatCidr, hasLeft, overlaps, parseCidr, rangesOf, type StoreView } from "../../state/store/mod.ts";
 import { fullNetworks } from "./full-networks.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
@@ -10,7 +11,7 @@ import type { StatusSource } from "./services.ts";
 
 const MAX_RISKS = 50;
 
-/** Runs all checks for risks. */
+/** Runs all checks for risks, and leaves out those that the cluster or their service accepts. */
 export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk[] {
   const ofFeatures = sources.flatMap((source) => source.risks?.(view) ?? []);
   return [
@@ -18,9 +19,16 @@ export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk
     ...sharedHostnames(view),
     ...fullNetworks(view),
     ...overlappingNetworks(view),
-    ...ofFeatures,
     ...memoryRisks(view),
-  ].slice(0, MAX_RISKS);
+    ...ofFeatures,
+  ]
+    .filter((risk) => !isAccepted(view, risk))
+    .slice(0, MAX_RISKS);
+}
+
+function isAccepted(view: StoreView, { Kind, Subject }: Risk): boolean {
+  const { acceptedRisks } = policyOf(view.service(Subject.ID)?.spec);
+  return [...acceptedRisksIn(view.cluster().spec?.labels), ...acceptedRisks].includes(Kind);
 }
 
 function twoManagers(view: StoreView): Risk[] {

@@ -1,6 +1,7 @@
 import { type Millis, minOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ProblemKind, Risk } from "@creel/shared/api/status";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { shortList } from "../../diagnostics/causes/placement.ts";
 import type { DetectedProblem } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHold } from "../../diagnostics/status/services.ts";
@@ -14,7 +15,7 @@ import {
 import type { StoreView } from "../../state/store/mod.ts";
 import { blockedCommitProblems, streamProblems } from "./continuous/status.ts";
 import { placesOf } from "./coverage.ts";
-import { allInstances, allRecordedInstances } from "./inventory.ts";
+import { allInstances } from "./inventory.ts";
 import { type BackupProblem, backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { configIn } from "./settings.ts";
 
@@ -68,17 +69,17 @@ export function servicesOnHold(view: StoreView): ServiceHold[] {
   });
 }
 
-/** The risk that volumes have data, and backups are not set up. */
+/** The risk that volumes or directories have data, and backups are not set up. */
 export function dataWithoutBackups(view: StoreView): Risk[] {
   if (configIn(view)?.repository) return [];
-  const instances = allRecordedInstances(view).filter(({ included }) => included);
+  const instances = allInstances(view).filter(({ included }) => included);
   const names = [...new Set(instances.map(({ name }) => name))];
   if (names.length === 0) return [];
   return [
     {
       Kind: "no-backups",
       Subject: { Kind: "backups", ID: "", Name: "backups" },
-      Summary: `there are no backups of ${plural(names.length, "volume")}: ${shortList(names)}`,
+      Summary: `there are no backups of ${plural(names.length, names.some(isFolder) ? "mount" : "volume")}: ${shortList(names)}`,
       Advice: "set up backups: creel backup init REPOSITORY",
     },
   ];

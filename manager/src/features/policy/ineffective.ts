@@ -1,17 +1,21 @@
 // Finds the settings that cannot take effect.
 
+import { posix } from "node:path";
 import type { Risk, Subject } from "@creel/shared/api/status";
+import { isWithin } from "@creel/shared/data-files";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { labelErrors } from "@creel/shared/labels";
 import { hostnameOf } from "@creel/shared/node-name";
 import { mountText, nameCandidates, policyOf, volumeBackupOf } from "@creel/shared/policy";
-import { hostPathOf } from "@creel/shared/volume-mounts";
+import { EPHEMERAL_PATH, hostPathOf } from "@creel/shared/volume-mounts";
+import { shortList } from "../../diagnostics/causes/placement.ts";
 import { serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { clusterSubject, nodeSubject } from "../../diagnostics/status/nodes.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { hasLeft, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { storedAnonymous } from "../backups/coverage.ts";
 import { owningServices } from "../backups/labels.ts";
 import { configIn } from "../backups/settings.ts";
 import { hasEnoughManagers } from "../failover/policy.ts";
@@ -107,9 +111,10 @@ function objectIssues(kind: "network" | "secret" | "config" | "node", { name, la
 /** A preview deliberately has no ports, backups or standby copies, so its unused settings are not reported. */
 function ownIssues(view: StoreView, spec: ServiceSpec, inPreview: boolean): string[] {
   const issues = policyOf(spec).issues.filter(({ kind }) => !inPreview || kind !== "unused");
-  return [...issues.map(({ text }) => text), ...(inPreview ? [] : foreignData(view, spec))].map((text) =>
-    prefixWithService(spec, text),
-  );
+  return [
+    ...issues.map(({ text }) => text),
+    ...(inPreview ? [] : [...foreignData(view, spec), ...unmatchedExclusions(view, spec)]),
+  ].map((text) => prefixWithService(spec, text));
 }
 
 /**
@@ -126,6 +131,24 @@ function foreignData(view: StoreView, spec: ServiceSpec): string[] {
     if (owners.some((each) => each.spec === spec)) return [];
     return `its labels have no effect on ${mountText(mount)}, which it only reads: set them in the stack that writes to it`;
   });
+}
+
+/** An image's anonymous volumes are not in the spec. They are known once a backup has found them. */
+function unmatchedExclusions(view: StoreView, spec: ServiceSpec): string[] {
+  const { excluded } = policyOf(spec).backup;
+  if (excluded.length === 0) return [];
+  const id = view.serviceByName(spec.name)?.id;
+  const anonymous = storedAnonymous(view).filter(({ serviceId }) => serviceId === id);
+  const { mounts, sent } = spec.task.container;
+  const targets = [...mounts, ...(sent?.files ?? []), ...anonymous].map(({ target }) =>
+    posix.resolve("/", target),
+  );
+  const path = excluded
+    .slice(0, MAX_RISKS)
+    .find((each) => !EPHEMERAL_PATH.test(each) && !targets.some((target) => isWithin(target, each)));
+  if (path === undefined) return [];
+  const mounted = targets.length > 0 ? `; it mounts ${shortList(targets)}` : "";
+  return [`creel.backup.exclude has no effect on ${path}: nothing is mounted there${mounted}`];
 }
 
 /** `planned`: the services that a deployment may yet create. */

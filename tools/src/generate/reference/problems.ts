@@ -182,7 +182,22 @@ const RISKS: Record<RiskKind, string> = {
     "a network uses 80% of its IP addresses, and [cannot grow](../networking/networks.md#subnets-and-address-pools)",
   "alerts-refused": "the last [alert](../monitor/alerts.md#delivery) was not delivered to a receiver",
   "no-heartbeat": "alerts have receivers, but no [heartbeat](../monitor/alerts.md#heartbeat-monitoring)",
-  "no-backups": "services keep data in volumes, and [backups](../data/backups.md) are not set up",
+  "no-backups":
+    "services keep data in volumes or directories, and [backups](../data/backups.md) are not set up",
+  "local-backups": "the backup repository is a directory of the nodes",
+  "no-alerts": "services run, and no [alert](../monitor/alerts.md) receiver is set up",
+  "no-certificates":
+    "a public host name has HTTPS, and [Let's Encrypt](../networking/reverse-proxy.md#ssl-certificates-from-lets-encrypt) is off",
+  "one-manager": "the cluster has three or more nodes, and one manager",
+  "no-dns-failover":
+    "several nodes serve a public host name without [DNS failover](../networking/dns-failover.md) or a trusted proxy",
+  "public-database":
+    "a database's usual port, such as 5432 or 6379, is published on all addresses or on a public one",
+  "unpinned-database": "the image of a database with data has a tag without a version, such as `latest`",
+  "one-replica": "a service with a route and without data has one replica, and does not scale to zero",
+  "no-check":
+    "a service with a route has no [`creel.check`](../deploy/zero-downtime.md#choose-the-page-to-check)",
+  "no-memory-limit": "a service has no [memory limit](../cluster/resources.md)",
 };
 
 /** The kinds of problems and risks. The types keep the tables complete. */
@@ -197,5 +212,11 @@ export function problemsPage(): string {
     "## Risks",
     "A risk means that nothing is wrong yet, but a single failure could cause downtime or data loss. Risks do not affect the exit code or trigger alerts.",
     meanings(["kind", "when"], RISKS),
+    "The last four apply only to the stacks of `creel up`. Previews, jobs and stopped services are not checked for the last five.",
+    "### Accept a risk",
+    "If a risk is deliberate, declare it by its kind, which `creel status` prints in brackets. For one service, set a label:",
+    "```yaml\ndeploy:\n  labels:\n    creel.accept-risks: one-replica,no-memory-limit\n```",
+    "An admin can accept a kind for the whole cluster:",
+    "```bash\ncreel swarm update --accept-risk one-manager       # --accept-risk-rm shows it again\n```",
   ]);
 }

@@ -1,6 +1,7 @@
 // Handles deployed services that are no longer in the compose files (orphans), or whose profiles are inactive.
 
 import type { DeployBody } from "@creel/shared/api/stacks";
+import { isDatabaseImage } from "@creel/shared/databases";
 import { invalid } from "@creel/shared/errors";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { withoutTag } from "@creel/shared/image-reference";
@@ -16,8 +17,6 @@ import type { PreparedDeployment } from "../prepared.ts";
 
 const DATABASE_FOLDER =
   /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;
-const DATABASE_IMAGE =
-  /(^|\/)(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|mongo|mongodb|redis|valkey|keydb)(-[\w-]+)?$/;
 
 /** The deployed services that the files do not declare under any profile. */
 export function orphansOf(
@@ -93,7 +92,7 @@ export function checkOrphans(
 
 /** Guesses from the image and mount targets whether a service stores a database in one of the mounts. */
 function hasDatabase({ Labels }: StackServiceSpec, mounts: Mount[]): boolean {
-  const isDatabase = DATABASE_IMAGE.test(withoutTag(Labels[IMAGE] ?? ""));
+  const isDatabase = isDatabaseImage(Labels[IMAGE] ?? "");
   return mounts.some(({ target }) => DATABASE_FOLDER.test(target) || (isDatabase && /data/.test(target)));
 }
 

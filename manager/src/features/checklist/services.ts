@@ -1,0 +1,96 @@
+// The checklist's items for services. Each item is one risk per stack.
+import type { Risk, RiskKind } from "@creel/shared/api/status";
+import { DATABASE_PORTS, isDatabaseImage } from "@creel/shared/databases";
+import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { splitReference } from "@creel/shared/image-reference";
+import { policyOf } from "@creel/shared/policy";
+import { isPublic } from "@creel/shared/public-address";
+import { shortList } from "../../diagnostics/causes/placement.ts";
+import { serviceSubject } from "../../diagnostics/causes/problem.ts";
+import { isComposeService } from "../../orchestration/loops/identity/policy.ts";
+import { isPreview } from "../../state/feature-state/mod.ts";
+import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
+import { isGlobal, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+
+interface Check {
+  kind: RiskKind;
+  /** Whether it also applies to the services of `service create` and `docker stack deploy`. */
+  isForAll?: true;
+  fails(service: Service): boolean;
+  summary: string;
+  advice: string;
+}
+
+const CHECKS: Check[] = [
+  {
+    kind: "public-database",
+    isForAll: true,
+    fails: ({ ports }) => ports.some(isOpenDatabasePort),
+    summary: "a database's port is published, and bypasses the host's firewall",
+    advice: "remove its ports, and connect with creel port-forward SERVICE PORT",
+  },
+  {
+    kind: "unpinned-database",
+    fails: ({ spec }) =>
+      isDatabaseImage(spec.task.container.image) &&
+      policyOf(spec).data.written.length > 0 &&
+      !/\d/.test(splitReference(spec.task.container.image).tag ?? "0"),
+    summary: "a database's image tag has no version, so a pull may bring one that cannot open its data",
+    advice: "use the tag of the major version that runs now, such as postgres:17",
+  },
+  {
+    kind: "one-replica",
+    fails({ spec }) {
+      const { data, updates, sleep, scaling } = policyOf(spec);
+      const canOverlap = data.written.length === 0 && updates.order === "start-first";
+      return isSite({ spec }) && canOverlap && !sleep && (scaling?.min ?? replicasIn(spec)) === 1;
+    },
+    summary: "a site has one replica, and is down while it restarts after a crash",
+    advice: "set deploy.replicas, or creel.scale.min, to 2",
+  },
+  {
+    kind: "no-check",
+    fails: (service) => isSite(service) && policyOf(service.spec).checkPath === undefined,
+    summary: "deployments check only the first page of a site, which may work without its database",
+    advice: "set the label creel.check to a page that uses the database, or to / if that one does",
+  },
+  {
+    kind: "no-memory-limit",
+    fails: ({ spec }) => !spec.task.limits?.memory,
+    summary: "without a memory limit, a leak in one service can stop the others on its node",
+    advice: "set mem_limit well above the usage that creel service stats shows",
+  },
+];
+
+const isSite = ({ spec }: Pick<Service, "spec">): boolean =>
+  policyOf(spec).routes.some(({ redirect }) => redirect === "");
+
+function isOpenDatabasePort({ protocol, targetPort, hostIp }: PortConfig): boolean {
+  const isOpen = ["", "0.0.0.0", "::"].includes(hostIp) || isPublic(hostIp);
+  return isOpen && protocol === "tcp" && DATABASE_PORTS.includes(targetPort);
+}
+
+/** The services that are meant to run all the time, except those of previews. */
+export function productionServices(view: StoreView): Service[] {
+  return view
+    .services()
+    .filter((each) => !isJob(each) && !each.stopped && (isGlobal(each) || replicasIn(each.spec) > 0))
+    .filter((each) => !isPreview(view, stackOf(each)));
+}
+
+export function serviceChecks(view: StoreView): Risk[] {
+  const services = productionServices(view);
+  return CHECKS.flatMap(({ kind, isForAll, fails, summary, advice }) => {
+    const failing = services
+      .filter((each) => isForAll || isComposeService(view, each))
+      .filter((each) => !policyOf(each.spec).acceptedRisks.includes(kind) && fails(each));
+    return [...Map.groupBy(failing, (each) => stackOf(each) ?? each)].map(
+      ([key, group]): Risk => ({
+        Kind: kind,
+        Subject: typeof key === "string" ? { Kind: "stack", ID: key, Name: key } : serviceSubject(key),
+        Summary: `${summary}: ${shortList(group.map(({ spec }) => spec.name).sort())}`,
+        Advice: advice,
+      }),
+    );
+  });
+}
