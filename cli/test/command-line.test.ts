@@ -57,7 +57,7 @@ describe("Compose's commands in a project", function () {
   it("otherwise keep their exit code, and name the equivalent", () => {
     for (const [line, status, message] of [
       ["restart", 1, /missing required argument.*use creel compose restart\n$/s],
-      ["stop web", 1, /use creel scale SERVICE=0/],
+      ["stop web", 1, /use creel compose stop/],
       ["-p shop rm web", 1, /not supported: use creel down SERVICE/],
       ["ps --nope", 125, /see 'creel ps --help'/],
       ["up --exit-code-from web", 125, /use creel stack run/],

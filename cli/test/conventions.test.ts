@@ -36,6 +36,8 @@ const COMPOSE_OPTIONS = {
   exec: "-d --detach -e --env --index -T --no-tty --privileged -u --user -w --workdir",
   run: `--build --cap-add --cap-drop -d --detach --entrypoint -e --env --env-from-file -i --interactive -l --label --name --no-deps -T --no-tty
     --publish --pull -q --quiet --quiet-build --quiet-pull --remove-orphans --rm -P --service-ports --use-aliases -u --user -v --volume -w --workdir`,
+  stop: "-t --timeout",
+  start: "--wait --wait-timeout",
   restart: "--no-deps -t --timeout",
   cp: "--all -a --archive -L --follow-link --index",
   scale: "--no-deps",
@@ -47,7 +49,7 @@ const COMPOSE_OPTIONS = {
 };
 const OTHER_COMPOSE_COMMANDS =
   list(`attach, bridge, build, commit, create, events, export, images, kill, pause, port, publish, pull,
-  push, rm, start, stop, top, unpause, volumes, wait, watch`);
+  push, rm, top, unpause, volumes, wait, watch`);
 
 async function leaves(command: Command = makeProgram()): Promise<Command[]> {
   const { commands } = await loadCommand(command);

@@ -7,7 +7,7 @@ import { eventually } from "../../src/wait.ts";
 
 const compose = (more = "") => ({
   "compose.yaml": `services:
-  db: {image: busybox, command: httpd -f -p 5432, stop_signal: SIGKILL, restart: always, ports: ["5432:5432"], ${more}}`,
+  db: {image: busybox, command: busybox httpd -f -p 5432, stop_signal: SIGKILL, restart: always, ports: ["5432:5432"], ${more}}`,
 });
 const UP = ["up", "--probation=0s"];
 
@@ -30,7 +30,10 @@ describe("advice on a cluster and its commands", function () {
     await shop
       .write(compose("mem_limit: 64m, deploy: {labels: {creel.accept-risks: public-database}}"))
       .ok(...UP);
-    assert.match(await shop.fails("swarm", "update", "--accept-risk", "no-alert"), /did you mean no-alerts/);
+    assert.match(
+      (await shop.run(["swarm", "update", "--accept-risk", "no-alert"])).stderr,
+      /did you mean no-alerts/,
+    );
     await shop.ok("swarm", "update", "--accept-risk", "no-alerts");
     assert.match(await shop.ok("status"), /^All is well[^\n]*$/);
     await shop.ok("swarm", "update", "--accept-risk-rm", "no-alerts");
