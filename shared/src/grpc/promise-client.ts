@@ -5,6 +5,8 @@ import {
   type handleUnaryCall,
   Metadata,
   type MethodDefinition,
+  type ServiceError,
+  status,
 } from "@grpc/grpc-js";
 import type { CreelError } from "../errors/error.ts";
 import { fromGrpc } from "../errors/grpc.ts";
@@ -15,13 +17,16 @@ export interface CallOptions {
   timeoutMs?: number;
 }
 
+/** `xInParts` streams the encoded reply of the unary method `x`, which may be too large for one message. */
+const IN_PARTS = "InParts";
+
 /** A gRPC client for a generated `XServer`: unary calls return promises, server streams async iterables. */
 export type PromiseClient<Server> = {
   [M in keyof Server as string extends M
     ? never
     : number extends M
       ? never
-      : M]: Server[M] extends handleUnaryCall<infer Q, infer A>
+      : Exclude<M, `${string}${typeof IN_PARTS}`>]: Server[M] extends handleUnaryCall<infer Q, infer A>
     ? (request: Q, options?: CallOptions) => Promise<A>
     : Server[M] extends handleServerStreamingCall<infer Q, infer A>
       ? (request: Q, options?: CallOptions) => AsyncIterable<A>
@@ -45,12 +50,15 @@ export function createPromiseClient<Server>(
 ): PromiseClient<Server> {
   const calls: Record<string, unknown> = {};
   for (const [name, definition] of Object.entries(service)) {
+    if (name.endsWith(IN_PARTS)) continue;
     const method = definition as Method;
+    const parts = service[name + IN_PARTS] as Method | undefined;
+    const call = parts ? unaryInParts(parts) : unary;
     calls[name] = method.responseStream
       ? (request: unknown, options: CallOptions = {}) =>
           serverStream(client, method, request, options, translate)
       : (request: unknown, options: CallOptions = {}) =>
-          unary(client, method, request, { timeoutMs: defaultTimeoutMs, ...options }, translate);
+          call(client, method, request, { timeoutMs: defaultTimeoutMs, ...options }, translate);
   }
   return calls as PromiseClient<Server>;
 }
@@ -74,6 +82,37 @@ function unary(client: Client, method: Method, request: unknown, options: CallOp
     if (options.signal?.aborted) cancel();
     else options.signal?.addEventListener("abort", cancel);
   });
+}
+
+/** Like `unary`, but receives the reply through the stream `parts`, if the server has it. A reply is complete or an error. */
+function unaryInParts(parts: Method): typeof unary {
+  return (client, method, request, options, translate) =>
+    new Promise<Buffer[] | undefined>((resolve, reject) => {
+      const call = client.makeServerStreamRequest(
+        parts.path,
+        parts.requestSerialize,
+        parts.responseDeserialize,
+        request,
+        new Metadata(),
+        deadline(options),
+      );
+      const received: Buffer[] = [];
+      const cancel = () => call.cancel();
+      call.on("data", ({ data }: { data: Buffer }) => received.push(data));
+      // a failed call emits "error" before "end"
+      call.on("error", (error: ServiceError) => {
+        if (error.code === status.UNIMPLEMENTED) resolve(undefined);
+        else reject(translate(error));
+      });
+      call.on("end", () => resolve(received));
+      call.on("status", () => options.signal?.removeEventListener("abort", cancel));
+      if (options.signal?.aborted) cancel();
+      else options.signal?.addEventListener("abort", cancel);
+    }).then((received) =>
+      received
+        ? method.responseDeserialize(Buffer.concat(received))
+        : unary(client, method, request, options, translate),
+    );
 }
 
 async function* serverStream(

@@ -45,7 +45,7 @@ const DEFAULT_TIMEOUT_MS = 10 * 60_000;
 function listCall(calls: <S>(service: Service) => PromiseClient<S>): PromiseClient<ContainersServer>["list"] {
   const decoder = new ContainerListDecoder();
   const list = { ...ContainersService.list, responseDeserialize: (data: Buffer) => decoder.decode(data) };
-  return calls<Pick<ContainersServer, "list">>({ list }).list;
+  return calls<Pick<ContainersServer, "list">>({ list, listInParts: ContainersService.listInParts }).list;
 }
 
 /** Connects to the creel-engine that listens on the UNIX socket `socket`; reconnects automatically. */

@@ -3,6 +3,7 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Answers, Reply, Service, empty, run};
 use crate::container::{Condition, Containers};
 use crate::proto::{self, containers_server};
@@ -104,6 +105,12 @@ impl containers_server::Containers for Service<Containers> {
     ) -> Reply<proto::ListContainersReply> {
         let containers = self.0.list(&request.into_inner());
         Ok(Response::new(proto::ListContainersReply { containers }))
+    }
+
+    type ListInPartsStream = Parts;
+
+    async fn list_in_parts(&self, request: Request<proto::ListContainersRequest>) -> Reply<Parts> {
+        Ok(self.list(request).await?.map(Parts::of))
     }
 
     type WaitStream = Answers<proto::WaitReply>;

@@ -5,6 +5,7 @@ mod containers;
 mod engine;
 mod images;
 mod networks;
+mod parts;
 mod plugins;
 mod volumes;
 
