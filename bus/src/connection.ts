@@ -12,6 +12,7 @@ import {
   connect,
   credsAuthenticator,
   type NatsConnection,
+  type NatsError,
   nkeyAuthenticator,
   type TlsOptions,
 } from "nats";
@@ -19,6 +20,8 @@ import type { BusOptions } from "./options.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 const PING_INTERVAL_MS = 20_000;
+/** The client's codes when a server stays silent, or closes the connection without a greeting. */
+const NO_GREETING = ["TIMEOUT", "CONNECTION_TIMEOUT", "CONNECTION_REFUSED"];
 
 /** Connects to one of the servers. With `reconnect`, a broken connection is replaced, with the same credentials. */
 export async function connectBus(
@@ -42,20 +45,28 @@ export async function connectBus(
       key: pemOf(readFileSync(tlskey)).toString(),
     }),
   };
-  return await connect({
-    servers: options.servers,
-    name,
-    noEcho: true,
-    ignoreClusterUpdates: true,
-    reconnect,
-    maxReconnectAttempts: -1,
-    timeout: CONNECT_TIMEOUT_MS,
-    pingInterval: PING_INTERVAL_MS,
-    ...(authenticator.length > 0 && { authenticator }),
-    ...(user !== "" && { user, pass: password }),
-    ...(token !== "" && { token }),
-    ...(options.tls && { tls }),
-  });
+  const open = (handshakeFirst: boolean): Promise<NatsConnection> =>
+    connect({
+      servers: options.servers,
+      name,
+      noEcho: true,
+      ignoreClusterUpdates: true,
+      reconnect,
+      maxReconnectAttempts: -1,
+      timeout: CONNECT_TIMEOUT_MS,
+      pingInterval: PING_INTERVAL_MS,
+      ...(authenticator.length > 0 && { authenticator }),
+      ...(user !== "" && { user, pass: password }),
+      ...(token !== "" && { token }),
+      ...(options.tls && { tls: { ...tls, handshakeFirst } }),
+    });
+  try {
+    return await open(false);
+  } catch (error) {
+    if (!options.tls || !NO_GREETING.includes((error as { code?: string }).code ?? "")) throw error;
+    // a server with `handshake_first`, or a proxy that terminates TLS, waits for the client
+    return await open(true);
+  }
 }
 
 /** Node by itself trusts only those that it was built with. */
@@ -72,6 +83,7 @@ function identityError(servers: string[], certificate: PeerCertificate): Error |
 }
 
 const TEXTS: Record<string, string> = {
+  503: "JetStream does not answer",
   AUTHORIZATION_VIOLATION: "the server rejects the credentials",
   BAD_CREDS: "the credentials file is damaged",
   AUTHENTICATION_EXPIRED: "the credentials have expired",
@@ -89,10 +101,11 @@ const UNTRUSTED =
 
 /** An error of the NATS client in words. */
 export function describeError(error: unknown): string {
-  const { code = "", chainedError } = error as { code?: string; chainedError?: NodeJS.ErrnoException };
+  const { code = "", chainedError, api_error: fromJetStream } = error as NatsError;
+  if (fromJetStream) return fromJetStream.description;
   const text = TEXTS[code];
   if (text !== undefined) return text;
-  if (UNTRUSTED.test(chainedError?.code ?? code))
+  if (UNTRUSTED.test((chainedError as NodeJS.ErrnoException | undefined)?.code ?? code))
     return "no trusted authority has signed the server's certificate: name the one that has with --bus-opt tlscacert=FILE";
   return messageOf(chainedError ?? error) || code;
 }

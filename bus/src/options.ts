@@ -29,6 +29,8 @@ export interface BusOptions {
   /** Limits of the stream; an age of 0 means that Creel creates none. */
   maxAgeMs: number;
   maxBytes: number;
+  /** Copies of the stream in a NATS cluster; 0 leaves the number as it is. */
+  replicas: number;
 }
 
 const FILES = ["creds", "nkey", "tlscacert", "tlscert", "tlskey"] as const;
@@ -44,6 +46,7 @@ export const BUS_OPTIONS: Record<string, string> = {
   "stats-interval": "The time between two messages with stats, by default `10s`.",
   "max-age": "How long the stream keeps messages, by default `24h`. With `0`, creeld creates no stream.",
   "max-size": "The size of the stream, by default `1g`.",
+  replicas: "How many servers of a NATS cluster store the stream, from 1 to 5. By default one.",
 };
 const NAMES = Object.keys(BUS_OPTIONS);
 
@@ -70,6 +73,7 @@ export function busOptions(urls: string, entries: string[]): BusOptions {
     statsIntervalMs: duration("stats-interval", given.get("stats-interval") ?? "10s"),
     maxAgeMs: duration("max-age", given.get("max-age") ?? "24h"),
     maxBytes: size(given.get("max-size") ?? "1g"),
+    replicas: replicasOf(given.get("replicas")),
   };
   if ((options.tlscert === "") !== (options.tlskey === ""))
     throw invalidSetting("tlscert and tlskey belong together: set both or neither");
@@ -136,6 +140,12 @@ function duration(name: string, text: string): number {
   if (!total || total > 1e12)
     throw invalidSetting(`${name}=${text}: use a duration, such as 10s, 24h or 7d, or 0 for none`);
   return total;
+}
+
+function replicasOf(text: string | undefined): number {
+  if (text === undefined) return 0;
+  if (!/^[1-5]$/.test(text)) throw invalidSetting(`replicas=${text}: use a number from 1 to 5`);
+  return Number(text);
 }
 
 function size(text: string): number {

@@ -32,6 +32,13 @@ export function tokenName(encoded: string): string {
   return encoded.includes("%%") ? encoded : querystring.unescape(encoded);
 }
 
+/** Whether `subject` matches `pattern`, in which `*` stands for one token and `>` for the rest. */
+export function matches(pattern: string, subject: string): boolean {
+  const [wanted, tokens] = [pattern.split("."), subject.split(".")];
+  const fits = wanted.at(-1) === ">" ? tokens.length >= wanted.length : tokens.length === wanted.length;
+  return fits && wanted.every((each, index) => each === ">" || each === "*" || each === tokens[index]);
+}
+
 const join = (...tokens: string[]) => [PREFIX, ...tokens].join(".");
 
 /** The subjects of the messages. Arguments are names, not tokens; undefined is a wildcard. */

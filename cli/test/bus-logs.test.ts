@@ -16,6 +16,22 @@ async function selected(messages: Received[], o: LogOptions): Promise<string> {
   return (await Array.fromAsync(selectEntries(Readable.from(messages), o), ({ log }) => log)).join("");
 }
 
+describe("creel logs --bus", () => {
+  it("joins the parts of a long line, also between the lines of other tasks", async () => {
+    const part = (slot: number, log: string): Received => ({
+      subject: `creel.c.logs.web.${slot}`,
+      body: `${JSON.stringify({ log, stream: "stdout", time: OLD })}\n`,
+      isPast: true,
+    });
+    const long = "x".repeat(16384);
+    const messages = [part(1, long), part(2, "b\n"), part(1, long), part(1, "end\n"), part(2, long)];
+    const lines = (tail: string) =>
+      Array.fromAsync(selectEntries(Readable.from(messages), { tail }), ({ log }) => log);
+    assert.deepEqual(await lines("all"), ["b\n", `${long}${long}end\n`, long]);
+    assert.deepEqual(await lines("2"), [`${long}${long}end\n`, long]);
+  });
+});
+
 describe("creel logs --bus --tail", () => {
   const history = [message("abc", OLD, true), message("def", OLD, false)];
   const burst = [message("gh", NEW, false), message("ij", NEW, true), message("kl", NEW, false)];

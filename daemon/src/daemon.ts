@@ -137,6 +137,7 @@ export async function startDaemon(
     cleanups.push(() => auditLog.close());
     const stackTags = new StackTags(engine, join(config.dataRoot, "stack-tags.json"), logger);
     const userPort = new UserPort();
+    let bus: Bus | undefined;
     const dependencies: NodeDependencies = {
       processId: newId(random),
       engine,
@@ -155,6 +156,7 @@ export async function startDaemon(
       allowInsecureBuilds: config.allowInsecureBuilds,
       dockerSocket: config.dockerSocket,
       hostPaths: hostPaths(config),
+      busProblem: () => bus?.lastingProblem(),
       imageSocketDir: join(config.execRoot, "images"),
       renewer: { pidfile: renewerPidfile(config.execRoot), launcher },
       volumes: {
@@ -190,7 +192,6 @@ export async function startDaemon(
     const events: EventHub = new EventHub(engine, cluster, clock, logger);
     cleanups.push(() => events.close());
     cleanups.push(() => cluster.stop());
-    let bus: Bus | undefined;
     const audit: AuditBackend = {
       add: (topic, entry) => auditLog.add(topic, entry),
       read: (request) => readAudit(cluster.member, auditLog, request),

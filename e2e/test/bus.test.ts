@@ -34,15 +34,20 @@ describe("events, logs and stats on NATS", () => {
   const on = (node = "node1") => docker(fixture.lab, node);
   const warnings = (node: string) => on(node).ok("info", "--format", "{{.Warnings}}");
 
-  /** Sets the servers on all nodes, and waits until they are connected. */
-  async function publishTo(bus: string): Promise<void> {
+  /** Sets the servers on all nodes. */
+  function reload(bus: string): void {
     const { lab } = fixture;
     writeFileSync(configFile, JSON.stringify({ bus, "bus-opts": { "stats-interval": "1s" } }));
     for (const { name } of lab.nodes) {
       const { code } = lab.exec(name, ["sh", "-c", `kill -HUP $(cat ${join(lab.dir, name, "creeld.pid")})`]);
       assert.equal(code, 0);
     }
-    for (const { name } of lab.nodes)
+  }
+
+  /** Sets the servers on all nodes, and waits until they are connected. */
+  async function publishTo(bus: string): Promise<void> {
+    reload(bus);
+    for (const { name } of fixture.lab.nodes)
       await until(`${name} is connected`, async () => !(await warnings(name)).includes("bus nats:"));
   }
 
@@ -144,6 +149,23 @@ describe("events, logs and stats on NATS", () => {
     await connection.close();
     await project.ok("down");
     assert.doesNotMatch(published, /a dump/);
+  });
+
+  it("wait through a wrong password, which status reports until it is corrected [long]", async () => {
+    const { lab } = fixture;
+    const server = new NatsServer(lab, "node2", 4226);
+    await server.start(`${server.jetStream()}\nauthorization { user: ann, password: right }`);
+    const status = async () => (await creel(lab, "node1").run(["status"])).stdout;
+    reload(`nats://ann:wrong@${server.address}`);
+    await until("a problem", async () =>
+      /node1, node2.+node3: the server rejects the credentials/.test(await status()),
+    );
+    await on().ok("network", "create", "-d", "overlay", "while-wrong");
+    const url = `nats://ann:right@${server.address}`;
+    await publishTo(url);
+    const events = await creel(lab, "node1").ok("events", "--bus", url, "--since", "10m", "--until", "0s");
+    assert.equal(events.match(/network create .*name=while-wrong/g)?.length, 1, events);
+    await until("the problem ends", async () => !(await status()).includes("NATS"));
   });
 
   it("are read over TLS from a server whose authority the system trusts, and from no other [long]", async () => {

@@ -209,6 +209,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.highMemoryTasks,
       node.damagedTasks,
       node.lostAddress,
+      node.busProblem,
       node.publicIpv4,
       node.publicIpv6,
       node.engineLabels,

@@ -5,6 +5,11 @@ import { logOutput } from "../output/log-output.ts";
 import { write } from "../rest/frames.ts";
 import { dateOf, readMessages } from "./read.ts";
 
+/** Lines are split at 16 KiB, or into smaller parts for a server with a low `max_payload`. */
+const MIN_PART = 1024;
+/** Bounds the memory for output without newlines. */
+const MAX_JOINED = 16 << 20;
+
 /** A log line in the format of the json-file driver, with the subject of its message. */
 interface Entry {
   subject: string;
@@ -46,12 +51,8 @@ export async function* selectEntries(
   const to = o.until === undefined ? "~" : dateOf(o.until).toISOString();
   let isBuffering = /^\d+$/.test(o.tail);
   const history: Entry[] = [];
-  for await (const { subject, body, isPast } of messages) {
-    const entries = body
-      .split("\n")
-      .filter((line) => line !== "")
-      .map((line): Entry => ({ ...JSON.parse(line), subject }))
-      .filter(({ time }) => time >= from && time <= to);
+  for await (const { lines, isPast } of wholeLines(messages)) {
+    const entries = lines.filter(({ time }) => time >= from && time <= to);
     if (!isBuffering) {
       yield* entries;
       continue;
@@ -68,6 +69,31 @@ export async function* selectEntries(
     yield* [...history.splice(0), ...live];
   }
   yield* history;
+}
+
+/** Parses the messages, and joins the entries of a line that was split. */
+async function* wholeLines(
+  messages: AsyncIterable<Received>,
+): AsyncGenerator<{ lines: Entry[]; isPast: boolean }> {
+  const begun = new Map<string, Entry>();
+  for await (const { subject, body, isPast } of messages) {
+    const lines: Entry[] = [];
+    for (const document of body.split("\n")) {
+      if (document === "") continue;
+      const part: Entry = { ...JSON.parse(document), subject };
+      const key = `${subject} ${part.stream}`;
+      const first = begun.get(key);
+      const line = first ? { ...first, log: first.log + part.log } : part;
+      begun.delete(key);
+      // without a newline, a short entry is the last output of a container
+      const goesOn =
+        !part.log.endsWith("\n") && (first !== undefined || Buffer.byteLength(part.log) >= MIN_PART);
+      if (goesOn && line.log.length < MAX_JOINED) begun.set(key, line);
+      else lines.push(line);
+    }
+    yield { lines, isPast };
+  }
+  yield { lines: [...begun.values()], isPast: true };
 }
 
 /** The task name that prefixes a service's log lines; empty for standalone containers. */

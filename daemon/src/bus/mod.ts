@@ -3,6 +3,7 @@ import type { ClusterBackend, EventHub } from "@creel/api";
 import { shownServers } from "@creel/bus";
 import type { BusOptions } from "@creel/bus/options";
 import type { Clock, Logger, Random } from "@creel/shared";
+import type { BusProblem } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { EngineClient } from "@creel/worker";
 import { ClusterEvents } from "./cluster-events.ts";
 import { Logs } from "./logs.ts";
@@ -11,6 +12,9 @@ import { droppedMessage, followNodeEvents } from "./node-events.ts";
 import { Positions } from "./positions.ts";
 import { Publisher } from "./publisher.ts";
 import { publishStats } from "./stats.ts";
+import { queueUnsent, saveUnsent } from "./unsent.ts";
+
+const LASTING_MS = 10_000;
 
 export interface BusDependencies {
   dataRoot: string;
@@ -29,6 +33,8 @@ export interface Bus {
   readonly options: BusOptions;
   /** Problems, for `docker info` and `creel doctor`. */
   warnings(): string[];
+  /** For `creel status`: the problem, once it has lasted longer than a reconnect. */
+  lastingProblem(): BusProblem | undefined;
   stop(): Promise<void>;
 }
 
@@ -60,6 +66,8 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
     ? new ClusterEvents({ publisher, names, isLeading, clock })
     : undefined;
   const unsubscribe = cluster.onEvent((event) => clusterEvents?.add(event));
+  const unsentFile = join(dataRoot, "bus-unsent.json");
+  if (clusterEvents) queueUnsent(unsentFile, publisher, logger);
   publisher.start();
   logs?.start();
   const work = [
@@ -75,8 +83,14 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
   ];
   if (publishes.has("stats") && bus.statsIntervalMs > 0)
     work.push(publishStats(common, bus.statsIntervalMs, signal));
+  let since: number | undefined;
   return {
     options: bus,
+    lastingProblem() {
+      const { problem } = publisher;
+      since = problem === "" ? undefined : (since ?? clock.now());
+      return since !== undefined && clock.now() - since >= LASTING_MS ? { text: problem, since } : undefined;
+    },
     warnings: () =>
       publisher.problem === "" ? [] : [`WARNING: bus ${shownServers(bus)}: ${publisher.problem}`],
     async stop() {
@@ -85,7 +99,7 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
       abort.abort();
       await logs?.stop();
       await Promise.all(work);
-      await publisher.stop();
+      await saveUnsent(unsentFile, await publisher.stop(), logger);
       await positions.save();
     },
   };

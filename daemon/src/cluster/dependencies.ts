@@ -1,6 +1,7 @@
 import type { ManagedPlugins, NodeFacts } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
+import type { BusProblem } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineClient, HostPaths, Places, StackTags } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
@@ -29,6 +30,7 @@ export interface NodeDependencies {
   places: Places;
   hostPaths: HostPaths;
   dockerSocket: string;
+  busProblem(): BusProblem | undefined;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
   /** For the process that renews failover leases without creeld. */

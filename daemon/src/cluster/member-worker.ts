@@ -64,6 +64,7 @@ export function startMemberWorker(
       identity: () => identity.current(),
       clusterPlugins: () => plugins.states(),
       lostAddress: member.lostAddress,
+      busProblem: dependencies.busProblem,
       publicAddresses,
       highMemoryTasks: () => highMemory.list(),
       disks: () => dependencies.places.describe(),

@@ -1,74 +1,35 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect as dial } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { createServer } from "node:tls";
 import { queryObjects } from "node:v8";
-import { connectBus, readBus } from "@creel/bus";
-import { busOptions } from "@creel/bus/options";
-import { createLogger, systemClock, systemRandom } from "@creel/shared";
-import { connect } from "nats";
+import { createLogger } from "@creel/shared";
+import { connect, DiscardPolicy, nanos } from "nats";
 import { encodeAccount, encodeOperator, encodeUser, fmtCreds } from "nats-jwt";
 import { createAccount, createOperator, createUser } from "nkeys.js";
-import { Publisher } from "../../src/bus/publisher.ts";
+import { queueUnsent, saveUnsent } from "../../src/bus/unsent.ts";
 import { NatsServer } from "./nats-server.ts";
-
-async function until(what: string | (() => string), check: () => boolean): Promise<void> {
-  for (const end = Date.now() + 60_000; !check(); await delay(20))
-    if (Date.now() > end) throw new Error(`not in a minute: ${typeof what === "string" ? what : what()}`);
-}
+import { connected, historyAt, manage, message, reports, sent, until, usePublishers } from "./publishers.ts";
 
 describe("the publisher", () => {
   let dir: string;
   let server: NatsServer;
-  const publishers: Publisher[] = [];
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), "creel-bus-"));
     server = new NatsServer(dir);
   });
   afterEach(async () => {
     await server.kill();
-    await Promise.all(publishers.splice(0).map((each) => each.stop()));
     rmSync(dir, { recursive: true, force: true });
   });
-
-  const publisher = (url: string, ...options: string[]) => {
-    const publisher = new Publisher({
-      bus: busOptions(url, options),
-      node: () => "n1",
-      dropped: (count) => message("creel.c.dropped", `{"dropped":${count}}\n`),
-      clock: systemClock,
-      random: systemRandom,
-      logger: createLogger("fatal"),
-    });
-    publishers.push(publisher);
-    publisher.start();
-    return publisher;
-  };
-  let ids = 0;
-  const message = (subject: string, body: string) => ({ subject, id: `m${ids++}`, body });
-  const connected = (each: Publisher) =>
-    until(
-      () => `connected, but ${each.problem}`,
-      () => each.connection !== undefined,
-    );
-
-  const reports = (each: Publisher, problem: RegExp) =>
-    until(
-      () => `${problem}, but ${each.problem}`,
-      () => problem.test(each.problem),
-    );
-
-  /** The bodies of all messages that the stream has. */
-  async function history(): Promise<string[]> {
-    const connection = await connectBus(busOptions(server.address, []), "test");
-    const messages = await readBus(connection, { subjects: ["creel.>"], since: new Date(0), follow: false });
-    const bodies: string[] = [];
-    for await (const { body } of messages!) bodies.push(body);
-    await connection.close();
-    return bodies;
-  }
+  const publisher = usePublishers();
+  const history = () => historyAt(server.address);
+  const jetStream = (size = "2G") => `jetstream { store_dir: "${dir}/store", max_file_store: ${size} }`;
 
   it("retains no memory for messages that it has sent", async () => {
     await server.start("");
@@ -82,7 +43,7 @@ describe("the publisher", () => {
   });
 
   it("loses nothing and stores nothing twice while a server with JetStream is killed under load", async () => {
-    const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }`;
+    const config = jetStream();
     await server.start(config);
     const bus = publisher(server.address, "max-size=100m");
     await connected(bus);
@@ -118,7 +79,7 @@ describe("the publisher", () => {
 
   it("keeps a limited number of messages while there is no server, and reports how many it dropped", async () => {
     // With a history, because the publisher may connect sooner than a subscriber.
-    const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }`;
+    const config = jetStream();
     await server.start(config);
     const { address } = server;
     await server.kill();
@@ -209,7 +170,7 @@ describe("the publisher", () => {
     assert.equal(bus.problem, "");
   });
 
-  it("uses TLS with client certificates, and rejects certificates from another CA", async () => {
+  it("uses TLS with client certificates or before the greeting, and rejects certificates from another CA", async () => {
     const openssl = (...args: string[]) => execFileSync("openssl", args, { cwd: dir, stdio: "ignore" });
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"];
     for (const name of ["ca", "other"])
@@ -248,9 +209,29 @@ describe("the publisher", () => {
     await server.start();
     const plain = publisher(`tls://${server.address}`);
     await reports(plain, /does not offer TLS/);
+
+    // like a server with `handshake_first`, a proxy that terminates TLS says nothing before the handshake
+    const files = { cert: readFileSync(join(dir, "node.pem")), key: readFileSync(join(dir, "node.key")) };
+    const proxy = createServer({ ...files, handshakeTimeout: 500 }, (client) => {
+      const upstream = dial(Number(server.address.split(":")[1]), "127.0.0.1");
+      client
+        .on("error", () => {})
+        .pipe(upstream.on("error", () => {}))
+        .pipe(client);
+    });
+    proxy.on("tlsClientError", (_, socket) => socket.destroy());
+    await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+    await server.kill();
+    await server.start(
+      `tls { cert_file: "${dir}/node.pem", key_file: "${dir}/node.key" }\nallow_non_tls: true`,
+    );
+    const first = `tls://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    await sent(publisher(first, `tlscacert=${dir}/ca.pem`), "creel.c.end", "end\n");
+    await reports(publisher(first, `tlscacert=${dir}/other.pem`), /no trusted authority has signed/);
+    proxy.close();
   });
 
-  it("continues with other subjects if the user may not publish to one", async () => {
+  it("counts messages that the user may not publish as dropped, and continues with other subjects", async () => {
     const user =
       'user: ann, password: x, permissions: { publish: { deny: "creel.*.logs.>" }, subscribe: ">" }';
     const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }\nauthorization { users: [{ ${user} }] }`;
@@ -263,6 +244,88 @@ describe("the publisher", () => {
     bus.add({ ...message("creel.c.events.service.update", "b\n"), onSent });
     await until("all sent", () => sent === 4);
     assert.equal(bus.problem, "the user may not publish to creel.c.logs.web.1");
+    await server.kill();
+    const left = (await bus.stop()).map(({ body }) => body);
+    await server.start(config);
+    const counts = [...(await historyAt(`nats://ann:x@${server.address}`)), ...left].map((body) =>
+      Number(/"dropped":(\d+)/.exec(body)?.[1] ?? 0),
+    );
+    assert.equal(
+      counts.reduce((sum, count) => sum + count),
+      3,
+    );
+  });
+
+  it("keeps messages while the store is full, and stops warning when it has room again", async () => {
+    await server.start(jetStream());
+    const own = { name: "own", subjects: ["creel.>"], discard: DiscardPolicy.New, max_msgs: 2 };
+    await manage(server.address, ({ streams }) => streams.add(own));
+    const bus = publisher(server.address);
+    const wanted = ["a", "b", "c", "d"];
+    const all = Promise.all(wanted.map((body) => sent(bus, "creel.c.logs.web.1", body)));
+    await reports(bus, /maximum messages exceeded/);
+    await manage(server.address, ({ streams }) => streams.update("own", { max_msgs: 10 }));
+    await all;
+    assert.deepEqual(await history(), wanted);
+    assert.equal(bus.problem, "");
+  });
+
+  it("uses an administrator's stream for the subjects that it covers, and counts what is too large for it", async () => {
+    await server.start(jetStream());
+    const own = { name: "own", subjects: ["creel.*.events.>", "creel.c.dropped"], max_msg_size: 500 };
+    await manage(server.address, ({ streams }) => streams.add(own));
+    const bus = publisher(server.address);
+    await sent(bus, "creel.c.logs.web.1", "line");
+    await sent(bus, "creel.c.events.service.update", "x".repeat(1000));
+    await sent(bus, "creel.c.events.service.update", "event");
+    assert.deepEqual(await history(), ['{"dropped":1}\n', "event"]);
+    assert.match(bus.problem, /rejects messages: message size exceeds/);
+  });
+
+  it("keeps messages if the server returns without JetStream", async () => {
+    await server.start(jetStream());
+    const bus = publisher(server.address);
+    await sent(bus, "creel.c.end", "a");
+    await server.kill();
+    await server.start();
+    const second = sent(bus, "creel.c.end", "b");
+    await reports(bus, /JetStream is no longer available/);
+    await server.kill();
+    await server.start(jetStream());
+    await second;
+    assert.deepEqual(await history(), ["a", "b"]);
+  });
+
+  it("lowers and raises the maximum age of the stream", async () => {
+    await server.start(jetStream());
+    for (const [age, window] of [
+      [3600, 120],
+      [60, 60],
+      [90, 90],
+      [3600, 120],
+    ] as const) {
+      const bus = publisher(server.address, `max-age=${age}s`);
+      await sent(bus, "creel.c.end", "a");
+      assert.equal(bus.problem, "");
+      const { config } = await manage(server.address, ({ streams }) => streams.info("creel"));
+      assert.deepEqual([config.max_age, config.duplicate_window], [nanos(age * 1000), nanos(window * 1000)]);
+    }
+  });
+
+  it("hands its events to the next publisher, once a wrong password is corrected", async () => {
+    await server.start(`${jetStream()}\nauthorization { user: ann, password: right }`);
+    const [file, logger] = [join(dir, "unsent.json"), createLogger("fatal")];
+    for (const body of ["a", "b"]) {
+      const wrong = publisher(`nats://ann:wrong@${server.address}`);
+      queueUnsent(file, wrong, logger);
+      wrong.add(message("creel.c.events.service.update", body));
+      wrong.add(message("creel.c.logs.web.1", "is read again from its file"));
+      await saveUnsent(file, await wrong.stop(), logger);
+    }
+    const url = `nats://ann:right@${server.address}`;
+    queueUnsent(file, publisher(url), logger);
+    await until("the file is removed", () => !existsSync(file));
+    assert.deepEqual(await historyAt(url), ["a", "b"]);
   });
 
   it("publishes without history, and warns, if JetStream has no capacity for the stream", async () => {

@@ -16,6 +16,7 @@ export type ProblemKind =
   | "address-lost"
   | "node-cloned"
   | "unencrypted-traffic"
+  | "bus-failing"
   | "replicas-missing"
   | "crash-loop"
   | "not-listening"

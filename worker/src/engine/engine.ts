@@ -39,6 +39,7 @@ export interface NodeFacts {
   clusterPlugins?(): Promise<NodePlugin[]>;
   /** An address of this node that its machine does not have. */
   lostAddress?(): LostAddress | undefined;
+  busProblem?(): NodeDescription["busProblem"];
   highMemoryTasks?(): NodeDescription["highMemoryTasks"];
   disks(): Pick<NodeDescription, "places" | "fullDisk">;
   publicAddresses?(): Pick<NodeDescription, "publicIpv4" | "publicIpv6">;
@@ -115,6 +116,7 @@ export function workerEngine(
         highMemoryTasks: facts.highMemoryTasks?.(),
         damagedTasks: await damagedTasks(info.damagedContainers),
         lostAddress: facts.lostAddress?.(),
+        busProblem: facts.busProblem?.(),
         ...facts.publicAddresses?.(),
         proxyKey: facts.proxyKey,
         listeners: listeners.slice(0, MAX_LISTED),

@@ -3,6 +3,7 @@ import { hasLeft, isJob, isReady, isShuttingDown } from "../../state/store/mod.t
 import { nodeName } from "../causes/format.ts";
 import { type DetectedProblem, toProblem } from "../causes/problem.ts";
 import { lostAddressProblems } from "./addresses.ts";
+import { busProblems } from "./bus.ts";
 import { clearTextProblems } from "./clear-text.ts";
 import { clusterName } from "./cluster-name.ts";
 import { damagedImageProblems } from "./damaged-images.ts";
@@ -41,6 +42,7 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
     ...oomProblems(view, services, now),
     ...damagedImageProblems(view, services),
     ...expiryProblems(context),
+    ...busProblems(view),
     ...sources.flatMap((source) => source.problems?.(context, services) ?? []),
   ]);
   // the cause may be unreported, such as a node that was drained before it went down

@@ -117,12 +117,17 @@ impl Writer {
         let mut partial = std::mem::take(&mut self.partial[stream as usize]);
         let mut result = Ok(());
         while !bytes.is_empty() {
-            let room = MAX_ENTRY - partial.len();
+            // A full entry takes the rest of its last character, one byte at a time.
+            let room = match MAX_ENTRY.saturating_sub(partial.len()) {
+                0 => usize::from(is_continuation(bytes[0])),
+                room => room,
+            };
             let line_end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
             let take = line_end.unwrap_or(bytes.len()).min(room);
             let (head, tail) = bytes.split_at(take);
             bytes = tail;
-            let complete = head.ends_with(b"\n") || take == room;
+            let complete = head.ends_with(b"\n")
+                || (take == room && (take == 0 || !ends_inside_character(partial.iter().chain(head))));
             if !complete {
                 partial.extend_from_slice(head);
                 continue;
@@ -195,6 +200,16 @@ impl Writer {
     }
 }
 
+fn is_continuation(byte: u8) -> bool {
+    byte & 0xc0 == 0x80
+}
+
+/// Whether the text ends with the first bytes of a UTF-8 character.
+fn ends_inside_character<'a>(text: impl DoubleEndedIterator<Item = &'a u8>) -> bool {
+    let first = text.rev().take(3).enumerate().find(|(_, byte)| !is_continuation(**byte));
+    first.is_some_and(|(after, byte)| byte.leading_ones() as usize > after + 1 && byte.leading_ones() <= 4)
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -234,6 +249,35 @@ mod tests {
             )
         };
         fs::read_to_string(path).unwrap().lines().map(parse).collect()
+    }
+
+    #[test]
+    fn splits_long_lines_only_between_characters() {
+        for (offset, chunk) in (0..4).flat_map(|offset| [(offset, 1), (offset, 4096), (offset, 1 << 20)]) {
+            let directory = tempfile::tempdir().unwrap();
+            let mut log = log(directory.path(), 0, 1);
+            let line = format!("{}{}\n", "x".repeat(offset), "é€😀".repeat(5000));
+            for piece in line.as_bytes().chunks(chunk) {
+                log.write(Stream::Stdout, piece).unwrap();
+            }
+            log.finish().unwrap();
+            let entries = texts(&directory.path().join("c-json.log"));
+            assert!((MAX_ENTRY..MAX_ENTRY + 4).contains(&entries[0].1.len()));
+            assert!(entries.into_iter().map(|entry| entry.1).collect::<String>() == line);
+        }
+    }
+
+    #[test]
+    fn limits_entries_that_are_not_utf8() {
+        for byte in [0x80, 0xf0] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut log = log(directory.path(), 0, 1);
+            log.write(Stream::Stdout, &vec![byte; 2 * MAX_ENTRY + 1]).unwrap();
+            log.finish().unwrap();
+            let entries = texts(&directory.path().join("c-json.log"));
+            let lengths: Vec<usize> = entries.iter().map(|entry| entry.1.chars().count()).collect();
+            assert_eq!(lengths, [MAX_ENTRY, MAX_ENTRY, 1]);
+        }
     }
 
     #[test]
