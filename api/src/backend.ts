@@ -115,7 +115,7 @@ export interface ClusterBackend {
   /** This node's manager, after waiting for one that is starting. */
   requireManager(): Promise<ManagerBackend>;
   /** The manager's view and requests, which a plan replaces. `linearizable`: includes every change that was acknowledged before the call. */
-  view(options?: { linearizable?: boolean }): Promise<ClusterView>;
+  view(options?: { linearizable?: boolean; timeoutMs?: number }): Promise<ClusterView>;
   control(request: ControlRequest): Promise<ControlReply>;
   /** The images that a name may mean on this node, and for a manager on all nodes. */
   findImages(ref: string): Promise<NodeImages>;

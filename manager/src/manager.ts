@@ -207,8 +207,8 @@ export class Manager {
   }
 
   /** The cluster's state with every change that any manager acknowledged before the call. */
-  linearizableView(): Promise<StoreView> {
-    return this.#replica.linearizableView();
+  linearizableView(timeoutMs?: number): Promise<StoreView> {
+    return this.#replica.linearizableView(timeoutMs);
   }
 
   /** Executes a user's request; a follower forwards it to the leader. */

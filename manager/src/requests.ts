@@ -22,8 +22,6 @@ import { checkWrites } from "./control/writes.ts";
 import { isSameServiceSpec } from "./state/secrets-and-configs.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
-/** How long a request waits for a leader before it fails. */
-const LEADER_WAIT_MS = 10_000;
 const LEADER_RETRY_MS = 200;
 const MAX_QUEUED = 1_000;
 const WRITES = FEATURES.flatMap(({ writes }) => writes ?? []);
@@ -63,7 +61,7 @@ export class Control {
   /** Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. */
   async do(request: ControlRequest): Promise<ControlReply> {
     const { replica, clock } = this.#options;
-    const deadline = elapsed(clock) + LEADER_WAIT_MS;
+    const startedAt = elapsed(clock);
     for (;;) {
       try {
         if (replica.leading) return await this.#execute(request);
@@ -73,7 +71,7 @@ export class Control {
       } catch (error) {
         // Neither error leaves a change behind, so the request can be repeated.
         const noLeader = isCreelError(error, "no_leader") || leaderOf(error) !== undefined;
-        if (!noLeader || elapsed(clock) >= deadline)
+        if (!noLeader || replica.waitLeft(startedAt) <= 0)
           throw noLeader ? new CreelError("no_leader", {}, { cause: error }) : error;
         await sleep(clock, LEADER_RETRY_MS);
       }

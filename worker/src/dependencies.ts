@@ -99,6 +99,8 @@ export interface DispatcherStream {
   /** Called once the manager has accepted the stream, before its first message. */
   onAccepted(listener: () => void): void;
   onMessage(listener: (message: DispatcherMessage) => void): void;
+  /** The bytes that have arrived, including those of an incomplete message. */
+  bytesRead?(): number;
   /** Called once, when the stream has ended. `leader`: the leader's address, if this manager knew it. */
   onEnd(listener: (error: Error | undefined, leader: string | undefined) => void): void;
   close(): void;

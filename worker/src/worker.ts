@@ -149,7 +149,7 @@ export function startWorker(options: WorkerOptions): Worker {
     reporter,
     handlers: {
       async describe() {
-        const node = await engine.describe();
+        const node = await describe();
         description = node.description;
         adopted ??= tasks.adoptContainers().catch((error: unknown) => {
           adopted = undefined;
@@ -166,6 +166,7 @@ export function startWorker(options: WorkerOptions): Worker {
         return { ...node, description: { ...node.description, claimedAt: options.claimedAt ?? 0 } };
       },
       taskStates: () => tasks.states(),
+      heldData: () => secretsAndConfigs.held(),
       async assign(assignments) {
         hasLeaderResponded = true;
         if (resuming) await resuming;
@@ -194,10 +195,15 @@ export function startWorker(options: WorkerOptions): Worker {
 
   const fence = new Fence({ engine, balancers, proxy, session, clock, logger, signal: stop.signal });
 
+  async function describe(): ReturnType<typeof engine.describe> {
+    const node = await engine.describe();
+    return { ...node, description: { ...node.description, sessionFailures: session.failures.reported } };
+  }
+
   /** Sends the node's description to the managers if its ports, volumes, routes, plugins, labels or resources have changed. */
   async function refreshDescription(): Promise<void> {
     const before = description;
-    const { description: now } = await engine.describe();
+    const { description: now } = await describe();
     const compared = (node: NodeDescription) => [
       node.listeners,
       node.volumes,
@@ -210,6 +216,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.damagedTasks,
       node.lostAddress,
       node.busProblem,
+      node.sessionFailures,
       node.publicIpv4,
       node.publicIpv6,
       node.engineLabels,

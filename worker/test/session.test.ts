@@ -10,7 +10,7 @@ import { steppedClock } from "./stepped-clock.ts";
 const ignore = () => {};
 
 /** A leader that responds to Hello with one set of assignments. */
-function leaderStream(sequence: number) {
+function leaderStream(sequence: number, link = { term: 1, bytes: 0 }) {
   const sent: string[] = [];
   let receive: (message: DispatcherMessage) => void = ignore;
   let end: Parameters<DispatcherStream["onEnd"]>[0] = ignore;
@@ -18,10 +18,13 @@ function leaderStream(sequence: number) {
     send({ kind }) {
       sent.push(kind?.$case ?? "");
       if (kind?.$case !== "hello") return;
-      receive({ kind: { $case: "welcome", value: { heartbeatPeriod: 60_000, clusterId: "c" } } });
+      receive({
+        kind: { $case: "welcome", value: { heartbeatPeriod: 60_000, clusterId: "c", term: link.term } },
+      });
       receive({ kind: { $case: "assignments", value: Assignments.fromPartial({ sequence, full: true }) } });
     },
     onAccepted: ignore,
+    bytesRead: () => link.bytes,
     onMessage(listener) {
       receive = listener;
     },
@@ -33,48 +36,49 @@ function leaderStream(sequence: number) {
   return { ...stream, sent, fail: (error: Error) => end(error, undefined) };
 }
 
-describe("a worker that loses its session while it applies assignments", () => {
-  async function start() {
-    const { clock, pass } = steppedClock();
-    const streams: ReturnType<typeof leaderStream>[] = [];
-    const events: string[] = [];
-    const engine = Promise.withResolvers<void>();
-    const session = new Session({
-      managers: ["manager:2377"],
-      async connect() {
-        streams.push(leaderStream(streams.length + 1));
-        return streams.at(-1)!;
+async function start() {
+  const { clock, pass } = steppedClock();
+  const streams: ReturnType<typeof leaderStream>[] = [];
+  const link = { term: 1, bytes: 0 };
+  const events: string[] = [];
+  const engine = Promise.withResolvers<void>();
+  const session = new Session({
+    managers: ["manager:2377"],
+    async connect() {
+      streams.push(leaderStream(streams.length + 1, link));
+      return streams.at(-1)!;
+    },
+    dataPathAddr: "",
+    clock,
+    random: seededRandom(1),
+    logger: { info: ignore, warn: ignore } as unknown as Logger,
+    reporter: new Reporter(ignore),
+    handlers: {
+      describe: async () => ({ description: NodeDescription.fromPartial({}), instance: "" }),
+      taskStates: async () => ({ running: [], completed: [] }),
+      async assign({ sequence }) {
+        events.push(`begin ${sequence}`);
+        await engine.promise;
+        events.push(`end ${sequence}`);
       },
-      dataPathAddr: "",
-      clock,
-      random: seededRandom(1),
-      logger: { info: ignore, warn: ignore } as unknown as Logger,
-      reporter: new Reporter(ignore),
-      handlers: {
-        describe: async () => ({ description: NodeDescription.fromPartial({}), instance: "" }),
-        taskStates: async () => ({ running: [], completed: [] }),
-        async assign({ sequence }) {
-          events.push(`begin ${sequence}`);
-          await engine.promise;
-          events.push(`end ${sequence}`);
-        },
-        onRemoved: () => void events.push("removed"),
-        onManagers: ignore,
-        onRole: ignore,
-        onTrustedRoots: ignore,
-        onOpened: ignore,
-        onRefusal: ignore,
-      },
-    });
-    session.start();
-    await pass(1_000);
-    const after = async (action: () => unknown) => {
-      action();
-      await pass(2_000);
-    };
-    return { session, streams, events, after, finish: () => after(engine.resolve) };
-  }
+      onRemoved: () => void events.push("removed"),
+      onManagers: ignore,
+      onRole: ignore,
+      onTrustedRoots: ignore,
+      onOpened: ignore,
+      onRefusal: ignore,
+    },
+  });
+  session.start();
+  await pass(1_000);
+  const after = async (action: () => unknown) => {
+    action();
+    await pass(2_000);
+  };
+  return { link, pass, session, streams, events, after, finish: () => after(engine.resolve) };
+}
 
+describe("a worker that loses its session while it applies assignments", () => {
   it("sends heartbeats to the next leader at once, and then applies only the newest assignments", async () => {
     const { streams, events, after, finish } = await start();
     await after(streams[0]!.close);
@@ -98,4 +102,38 @@ describe("a worker that loses its session while it applies assignments", () => {
     await finish();
     assert.deepEqual(events, ["begin 1", "end 1", "stopped"]);
   });
+});
+
+describe("a worker's session", () => {
+  it("lasts while a large message arrives, but not on pings alone", async () => {
+    const { session, streams, link, pass, finish } = await start();
+    await finish();
+    for (let minute = 0; minute < 10; minute++) {
+      link.bytes += 100_000;
+      await pass(60_000);
+    }
+    assert.equal(streams.length, 1);
+    for (let minute = 0; minute < 3; minute++) {
+      link.bytes += 1_000;
+      await pass(60_000);
+    }
+    assert.equal(streams.length, 2);
+    await session.stop();
+  });
+
+  for (const isSameLeader of [true, false])
+    it(`is ${isSameLeader ? "" : "not "}reported if it keeps failing with ${isSameLeader ? "one leader" : "each election"}`, async () => {
+      const { session, streams, link, pass, after, finish } = await start();
+      await finish();
+      for (let count = 0; count < 3; count++) {
+        assert.equal(session.failures.reported, undefined);
+        if (!isSameLeader) link.term++;
+        await after(() => streams.at(-1)!.fail(new Error("reset")));
+      }
+      const { count, reason } = session.failures.reported ?? {};
+      assert.deepEqual([count, reason], isSameLeader ? [3, "reset"] : [undefined, undefined]);
+      await pass(60_000);
+      assert.equal(session.failures.reported, undefined);
+      await session.stop();
+    });
 });

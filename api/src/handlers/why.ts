@@ -9,6 +9,9 @@ import { fromMillis } from "../http/time.ts";
 import { findNode, findService, findTask } from "../map/find.ts";
 import { whyEndpoint } from "./why-endpoint.ts";
 
+/** Shorter than for other reads, since `why` is used during outages. */
+const LEADER_WAIT_MS = 5_000;
+
 /**
  * `GET /creel/why?service=NAME` (or `task`, `node`) explains the object's state, and `GET /creel/why?endpoint=NAME` where
  * connections to a name or address go.
@@ -21,14 +24,17 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
   };
 
   rest.add("GET /creel/why", "read:cluster", async ({ query }) => {
+    const currentView = () => cluster.view({ linearizable: true, timeoutMs: LEADER_WAIT_MS });
     const endpoint = text(query, "endpoint");
     if (endpoint !== "") {
-      const explained = await whyEndpoint(cluster, await cluster.view({ linearizable: true }), endpoint);
+      const explained = await whyEndpoint(cluster, await currentView(), endpoint);
       return { ...explained, Now: fromMillis(clock.now()) };
     }
     const host = text(query, "route");
-    if (host !== "")
+    if (host !== "") {
+      await currentView();
       return toWhy({ ...(await (await cluster.requireManager()).features.sites.why(host)), kind: "route" });
+    }
     const kinds = (Object.keys(finders) as Why["kind"][]).filter((kind) => text(query, kind) !== "");
     const [kind] = kinds;
     if (kind === undefined || kinds.length > 1) {
@@ -36,7 +42,7 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
         "exactly one service, task, node, route or endpoint must be given, as in GET /creel/why?service=NAME",
       );
     }
-    const view = await cluster.view({ linearizable: true });
+    const view = await currentView();
     return toWhy(await (await cluster.requireManager()).why(kind, finders[kind](view, text(query, kind))));
   });
 }

@@ -252,9 +252,9 @@ export class ClusterNode implements ClusterBackend {
     };
   }
 
-  async view(options: { linearizable?: boolean } = {}): Promise<ClusterView> {
+  async view(options: { linearizable?: boolean; timeoutMs?: number } = {}): Promise<ClusterView> {
     const manager = await this.requireManager();
-    return options.linearizable ? manager.linearizableView() : manager.view();
+    return options.linearizable ? manager.linearizableView(options.timeoutMs) : manager.view();
   }
 
   readonly control: ClusterBackend["control"] = async (request) =>

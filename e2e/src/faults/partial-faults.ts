@@ -23,6 +23,19 @@ export function dropPackets(lab: Lab, node: string, ...matches: string[]): Repai
   return () => shell(lab, node, "nft delete table ip fault");
 }
 
+/** Limits what `from` sends to `to`; `rate` as for `tc`. */
+export function limitBandwidth(lab: Lab, from: string, to: string, rate: string): Repair {
+  const chain = `chain out { type filter hook postrouting priority 0; ip daddr ${lab.node(to).address} meta priority set "1:1"; }`;
+  shell(
+    lab,
+    from,
+    `tc qdisc add dev eth0 root handle 1: htb
+    tc class add dev eth0 parent 1: classid 1:1 htb rate ${rate}
+    echo 'table ip slow { ${chain}; }' | nft -f -`,
+  );
+  return () => shell(lab, from, "tc qdisc del dev eth0 root; nft delete table ip slow");
+}
+
 export function cutOff(lab: Lab, node: string): Repair {
   lab.cut(node);
   return () => lab.heal(node);

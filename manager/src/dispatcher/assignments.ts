@@ -28,6 +28,7 @@ const NO_NETWORKS: TaskRecord["taskNetworks"] = [];
 /** Tracks what was sent to one node and computes the next message. Only changed tasks are examined. */
 export class AssignmentTracker {
   readonly nodeId: string;
+  readonly data = new SecretTracker();
   /** False for a node that is too old. It gets whole balancers, so that its sites stay up until it is upgraded. */
   takesBackendChanges = false;
   /** Whether to withhold the task's stop from the node while the task drains. */
@@ -44,7 +45,6 @@ export class AssignmentTracker {
   readonly #endpoints = new Map<string, number>();
   /** The same, as last applied by the node. */
   #applied = new Map<string, number>();
-  readonly #data = new SecretTracker();
   readonly #routing = new RoutingTracker();
   /** The lists that are always sent whole, as last sent. */
   readonly #lists: Record<string, unknown> = { leases: [], primaries: Primaries.fromPartial({}) };
@@ -94,7 +94,7 @@ export class AssignmentTracker {
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
     for (const id of this.#changed) this.#diffTask(view, id, message);
     this.#changed.clear();
-    Object.assign(message, this.#data.next(this.#needed.specs.keys(), view));
+    Object.assign(message, this.data.next(this.#needed.specs.keys(), view));
     const networks = networksFor(this.nodeId, this.#needed.networks.keys(), view);
     this.#diffNetworks(networks, message);
     this.#diffEndpoints(networks, endpoints, message);

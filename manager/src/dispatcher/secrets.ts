@@ -1,48 +1,86 @@
-import type { AssignedData, DataKey } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { crc32 } from "node:zlib";
+import type { Millis } from "@creel/shared";
+import type {
+  AssignedData,
+  Assignments,
+  DataKey,
+  HeldData,
+} from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { sentParts } from "@creel/shared/stack";
 import { dataOf, SECRETS_AND_CONFIGS } from "../state/secrets-and-configs.ts";
 import type { StoreView } from "../state/store/mod.ts";
 
-/** A message is full once its values reach this size. */
-const MESSAGE_BYTES = 4 << 20;
+/** The values in one message have a size limit between these. A larger value is sent alone. */
+const MIN_MESSAGE_BYTES = 256 << 10;
+const MAX_MESSAGE_BYTES = 4 << 20;
+/** Other assignments wait for a message's acknowledgement, so its size adapts to take about this long. */
+const TARGET_MS = 500;
 
 /** Tracks which values of secrets and configs were sent to one node. */
 export class SecretTracker {
   readonly #sent = new Map<string, DataKey>();
+  #held: HeldData[] = [];
+  #messageBytes = MIN_MESSAGE_BYTES;
+  #lastBytes = 0;
+
+  /** Sets what the node has from earlier sessions. */
+  setHeld(held: HeldData[]): void {
+    this.#held = held;
+  }
+
+  /** The node has acknowledged the last message after `ms`. */
+  acknowledged(ms: Millis): void {
+    // the time for a small message says nothing about the link
+    if (this.#lastBytes < MIN_MESSAGE_BYTES / 2) return;
+    const fitting = (this.#lastBytes * TARGET_MS) / Math.max(ms, 1);
+    this.#messageBytes = Math.min(Math.max(fitting, MIN_MESSAGE_BYTES), MAX_MESSAGE_BYTES);
+  }
 
   /** Returns the next values that the specs need, up to the size limit, and those that the node no longer needs. */
-  next(specs: Iterable<TaskSpec>, view: StoreView): { setData: AssignedData[]; removeData: DataKey[] } {
+  next(specs: Iterable<TaskSpec>, view: StoreView): Pick<Assignments, "setData" | "removeData" | "keepData"> {
     const referenced = referencedKeys(specs);
+    const keepData = this.#held.splice(0).flatMap(({ key, crc32: checksum }) => {
+      const value = key && referenced.has(textOf(key)) ? assignedData(key, view) : undefined;
+      return key && value && crc32(value.data) === checksum ? [key] : [];
+    });
+    for (const key of keepData) this.#sent.set(textOf(key), key);
     const removeData: DataKey[] = [];
     for (const [text, key] of this.#sent) {
       if (referenced.has(text)) continue;
       this.#sent.delete(text);
       removeData.push(key);
     }
+    // small values first, so that their tasks do not wait for those of others
+    const missing = [...referenced]
+      .flatMap(([text, key]) => (this.#sent.has(text) ? [] : (assignedData(key, view) ?? [])))
+      .sort((a, b) => a.data.length - b.data.length);
     const setData: AssignedData[] = [];
-    let bytes = 0;
-    for (const [text, key] of referenced) {
-      if (this.#sent.has(text)) continue;
-      const value = assignedData(key, view);
-      if (!value) continue;
-      this.#sent.set(text, key);
+    this.#lastBytes = 0;
+    for (const value of missing) {
+      if (setData.length > 0 && this.#lastBytes + value.data.length > this.#messageBytes) break;
+      this.#sent.set(textOf(value.key!), value.key!);
       setData.push(value);
-      bytes += value.data.length;
-      if (bytes >= MESSAGE_BYTES) break;
+      this.#lastBytes += value.data.length;
     }
-    return { setData, removeData };
+    return { setData, removeData, keepData };
   }
+}
+
+function textOf({ id, revision }: DataKey): string {
+  return `${id} ${revision}`;
 }
 
 function referencedKeys(specs: Iterable<TaskSpec>): Map<string, DataKey> {
   const referenced = new Map<string, DataKey>();
   for (const spec of specs) {
     for (const kind of SECRETS_AND_CONFIGS) {
-      for (const { id, revision } of kind.refs(spec)) referenced.set(`${id} ${revision}`, { id, revision });
+      for (const { id, revision } of kind.refs(spec))
+        referenced.set(textOf({ id, revision }), { id, revision });
     }
-    for (const id of sentParts(spec.container)) referenced.set(id, { id, revision: 0 });
+    for (const id of sentParts(spec.container))
+      referenced.set(textOf({ id, revision: 0 }), { id, revision: 0 });
   }
   return referenced;
 }

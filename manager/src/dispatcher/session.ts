@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, invalid, type Logger, type Millis, messageOf } from "@creel/shared";
+import { CreelError, elapsed, invalid, type Logger, type Millis, messageOf } from "@creel/shared";
 import type {
   AgentMessage,
   AttachmentReport,
@@ -54,6 +54,7 @@ export class Session {
   #unacknowledged = 0;
   #sentAt: Millis = 0;
   #pendingReports = 0;
+  #term: number | undefined;
   /** The last value of each setting that the node has. */
   readonly #settings = new Map<Message["$case"], unknown>();
 
@@ -87,7 +88,12 @@ export class Session {
 
   /** Sends the session's first message, and repeats it if the heartbeat period has changed. */
   sendWelcome(view: StoreView): void {
-    const value = { heartbeatPeriod: heartbeatPeriodOf(view), clusterId: view.cluster().id };
+    this.#term ??= this.#context.replica.status().term;
+    const value = {
+      heartbeatPeriod: heartbeatPeriodOf(view),
+      clusterId: view.cluster().id,
+      term: this.#term,
+    };
     this.sendSetting({ $case: "welcome", value });
   }
 
@@ -161,6 +167,7 @@ export class Session {
     this.#refuseReplacedMachine(hello);
     this.#state = "joining";
     this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
+    this.tracker.data.setHeld(hello.heldData);
     const running = new Set(hello.tasks?.running);
     // never revoke a stop that the node has already begun
     this.tracker.keepsRunning = (task) => running.has(task.id) && draining.keepsRunning(task);
@@ -203,6 +210,7 @@ export class Session {
     if (sequence !== this.#unacknowledged) return;
     this.#unacknowledged = 0;
     this.tracker.acknowledged();
+    this.tracker.data.acknowledged(elapsed(this.#context.clock) - this.#sentAt);
     this.#context.presence.confirm(this.nodeId, this.addr).catch((error) => this.close(error));
     this.#context.onReady();
   }

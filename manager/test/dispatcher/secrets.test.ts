@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { crc32 } from "node:zlib";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SecretTracker } from "../../src/dispatcher/secrets.ts";
@@ -92,13 +93,31 @@ describe("secrets and configs sent to nodes", () => {
     assert.deepEqual(world.next(tracker, "n1"), { set: ["a2=new"], remove: [] });
   });
 
-  it("are split into several messages if they are large", () => {
+  it("are split into messages that the link carries in half a second, with small values first", () => {
     const tracker = new SecretTracker();
     const names = Array.from({ length: 20 }, (_, i) => `big${i}`);
     for (const name of names) world.apply(putSecret(aSecret(name, name, "x".repeat(450_000))));
     world.service("s", names, "n1");
-    const counts: number[] = [];
-    for (let left = 5; left > 0; left--) counts.push(world.next(tracker, "n1").set.length);
-    assert.deepEqual(counts, [10, 10, 0, 0, 0]);
+    const countAfter = (ms: number) => {
+      tracker.acknowledged(ms);
+      return world.next(tracker, "n1").set.length;
+    };
+    assert.deepEqual([0, 900, 900].map(countAfter), [1, 1, 1]);
+    world.service("t", ["a"], "n1");
+    assert.deepEqual(world.next(tracker, "n1").set, ["a1=value-a"]);
+    assert.deepEqual([900, 10, 10, 10].map(countAfter), [1, 9, 7, 0]);
+  });
+
+  it("are not sent again in a new session, unless the node's value differs", () => {
+    const tracker = new SecretTracker();
+    world.service("s", ["a", "b"], "n1");
+    const held = (id: string, value: string) => ({ key: { id, revision: 1 }, crc32: crc32(value) });
+    tracker.setHeld([held("a", "value-a"), held("b", "before a restore"), held("unused", "")]);
+    const view = world.store.view();
+    const { keepData, setData } = tracker.next(
+      view.recordsOnNode("n1").map(({ spec }) => spec),
+      view,
+    );
+    assert.deepEqual([keepData.map(({ id }) => id), setData.map(({ key }) => key?.id)], [["a"], ["b"]]);
   });
 });

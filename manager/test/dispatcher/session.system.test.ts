@@ -168,7 +168,7 @@ describe("dispatcher sessions", () => {
     const hello = (protocol: number): AgentMessage => ({
       kind: {
         $case: "hello",
-        value: { protocol, description: undefined, dataPathAddr: "", engineInstance: "" },
+        value: { protocol, description: undefined, dataPathAddr: "", engineInstance: "", heldData: [] },
       },
     });
     try {

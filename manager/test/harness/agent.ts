@@ -115,6 +115,7 @@ export class TestAgent {
         protocol: 1,
         dataPathAddr: `192.0.2.${this.#number}`,
         engineInstance: "test",
+        heldData: [],
         description: {
           hostname: `host${this.#number}`,
           platform: { os: "linux", architecture: "x86_64" },

@@ -15,6 +15,7 @@ export type ProblemKind =
   | "disk-failed"
   | "address-lost"
   | "node-cloned"
+  | "node-reconnecting"
   | "unencrypted-traffic"
   | "bus-failing"
   | "replicas-missing"

@@ -1,3 +1,4 @@
+import type { Socket } from "node:net";
 import {
   type ChannelCredentials,
   type Client,
@@ -8,6 +9,7 @@ import {
 import { CreelError } from "../errors/mod.ts";
 import { systemClock } from "../time/clock.ts";
 import { CONNECT_TIMEOUT_MS, type ExpectedPeer, mutualTlsCredentials, SERVER_NAME } from "./credentials.ts";
+import { WINDOW_BYTES } from "./flow-control.ts";
 import type { IdentitySource } from "./identity.ts";
 import { CHANNEL_OPTIONS } from "./server.ts";
 import { destroyWhenSilent } from "./silence.ts";
@@ -27,6 +29,7 @@ const DISABLED_PING_TIMEOUT_MS = 3_600_000;
 /** The keepalive pings detect a lost machine long before TCP times out. */
 const CLIENT_OPTIONS = {
   ...CHANNEL_OPTIONS,
+  "grpc-node.flow_control_window": WINDOW_BYTES,
   "grpc.ssl_target_name_override": SERVER_NAME,
   "grpc.keepalive_time_ms": PING_INTERVAL_MS,
   "grpc.keepalive_timeout_ms": PING_TIMEOUT_MS,
@@ -77,10 +80,12 @@ export function connectForStream<C extends Client>(
   addr: string,
   identity: IdentitySource,
   expected: ExpectedPeer,
+  onSocket?: (socket: Socket) => void,
 ): C & Disposable {
-  const credentials = mutualTlsCredentials(identity, expected, (socket) =>
-    destroyWhenSilent(socket, PING_INTERVAL_MS + PING_TIMEOUT_MS),
-  );
+  const credentials = mutualTlsCredentials(identity, expected, (socket) => {
+    destroyWhenSilent(socket, PING_INTERVAL_MS + PING_TIMEOUT_MS);
+    onSocket?.(socket);
+  });
   return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": DISABLED_PING_TIMEOUT_MS });
 }
 

@@ -14,6 +14,7 @@ import { CreelError, messageOf, toGrpc } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
 import type { Clock } from "../time/clock.ts";
 import { contextOptions } from "./credentials.ts";
+import { setReceiveWindow } from "./flow-control.ts";
 import { Guests } from "./guests.ts";
 import { splitHostPort } from "./host-port.ts";
 import { type IdentitySource, identityOfCertificate, type PeerIdentity, roleName } from "./identity.ts";
@@ -130,6 +131,7 @@ export class ClusterServer {
     const { identity } = this.#options;
     // the connections that the gRPC servers get are encrypted already
     const members = this.#members.createConnectionInjector(ServerCredentials.createInsecure());
+    setReceiveWindow(this.#members);
     const guests = this.#guests.createConnectionInjector(ServerCredentials.createInsecure());
     const tls = {
       requestCert: true,

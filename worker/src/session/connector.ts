@@ -1,3 +1,4 @@
+import type { Socket } from "node:net";
 import { CreelError, fromGrpc } from "@creel/shared";
 import {
   type AgentMessage,
@@ -16,7 +17,11 @@ export function dispatcherConnector(identity: IdentitySource): DispatcherConnect
     if (!(await isReachable(addr, CONNECT_TIMEOUT_MS))) {
       throw new CreelError("remote_unreachable", { addr, message: "no connection" });
     }
-    const client = connectForStream(DispatcherClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
+    let socket: Socket | undefined;
+    const manager = { role: NodeRole.NODE_ROLE_MANAGER };
+    const client = connectForStream(DispatcherClient, addr, identity, manager, (opened) => {
+      socket = opened;
+    });
     const stream = client.session();
     const listeners: ((error: Error | undefined, leader: string | undefined) => void)[] = [];
     let ended: { error: Error | undefined; leader: string | undefined } | undefined;
@@ -33,6 +38,7 @@ export function dispatcherConnector(identity: IdentitySource): DispatcherConnect
       send(message: AgentMessage) {
         if (!ended && stream.writable) stream.write(message);
       },
+      bytesRead: () => socket?.bytesRead ?? 0,
       onAccepted: (listener) => void stream.on("metadata", listener),
       onMessage: (listener) => void stream.on("data", (message: DispatcherMessage) => listener(message)),
       onEnd(listener) {

@@ -4,6 +4,7 @@ import type {
   Assignments,
   AttachmentRefusal,
   DispatcherMessage,
+  HeldData,
   Hello,
   OwnTasks,
   ServiceNeeds,
@@ -20,11 +21,14 @@ const DEFAULT_HEARTBEAT_MS = 5000;
 const WELCOME_TIMEOUT_MS = 10_000;
 /** Heartbeat periods without a message after which the stream is closed. The leader allows nodes three. */
 const MAX_SILENT_PERIODS = 1.5;
+/** With more bytes than pings explain, a large message is arriving, which is not silence. */
+const MIN_PROGRESS_BYTES = 4096;
 
 /** Callbacks from the session into the rest of the worker. */
 export interface SessionHandlers {
   describe(): Promise<{ description: NodeDescription; instance: string }>;
   taskStates(): Promise<OwnTasks>;
+  heldData?(): HeldData[];
   /** Called for one set of assignments at a time: the next one follows when the promise has resolved. */
   assign(assignments: Assignments): Promise<void>;
   /** The managers' addresses have changed. */
@@ -77,6 +81,9 @@ export class SessionStream {
   #assigning: Promise<void>;
   /** Sequence of the assignments that are to be acknowledged; 0: none. */
   #assignmentsAck = 0;
+  #term: number | undefined;
+  /** Why this node has closed the stream, if it has failed. */
+  #failure: Error | undefined;
 
   constructor(stream: DispatcherStream, options: SessionStreamOptions) {
     this.#stream = stream;
@@ -89,6 +96,11 @@ export class SessionStream {
     return this.#established;
   }
 
+  /** The Raft term of the leader; undefined before the session is established, or with a leader before 0.7.0. */
+  get term(): number | undefined {
+    return this.#term;
+  }
+
   /** Resolves when the stream has ended. */
   async run(hello: Hello): Promise<StreamEnd> {
     this.#closeAfter(this.#options.acceptTimeoutMs);
@@ -97,7 +109,7 @@ export class SessionStream {
       if (!this.#established) this.#closeAfter(WELCOME_TIMEOUT_MS);
     });
     const ended = new Promise<StreamEnd>((resolve) => {
-      this.#stream.onEnd((error, leader) => resolve({ error, leader }));
+      this.#stream.onEnd((error, leader) => resolve({ error: this.#failure ?? error, leader }));
     });
     this.#stream.onMessage((message) => this.#receive(message));
     this.send({ $case: "hello", value: hello });
@@ -175,7 +187,8 @@ export class SessionStream {
   }
 
   /** The leader confirms the session, or changes the heartbeat period of an established one. */
-  #welcome({ heartbeatPeriod }: Welcome): void {
+  #welcome({ heartbeatPeriod, term }: Welcome): void {
+    this.#term = term;
     this.#heartbeatMs = heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
     this.#closeAfter(MAX_SILENT_PERIODS * this.#heartbeatMs);
     this.#heartbeat?.cancel();
@@ -197,7 +210,7 @@ export class SessionStream {
       })
       .catch((error: unknown) => {
         logger.warn({ error: messageOf(error) }, "could not apply assignments; reconnecting to the managers");
-        this.close();
+        this.#fail(`could not apply assignments: ${messageOf(error)}`);
       });
   }
 
@@ -208,9 +221,19 @@ export class SessionStream {
     this.#heartbeat = clock.after(this.#heartbeatMs * jitter, () => this.#sendHeartbeats());
   }
 
-  /** Closes the stream after `ms`, unless it is called again before. */
+  #fail(reason: string): void {
+    this.#failure = new Error(reason);
+    this.close();
+  }
+
+  /** Closes the stream after `ms` of silence, unless it is called again before. */
   #closeAfter(ms: number): void {
     this.#timeout?.cancel();
-    this.#timeout = replyTimeout(this.#options.clock, ms, () => this.close());
+    const bytesRead = (): number => this.#stream.bytesRead?.() ?? 0;
+    const before = bytesRead();
+    this.#timeout = replyTimeout(this.#options.clock, ms, () => {
+      if (this.#established && bytesRead() - before >= MIN_PROGRESS_BYTES) this.#closeAfter(ms);
+      else this.#fail(`the manager sent nothing for ${ms / 1000} s`);
+    });
   }
 }

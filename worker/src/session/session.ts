@@ -13,6 +13,7 @@ import {
 import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { DispatcherConnector } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
+import { FailureSeries } from "./failures.ts";
 import { RemovalEvidence } from "./removal.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";
 
@@ -40,6 +41,7 @@ export interface SessionOptions {
 
 /** Keeps a stream to the leader open: finds the leader, and reconnects when a stream ends. */
 export class Session {
+  readonly failures: FailureSeries;
   readonly #options: SessionOptions;
   readonly #stop = new AbortController();
   #managers: string[];
@@ -49,6 +51,7 @@ export class Session {
   #done: Promise<void> | undefined;
   /** Resolves when the assignments of all ended streams are applied. The next stream does not wait for that to send heartbeats. */
   #assigned: Promise<void> = Promise.resolve();
+  #isApplying = false;
   #error = "";
   #batch: Timer | undefined;
   /** Counts changes of the node's description. */
@@ -56,6 +59,7 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options;
+    this.failures = new FailureSeries(options.clock);
     this.#managers = [...options.managers];
   }
 
@@ -187,7 +191,10 @@ export class Session {
       onAccepted: () => {
         this.#acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
       },
-      onEstablished: () => this.#onEstablished(addr, descriptionVersion),
+      onEstablished: () => {
+        this.failures.established(stream.term);
+        this.#onEstablished(addr, descriptionVersion);
+      },
       onAssigned: () => this.scheduleReports(),
     });
     this.#stream = stream;
@@ -199,9 +206,16 @@ export class Session {
       dataPathAddr,
       engineInstance: instance,
       tasks,
+      // assignments that are still being applied may remove values
+      heldData: (this.#isApplying ? undefined : handlers.heldData?.()) ?? [],
     });
     this.#stream = undefined;
-    this.#assigned = stream.assigned;
+    this.#isApplying = true;
+    const assigned = stream.assigned.then(() => {
+      if (this.#assigned === assigned) this.#isApplying = false;
+    });
+    this.#assigned = assigned;
+    if (stream.established) this.failures.ended(end.error === undefined ? undefined : messageOf(end.error));
     return { ...end, established: stream.established };
   }
 

@@ -13,6 +13,7 @@ import { oomProblems } from "./out-of-memory.ts";
 import { risksOf } from "./risks.ts";
 import { withCommonCauses } from "./root-causes.ts";
 import { type ServiceHealth, type StatusContext, serviceHealth } from "./services.ts";
+import { sessionProblems } from "./sessions.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
@@ -36,6 +37,7 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
     ...detectManagerProblems(view, raft, now),
     ...detectNodeProblems(context),
     ...lostAddressProblems(view),
+    ...sessionProblems(view),
     ...clearTextProblems(view),
     ...sources.flatMap((source) => source.firstProblems?.(context, services) ?? []),
     ...services.flatMap((each) => each.problems),

@@ -2,6 +2,8 @@ import {
   type Clock,
   CreelError,
   dropOldest,
+  elapsed,
+  isCreelError,
   type Logger,
   type Millis,
   messageOf,
@@ -19,7 +21,8 @@ const MAX_IN_FLIGHT = 6;
 const MAX_QUEUED = 1_000;
 /** A proposal without a majority by then fails; it may still be committed later. */
 const PROPOSE_TIMEOUT_MS = 20_000;
-const READ_TIMEOUT_MS = 10_000;
+/** How long reads and requests wait for a slow leader, or through an election, as in dockerd. */
+const LEADER_WAIT_MS = 20_000;
 const READ_RETRY_MS = 100;
 /** While applying a long log, yield to the event loop this often so that heartbeats are not delayed. */
 const MAX_SLICE_MS = 20;
@@ -69,6 +72,7 @@ export class Replica {
   #snapshotting = false;
   #leadingTerm = 0;
   #electedTerm = 0;
+  #leaderlessSince: Millis | undefined;
   #stopped = false;
   #unsubscribe: () => void = () => {};
   #applying: Promise<void> = Promise.resolve();
@@ -101,9 +105,27 @@ export class Replica {
   }
 
   /** A state with every change that any manager acknowledged before the call. */
-  async linearizableView(): Promise<StoreView> {
-    await withTimeout(this.#clock, READ_TIMEOUT_MS, "the cluster's leader", this.#raft.readIndex());
-    return this.view();
+  async linearizableView(timeoutMs: Millis = LEADER_WAIT_MS): Promise<StoreView> {
+    const startedAt = elapsed(this.#clock);
+    for (;;) {
+      const left = this.waitLeft(startedAt, timeoutMs);
+      if (left <= 0)
+        throw this.#leaderlessSince === undefined
+          ? new CreelError("timeout", { what: "the leader", ms: timeoutMs })
+          : new CreelError("no_leader");
+      try {
+        await withTimeout(this.#clock, Math.ceil(left), "the leader", this.#raft.readIndex());
+        return this.view();
+      } catch (error) {
+        if (!isCreelError(error, "timeout") && !isCreelError(error, "no_leader")) throw error;
+      }
+    }
+  }
+
+  /** How much longer a call that began at `startedAt` waits for a leader. The time that there has been none counts too. */
+  waitLeft(startedAt: Millis, timeoutMs: Millis = LEADER_WAIT_MS): Millis {
+    const lastChance = (this.#leaderlessSince ?? Number.POSITIVE_INFINITY) + LEADER_WAIT_MS;
+    return Math.min(startedAt + timeoutMs, lastChance) - elapsed(this.#clock);
   }
 
   /** Whether this manager leads and has applied everything that earlier leaders committed. */
@@ -278,6 +300,7 @@ export class Replica {
 
   #onStatus(status: RaftStatus): void {
     if (this.#stopped) return;
+    this.#leaderlessSince = status.leader === 0 ? (this.#leaderlessSince ?? elapsed(this.#clock)) : undefined;
     if (this.#leadingTerm === status.term && status.role === "leader") return;
     if (this.#electedTerm === status.term && status.role === "leader") return;
     this.#setLeading(0);

@@ -206,7 +206,11 @@ fn is_continuation(byte: u8) -> bool {
 
 /// Whether the text ends with the first bytes of a UTF-8 character.
 fn ends_inside_character<'a>(text: impl DoubleEndedIterator<Item = &'a u8>) -> bool {
-    let first = text.rev().take(3).enumerate().find(|(_, byte)| !is_continuation(**byte));
+    let first = text
+        .rev()
+        .take(3)
+        .enumerate()
+        .find(|(_, byte)| !is_continuation(**byte));
     first.is_some_and(|(after, byte)| byte.leading_ones() as usize > after + 1 && byte.leading_ones() <= 4)
 }
 

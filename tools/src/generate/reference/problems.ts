@@ -144,7 +144,14 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "container traffic between public addresses is [not encrypted](../networking/networks.md#encrypt-traffic-between-nodes)",
     "5 minutes",
   ],
-  "bus-failing": ["nodes cannot [publish to NATS](nats.md#if-nats-is-unavailable) as configured", "5 minutes"],
+  "bus-failing": [
+    "nodes cannot [publish to NATS](nats.md#if-nats-is-unavailable) as configured",
+    "5 minutes",
+  ],
+  "node-reconnecting": [
+    "three sessions in a row between a node and the same leader have failed, until one lasts a minute",
+    "2 minutes",
+  ],
   "address-lost": [
     "a machine no longer has its node's [address](../cluster/nodes.md#change-a-nodes-ip-address)",
     "15 s",
