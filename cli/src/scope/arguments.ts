@@ -7,7 +7,7 @@ import { fullName } from "../command.ts";
 export type ObjectKind = ScopedObject["Kind"];
 
 /** The kind of object that a name refers to. `any` also covers cluster-wide objects such as nodes. */
-export type NameKind = ObjectKind | "container" | "route" | "stack" | "operation" | "any";
+export type NameKind = ObjectKind | "container" | "route" | "stack" | "operation" | "kept copy" | "any";
 
 /** How the name is written: alone, as `NAME=3`, as `NAME:PATH`, or in the value of `--mount`, `--secret` or `--network`. */
 export type Syntax = "plain" | "assignment" | "path" | "mount" | "reference" | "attachment";
@@ -69,6 +69,7 @@ const OPTIONS: Record<string, Record<string, Slot>> = {
   run: CONTAINER_OPTIONS,
   create: CONTAINER_OPTIONS,
   "backup restore": { to: { kind: "volume", isNew: true } },
+  "volume kept": { remove: { kind: "kept copy" } },
   "service create": {
     name: { kind: "service", isNew: true },
     mount: used("volume", "mount"),
@@ -96,6 +97,7 @@ const LISTING = new Set([
   "ls",
   "compose ls",
   "node ps",
+  "volume kept",
   "service stats",
   "route logs",
   "backup status",

@@ -26,6 +26,8 @@ export class ScopedClient extends Client {
         Volumes: (all.Volumes ?? []).filter(({ Name }) => has("volume", Name)),
       }),
       "GET /creel/volumes": (all) => all.filter(({ Name }) => has("volume", Name)),
+      "GET /creel/kept-copies": (all) =>
+        all.filter(({ Of }) => Of.length > 0 && Of.every((name) => has("volume", name))),
       "GET /creel/jobs": (all) => all.filter(({ ID }) => has("service", ID)),
       "GET /creel/routes": (all) => all.filter(({ ServiceID }) => has("service", ServiceID)),
       "GET /creel/routes/log": async (all) => {

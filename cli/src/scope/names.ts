@@ -42,6 +42,11 @@ export async function resolveName(
         return name;
       throw scope.refusal(`operation ${name}`);
     }
+    case "kept copy": {
+      const copies = await new ScopedClient(client, scope, access).call("GET /creel/kept-copies");
+      if (copies.some(({ ID }) => ID === name)) return name;
+      throw scope.refusal(`kept copy ${name}`);
+    }
     case "any":
       return await resolveAnyKind(client, scope, name);
     default:

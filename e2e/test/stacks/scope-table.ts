@@ -62,6 +62,8 @@ export const CHANGING: [line: string, error?: RegExp][] = [
   ["operation cancel OPERATION", REFUSED],
   ["volume move uploads", /no node can get volume shop-\S+_uploads/],
   ["volume adopt uploads node1"],
+  ["volume kept"],
+  ["volume kept --remove 4f2a91c07be3", REFUSED],
   ["job run nightly"],
   ["job pause shop_nightly", REFUSED],
   ["job resume shop_nightly", REFUSED],
