@@ -7,10 +7,11 @@ import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const JOBS = 40;
+const VOLUMES = 75;
 /** 0.96 MB. The engine lists them twice for each container, so the list has 77 MB. */
 const LABELS = Object.fromEntries(Array.from({ length: 15 }, (_, i) => [`label${i}`, "x".repeat(64_000)]));
 
-describe("a node whose list of containers is larger than a gRPC message", () => {
+describe("a node whose lists are larger than a gRPC message", () => {
   const fixture = useLab({ nodes: 1 });
   const run = (line: string) => docker(fixture.lab, "node1").ok(...line.split(" "));
   const lines = async (line: string) => (await run(line)).split("\n").filter(Boolean);
@@ -30,7 +31,7 @@ describe("a node whose list of containers is larger than a gRPC message", () => 
     await loadEverywhere(fixture.lab, [await busyboxImage()]);
   });
 
-  it("lists them, runs tasks after a restart of creeld, and removes them", async function () {
+  it("lists its containers, runs tasks after a restart of creeld, and removes them", async function () {
     this.timeout(900_000);
     const names = Array.from({ length: JOBS }, (_, i) => `job${i}`);
     for (const name of names) await createJob(name, LABELS);
@@ -45,5 +46,13 @@ describe("a node whose list of containers is larger than a gRPC message", () => 
 
     await run(`service rm later ${names.join(" ")}`);
     await until("the containers are gone", async () => (await lines("ps -aq")).length === 0);
+  });
+
+  it("lists its volumes", async () => {
+    const names = Array.from({ length: VOLUMES }, (_, i) => `volume${i}`);
+    for (const Name of names)
+      await fixture.lab.rest("node1").post("/volumes/create", { Name, Labels: LABELS });
+    assert.deepEqual(await lines("volume ls -q -f name=volume74"), ["volume74"]);
+    await run(`volume rm ${names.join(" ")}`);
   });
 });

@@ -3,6 +3,7 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Answers, Reply, Service};
 use crate::blocking::blocking;
 use crate::build::Builds;
@@ -148,6 +149,12 @@ impl builds_server::Builds for Service<Builds> {
         let builds = self.0.clone();
         let usage = blocking(move || builds.disk_usage(&request.into_inner())).await?;
         Ok(Response::new(usage))
+    }
+
+    type DiskUsageInPartsStream = Parts;
+
+    async fn disk_usage_in_parts(&self, request: Request<proto::BuildDiskUsageRequest>) -> Reply<Parts> {
+        Ok(self.disk_usage(request).await?.map(Parts::of))
     }
 
     async fn prune(&self, request: Request<proto::PruneBuildsRequest>) -> Reply<proto::BuildDiskUsageReply> {

@@ -174,6 +174,12 @@ impl containers_server::Containers for Service<Containers> {
         Ok(Response::new(proto::ChangesReply { changes }))
     }
 
+    type ChangesInPartsStream = Parts;
+
+    async fn changes_in_parts(&self, request: Request<proto::ContainerRef>) -> Reply<Parts> {
+        Ok(self.changes(request).await?.map(Parts::of))
+    }
+
     async fn size(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ContainerSize> {
         Ok(Response::new(self.0.size(&request.into_inner().id).await?))
     }

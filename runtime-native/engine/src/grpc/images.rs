@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Answers, Reply};
 use crate::blocking::blocking;
 use crate::build::Builds;
@@ -59,6 +60,12 @@ impl images_server::Images for ImageService {
         let (images, request) = (self.0.clone(), request.into_inner());
         let listed = blocking(move || images.list(&request)).await?;
         Ok(Response::new(listed))
+    }
+
+    type ListInPartsStream = Parts;
+
+    async fn list_in_parts(&self, request: Request<proto::ListImagesRequest>) -> Reply<Parts> {
+        Ok(self.list(request).await?.map(Parts::of))
     }
 
     async fn inspect(&self, request: Request<proto::ImageRef>) -> Reply<proto::Image> {

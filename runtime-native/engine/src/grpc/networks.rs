@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Reply, empty, run};
 use crate::container::Containers;
 use crate::network::Networks;
@@ -31,6 +32,12 @@ impl networks_server::Networks for NetworkService {
         Ok(Response::new(proto::ListNetworksReply {
             networks: self.0.list(),
         }))
+    }
+
+    type ListInPartsStream = Parts;
+
+    async fn list_in_parts(&self, request: Request<proto::ListNetworksRequest>) -> Reply<Parts> {
+        Ok(self.list(request).await?.map(Parts::of))
     }
 
     async fn inspect(&self, request: Request<proto::NetworkRef>) -> Reply<proto::Network> {

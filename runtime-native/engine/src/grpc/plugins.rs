@@ -3,6 +3,7 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Answers, Reply, Service, empty, run};
 use crate::managed_plugins::Plugins;
 use crate::proto::{self, plugins_server};
@@ -13,6 +14,12 @@ impl plugins_server::Plugins for Service<Plugins> {
         Ok(Response::new(proto::ListPluginsReply {
             plugins: self.0.list(),
         }))
+    }
+
+    type ListInPartsStream = Parts;
+
+    async fn list_in_parts(&self, request: Request<proto::Empty>) -> Reply<Parts> {
+        Ok(self.list(request).await?.map(Parts::of))
     }
 
     async fn inspect(&self, request: Request<proto::PluginRef>) -> Reply<proto::Plugin> {

@@ -2,6 +2,7 @@
 
 use tonic::{Request, Response};
 
+use super::parts::Parts;
 use super::{Reply, Service, empty, run};
 use crate::proto::{self, volumes_server};
 use crate::volume::Volumes;
@@ -29,6 +30,12 @@ impl volumes_server::Volumes for Service<Volumes> {
 
     async fn list(&self, request: Request<proto::ListVolumesRequest>) -> Reply<proto::ListVolumesReply> {
         Ok(Response::new(self.0.list(request.into_inner()).await?))
+    }
+
+    type ListInPartsStream = Parts;
+
+    async fn list_in_parts(&self, request: Request<proto::ListVolumesRequest>) -> Reply<Parts> {
+        Ok(self.list(request).await?.map(Parts::of))
     }
 
     async fn inspect(&self, request: Request<proto::VolumeRef>) -> Reply<proto::Volume> {
