@@ -59,6 +59,19 @@ describe("advice on a cluster and its commands", function () {
     assert.equal(await shop.sh("db", "echo running"), "running");
   });
 
+  it("stops and starts a service whose last update was rolled back", async () => {
+    await shop.fails(
+      "service",
+      "update",
+      "--update-failure-action=rollback",
+      "--entrypoint=false",
+      "shop_db",
+    );
+    await shop.ok("compose", "stop");
+    await shop.ok("compose", "start");
+    assert.equal(await shop.sh("db", "echo running"), "running");
+  });
+
   it("warns of input that matches nothing", async () => {
     const update = await shop.ok("service", "update", "-d", "--env-rm=LEVL", "--publish-rm=81", "shop_db");
     assert.match(update, /--env-rm LEVL matches nothing.*--publish-rm 81\/tcp matches nothing/s);

@@ -97,7 +97,7 @@ describe("creel up deploys what the user meant", function () {
         "compose.yaml": `services:
   ${service}: {image: busybox, ${RUNS}, volumes: ["${name}:/data"${more}]}
   cache: {image: busybox, ${RUNS}, volumes: ["${cache}:/data"], deploy: {labels: {creel.volumes: anywhere}}}
-volumes: {${name}: {}, ${cache}: {}, logs: {}}`,
+volumes: {${name === "data" ? "" : "data: {}, "}${name}: {}, ${cache}: {}, logs: {}}`,
       });
     const strict = [...UP, "--strict", "--prune"];
     await withVolume("data").ok(...strict);
@@ -106,6 +106,7 @@ volumes: {${name}: {}, ${cache}: {}, logs: {}}`,
     assert.match(await withVolume("renamed").fails(...strict), refusal);
     assert.match(await blog.fails("up", "--dry-run", "--strict"), refusal);
     assert.match(await withVolume("renamed", { service: "database" }).fails(...strict), refusal);
+    assert.match(await withVolume("renamed", { more: ", data:/elsewhere" }).fails(...strict), refusal);
     await withVolume("data", { cache: "cache2", more: ", logs:/logs" }).ok(...strict);
     assert.equal(await blog.sh("db", "cat /data/file"), "posts");
 

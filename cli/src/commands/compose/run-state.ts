@@ -58,11 +58,9 @@ async function run(context: Context, action: "stop" | "start", names: string[], 
       await client.call(`POST /creel/services/:id/${action}`, { params: { id } });
       if (!o.quiet) context.print(`${action === "stop" ? "Stopping" : "Starting"} ${Spec.Name}`);
     }
-    await waitFor(
-      context,
-      stage.map(({ ID }) => ID),
-      o,
-    );
+    const ids = stage.map(({ ID }) => ID);
+    // a rollback in a service's status is that of an earlier update
+    await waitFor(context, ids, { ...o, rollback: true });
   }
   if (action === "stop" && names.length === 0)
     for (const { Spec } of all.filter((each) => policyOfSpec(each.Spec).schedule))

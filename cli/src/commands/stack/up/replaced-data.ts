@@ -35,7 +35,11 @@ export function replacedMounts(
   return desired.flatMap((spec) => {
     const same = deployed.filter(({ Name }) => Name === spec.Name);
     const earlier = same.length > 0 ? same : deployed.filter(({ Name }) => removed.includes(Name));
-    const lost = earlier.flatMap(dataOf).filter(({ source }) => !sourcesOf(spec).includes(source));
+    const stays = ({ source, target }: Mount): boolean =>
+      (spec.TaskTemplate.ContainerSpec.Mounts ?? []).some(
+        ({ Source, Target }) => Source === source && isWithin(target, Target ?? ""),
+      );
+    const lost = earlier.flatMap(dataOf).filter((mount) => !stays(mount));
     return dataOf(spec).flatMap((after) => {
       const before = lost.find(
         ({ target }) => isWithin(target, after.target) || isWithin(after.target, target),
@@ -74,6 +78,6 @@ export async function refuseReplacedData(
     );
   if (lines.length > 0)
     throw invalid(
-      `nothing was deployed, because --strict found services that would start without their data:${lines.join("")}\nTo keep the data, restore the old name in the compose file. To start without it, run this command once with --yes`,
+      `nothing was deployed, because --strict found services that would start without their data:${lines.join("")}\nTo keep the data, restore the old name and target in the compose file. To start without it, run this command once with --yes`,
     );
 }
