@@ -111,11 +111,11 @@ async function create(manager: JetStreamManager, settings: Partial<StreamConfig>
 
 /** An administrator's streams may cover some or all of Creel's subjects. */
 async function subjectsOfOtherStreams(manager: JetStreamManager): Promise<string[]> {
-  const subjects: string[] = [];
+  const subjects: string[][] = [];
   // unlike `list`, `names` includes streams whose servers are offline
   for await (const name of manager.streams.names(ALL))
-    subjects.push(...((await manager.streams.info(name)).config.subjects ?? []));
-  return subjects;
+    subjects.push((await manager.streams.info(name)).config.subjects ?? []);
+  return subjects.flat();
 }
 
 function isTemporary(error: unknown): boolean {

@@ -257,6 +257,7 @@ export class Publisher {
   async #sendAll(connection: NatsConnection, window: Message[], unlessClosed: UnlessClosed): Promise<void> {
     const results = window.map((message) => this.#publish(connection, message));
     const flushed = connection.flush();
+    // only the first failure is awaited below
     for (const each of [...results, flushed]) each.catch(() => {});
     let count = 0;
     try {
