@@ -26,7 +26,7 @@ import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import { NEWER } from "./lineage/rewinds.ts";
 import type { Catalog } from "./plan/catalog.ts";
-import { rejectIfOlderHistory, withinHistory } from "./plan/histories.ts";
+import { rejectIfMoved, rejectIfOlderHistory, withinHistory } from "./plan/histories.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { planWithStandby, standbyFor } from "./plan/standby.ts";
 import { isOwnSnapshot } from "./recovery.ts";
@@ -55,6 +55,7 @@ export function restoreOf(
   const name = given.To || given.Volume;
   checkRestoredName(name);
   requireIdle(view, name);
+  if (!time && !given.promotes) rejectIfMoved(view, given);
   const standby = standbyFor(view, given, time);
   const { request, catalog } = withinHistory(view, given, all, time);
   if (standby) {

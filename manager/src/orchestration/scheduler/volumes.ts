@@ -11,6 +11,7 @@ import {
   createdOn,
   dataVolumes,
   failsOver,
+  forgottenMoveAdvice,
   isOnEachNode,
   Locations,
   locksVolumes,
@@ -335,7 +336,9 @@ function missingText(view: StoreView, name: string, copy: VolumeCopy): string {
       return `${was}, which was removed from the cluster: rejoin that node, or use a restored or empty volume on another node: ${adopt("NODE")}`;
     case "replaced":
       return `${was}, where the volume has since been recreated; to use the new one: ${adopt(copy.hostname)}`;
-    default:
-      return `${was}, which has no such volume now: restore it, or accept an empty one, and run ${adopt(copy.hostname)}`;
+    default: {
+      const otherwise = `restore it, or accept an empty one, and run ${adopt(copy.hostname)}`;
+      return `${was}, which has no such volume now: ${forgottenMoveAdvice(view, name, copy) || otherwise}`;
+    }
   }
 }

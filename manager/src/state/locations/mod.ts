@@ -1,5 +1,6 @@
 export { createdOn, existsOnAnyNode, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
+export { forgottenMoveAdvice } from "./forgotten-moves.ts";
 export { isAccepted, keptCopiesOf, keptStandby } from "./kept-copies.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { isFenced, leasesOn } from "./leases.ts";

@@ -6,7 +6,7 @@ import { ABSENT, type WithMeta } from "@creel/shared/kind";
 import { REWINDS } from "@creel/shared/kinds/backups";
 import { lastGenerationBefore } from "@creel/shared/lineage";
 import { type DetectedProblem, serviceSubject } from "../../../diagnostics/causes/problem.ts";
-import { wasRestoredSince } from "../../../state/locations/mod.ts";
+import { forgottenMoveAdvice, wasRestoredSince } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { allInstances } from "../inventory.ts";
 import { writersOf } from "../labels.ts";
@@ -83,6 +83,7 @@ export function rewindProblems(view: StoreView): DetectedProblem[] {
       alertDelay: 0,
       causes: () => [
         `it lacks writes after about ${formatToSecond(dataTime)}, which its ${source} has until ${formatToSecond(newerTime)}`,
+        ...[forgottenMoveAdvice(view, instance.name, instance)].filter((text) => text !== ""),
         ...rewindAdvice(instance),
       ],
     };

@@ -2,8 +2,10 @@
 import { CreelError, conflict, invalid, type Millis, maxOf } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { forgottenMoveAdvice } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
-import { NEWER, rewindAdvice, rewoundInstances } from "../lineage/rewinds.ts";
+import { instancesNamed } from "../inventory.ts";
+import { NEWER, rewindAdvice, rewindOf, rewoundInstances } from "../lineage/rewinds.ts";
 import { formatVolumeName } from "../volume-instance.ts";
 import type { Catalog } from "./catalog.ts";
 
@@ -55,4 +57,18 @@ export function rejectIfOlderHistory(
   throw conflict(
     `${formatVolumeName(instance.name)} has returned to older data, and its latest backup lacks writes that another copy has; ${rewindAdvice(instance)[0]}; to restore that backup anyway, add --accept-loss`,
   );
+}
+
+/** Data that is missing or rewound may have moved without the managers' knowledge, and be newer than each of its copies. */
+export function rejectIfMoved(
+  view: StoreView,
+  { Volume, Snapshot, To, AcceptLoss }: RestoreVolumeRequest,
+): void {
+  if (AcceptLoss || (Snapshot && Snapshot !== NEWER) || (To && To !== Volume)) return;
+  for (const instance of instancesNamed(view, Volume)) {
+    const isAffected = instance.state === "missing" || rewindOf(view, instance) !== undefined;
+    const advice = isAffected ? forgottenMoveAdvice(view, Volume, instance) : "";
+    if (advice)
+      throw conflict(`${formatVolumeName(Volume)}: ${advice}; to restore it anyway, add --accept-loss`);
+  }
 }
