@@ -35,13 +35,17 @@ describe("mounts during an upgrade from 0.6.0", function () {
     await up();
     await shop.sh("app", "echo -n 'data ' > /data/file; echo media > /media/file");
     shop.installation = root;
-    const backedUp = async () => (await shop.ok("backup", "status")).match(/^\S+/gm)?.sort();
+    const status = async () => (await shop.run(["backup", "status"])).stdout;
+    const backedUp = async () => (await status()).match(/^(?!Problem:)\S+/gm)?.sort();
     const before = await backedUp();
     assert.ok(before?.some((name) => name.endsWith("/kept")));
 
     await install(lab, "node1", root, "creeld");
     assert.match(await up(), /Nothing to change/);
     assert.deepEqual(await backedUp(), before);
+    // in 0.6.0, this volume makes the backup of the others fail too
+    assert.match(await status(), /^Problem: +media of .* is not backed up/m);
+    assert.match(await shop.ok("backup", "run"), /\/kept\b.*backed up/);
     await lab.kill("node1");
     await lab.restart("node1");
     takeOffline(lab);
