@@ -1,3 +1,7 @@
+import { DaemonError } from "@creel/shared/client/errors";
+
+export * from "@creel/shared/client/errors";
+
 /** Ends the command with this exit status. No further message is printed. */
 export class Exit extends Error {
   readonly status: number;
@@ -12,15 +16,6 @@ export class Exit extends Error {
 
 /** The project defines environments, but the command selects none. */
 export class UnnamedEnvironment extends Error {}
-
-/** An error response of the daemon. Status 0: the daemon could not be reached. */
-export class DaemonError extends Error {
-  readonly status: number;
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
 
 /**
  * Matches "docker" in suggested commands that creel also has. The daemon keeps dockerd's wording, which Docker clients match
@@ -56,29 +51,3 @@ export function errorText(error: unknown): string {
     .replace(NODEJS_FILE_ERROR, (_, __, path) => `cannot access ${path}: ${fileErrorText(error)}`);
   return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }
-
-/** Whether the daemon rejected the request (status below 500), so that a retry is pointless. */
-export function isRefusal(error: unknown): boolean {
-  return error instanceof DaemonError && error.status > 0 && error.status < 500;
-}
-
-/** Whether the daemon refused the request, or the cluster is too old for it. */
-export function isRefusedOrUnsupported(error: unknown): boolean {
-  return isRefusal(error) || hasStatus(error, 501);
-}
-
-/** Whether the daemon responded with one of these HTTP statuses. */
-export function hasStatus(error: unknown, ...statuses: number[]): error is DaemonError {
-  return error instanceof DaemonError && statuses.includes(error.status);
-}
-
-/** A `catch` handler that returns undefined for these HTTP statuses, and rethrows other errors. */
-export function ignoreStatus(...statuses: number[]): (error: unknown) => undefined {
-  return (error) => {
-    if (!(error instanceof DaemonError && statuses.includes(error.status))) throw error;
-    return undefined;
-  };
-}
-
-/** Ignores the error of a daemon that does not have the route. */
-export const unlessOlderDaemon = ignoreStatus(404, 501);

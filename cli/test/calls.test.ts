@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { resolveCall } from "../src/rest/calls.ts";
+import { resolveCall } from "@creel/shared/client/calls";
 import type { Client } from "../src/rest/client.ts";
 
 describe("calls of the contract's routes", () => {

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
+import { applyAction } from "@creel/dashboard/server/actions";
 import type { Node } from "@creel/shared/api/nodes";
 import { Command } from "commander";
 import type { Bind } from "../src/command.ts";
-import { applyAction } from "../src/commands/dashboard/actions.ts";
+import { backendOf } from "../src/commands/dashboard/backend.ts";
 import { update } from "../src/commands/node/nodes.ts";
 import type { Context } from "../src/context.ts";
 import { DaemonError } from "../src/error.ts";
@@ -75,7 +76,8 @@ describe("a drain by the client, behind a load balancer", () => {
 
   it("waits also in the dashboard, unless its plan is stale", async () => {
     const manager = new Manager();
-    const drain = (Version: number) => applyAction(manager.client, { Kind: "drain", ID: NODE.ID, Version });
+    const drain = (Version: number) =>
+      applyAction(backendOf(manager.client), { Kind: "drain", ID: NODE.ID, Version });
     await assert.rejects(drain(0), /out of sequence/);
     assert.equal(manager.pauses.length, 0);
     await drain(1);

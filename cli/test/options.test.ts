@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
+import { demultiplex } from "@creel/shared/client/frames";
 import { createBody } from "../src/commands/container/create-body.ts";
 import { keyBytes } from "../src/commands/container/terminal.ts";
 import { filterQuery } from "../src/options/filters.ts";
@@ -7,7 +8,6 @@ import { keyValues } from "../src/options/key-values.ts";
 import { parsePorts } from "../src/options/ports.ts";
 import { parseDuration, parseRatio, parseSize } from "../src/options/values.ts";
 import { humanDuration, humanSize } from "../src/output/format.ts";
-import { demultiplex } from "../src/rest/frames.ts";
 
 describe("formats", () => {
   it("writes durations as Docker does", () => {

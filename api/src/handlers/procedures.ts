@@ -1,5 +1,6 @@
 import { CreelError, retryOutOfSequence } from "@creel/shared";
 import {
+  BALANCER_WAIT_MS,
   DrainSchema,
   type Procedure,
   type RemoveStackBody,
@@ -28,8 +29,6 @@ import { bodyOf } from "../schema/body.ts";
 
 const readRemoval = bodyOf(RemoveStackSchema);
 const readDrain = bodyOf(DrainSchema);
-/** Three checks at a load balancer's usual interval. */
-const BALANCER_WAIT_MS = 30_000;
 const TASKS_MS = 5 * 60_000;
 
 /** Removals of stacks, drains and retirements. */

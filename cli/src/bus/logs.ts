@@ -1,8 +1,8 @@
 import { type Received, subjects, tokenName } from "@creel/bus";
+import { write } from "@creel/shared/client/frames";
 import type { BusFlags } from "../options/bus.ts";
 import type { LogOptions } from "../options/logs.ts";
 import { logOutput } from "../output/log-output.ts";
-import { write } from "../rest/frames.ts";
 import { dateOf, readMessages } from "./read.ts";
 
 /** Lines are split at 16 KiB, or into smaller parts for a server with a low `max_payload`. */

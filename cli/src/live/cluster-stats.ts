@@ -1,7 +1,7 @@
 import type { ClusterStats } from "@creel/shared/api/usage";
+import { printable } from "@creel/shared/client/printable";
 import { missingTexts } from "@creel/shared/overview";
 import type { Context } from "../context.ts";
-import { printable } from "../output/printable.ts";
 import { printRepeatedly } from "./repeat.ts";
 
 const INTERVAL_MS = 2_000;

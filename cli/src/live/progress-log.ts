@@ -1,7 +1,7 @@
+import { printable } from "@creel/shared/client/printable";
 import type { Clock, Millis } from "@creel/shared/clock";
 import type { Context } from "../context.ts";
 import { canRedraw } from "../output/live-region.ts";
-import { printable } from "../output/printable.ts";
 import { StatusLines, type StatusRow } from "../output/status-lines.ts";
 
 /** A wait is logged after this long. It exceeds the default stop grace period, which many containers always use up. */

@@ -1,9 +1,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
+import { liveLines } from "@creel/shared/client/watch";
 import { DaemonError, isRefusal } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { OUTAGE_MS } from "./follow.ts";
-import { liveLines } from "./watch.ts";
 
 const RETRY_MS = 500;
 

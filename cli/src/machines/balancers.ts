@@ -1,6 +1,7 @@
 // Takes a node out of an external load balancer, by failing its readiness check ("pausing" it) and waiting.
 
 import type { Node } from "@creel/shared/api/nodes";
+import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
 import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
 import { ignoreStatus } from "../error.ts";
@@ -8,8 +9,6 @@ import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { nodeReadinessProblem } from "./nodes.ts";
 
-/** Three health checks at the typical interval. */
-export const DEFAULT_WAIT_MS = 30_000;
 /** Pauses are short and renewed at this interval, so that they expire soon after an interrupted command. */
 const RENEW_MS = 30_000;
 /** How long a pause lasts beyond its next renewal. */
@@ -29,7 +28,7 @@ export function balancerOption(command: Command): Command {
 }
 
 export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
-  return balancerWait === undefined ? DEFAULT_WAIT_MS : balancerWait / 1e6;
+  return balancerWait === undefined ? BALANCER_WAIT_MS : balancerWait / 1e6;
 }
 
 /** The ids of the nodes whose readiness a load balancer checks. */

@@ -1,6 +1,6 @@
+import { printable } from "@creel/shared/client/printable";
 import { terminalText } from "../terminal-text.ts";
 import { canRedraw, LiveRegion } from "./live-region.ts";
-import { printable } from "./printable.ts";
 import { paint } from "./style.ts";
 import { truncate } from "./text-width.ts";
 

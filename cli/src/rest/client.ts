@@ -1,9 +1,18 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
-import { StringDecoder } from "node:string_decoder";
 import type { LineOf, RestKey } from "@creel/shared/api/rest";
-import { API_VERSION, END_MARK_HEADER } from "@creel/shared/api/system";
+import { END_MARK_HEADER } from "@creel/shared/api/system";
+import {
+  type CallArguments,
+  jsonLines,
+  type Query,
+  type ResolvedCall,
+  type RestClient,
+  type ResultOf,
+  requestTarget,
+  resolveCall,
+} from "@creel/shared/client/calls";
 import type { Clock } from "@creel/shared/clock";
 import { readAll } from "@creel/shared/streams";
 import { isVersionTooOld, tooOldError } from "@creel/shared/version";
@@ -11,20 +20,17 @@ import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
-import { type CallArguments, type ResolvedCall, type ResultOf, resolveCall } from "./calls.ts";
 
-const API = `/v${API_VERSION}`;
+export { jsonLines, type Query };
+
 // An import statement reads all exports of node:http, which loads its WebSocket client: 40 ms at each start.
 const builtin = process.getBuiltinModule;
-
-/** Query parameters; undefined values are left out. */
-export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
 /** An upgraded connection. With `marksEnd`, the daemon sends a final frame to show that the output is complete. */
 export type Hijacked = { socket: Socket; raw: boolean; head: Buffer; marksEnd: boolean };
 
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
-export class Client {
+export class Client implements RestClient {
   readonly host: Host;
   /** The clock that callers use for polling and timeouts. */
   readonly clock: Clock = clientClock;
@@ -194,13 +200,6 @@ function requestOver(
   });
 }
 
-function requestTarget(path: string, query: Query = {}): string {
-  const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query))
-    for (const each of [value ?? []].flat()) search.append(name, String(each));
-  return `${API}${path.replace(/[^!-~]/gu, encodeURIComponent)}${search.size > 0 ? `?${search}` : ""}`;
-}
-
 function isReadable(body: unknown): body is Readable {
   return typeof (body as Readable | undefined)?.pipe === "function";
 }
@@ -226,16 +225,4 @@ function errorMessage(responseText: string): string {
     // An intermediate proxy may respond in plain text.
     return responseText.trim();
   }
-}
-
-/** Parses a stream of JSON lines, such as events or progress. */
-export async function* jsonLines<T>(stream: Readable): AsyncGenerator<T> {
-  const decoder = new StringDecoder();
-  let rest = "";
-  for await (const chunk of stream) {
-    const lines = (rest + decoder.write(chunk)).split("\n");
-    rest = lines.pop()!;
-    for (const line of lines) if (line.trim() !== "") yield JSON.parse(line) as T;
-  }
-  if (rest.trim() !== "") yield JSON.parse(rest) as T;
 }

@@ -1,7 +1,7 @@
 import { Writable } from "node:stream";
 import { stripVTControlCharacters } from "node:util";
+import { demultiplex } from "@creel/shared/client/frames";
 import type { Client } from "./client.ts";
-import { demultiplex } from "./frames.ts";
 
 const LINES = 20;
 const TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 import type { RestKey } from "@creel/shared/api/rest";
+import type { CallArguments, ResultOf } from "@creel/shared/client/calls";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { CallArguments, ResultOf } from "../rest/calls.ts";
 import { Client } from "../rest/client.ts";
 import type { ObjectKind } from "./arguments.ts";
 import type { Access, Scope } from "./scope.ts";

@@ -84,3 +84,6 @@ export interface ProcedureApi {
   /** Cancels a procedure. Completed steps are not rolled back. */
   "POST /creel/procedures/:id/cancel": { status: 204 };
 }
+
+/** How long a drain waits for a load balancer by default: three health checks at the typical interval. */
+export const BALANCER_WAIT_MS = 30_000;

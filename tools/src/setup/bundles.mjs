@@ -98,7 +98,7 @@ export async function bundleClient() {
     outputs: ["dashboard/dist/files.js"],
     run: (exec) => exec(pinnedNode().path, ["dashboard/build.ts"]),
   });
-  const inputs = [...sourcesOf(["shared", "bus", "dashboard", "cli"]), "dashboard/dist"];
+  const inputs = [...sourcesOf(["shared", "bus", "dashboard", "cli"]), "dashboard/server", "dashboard/dist"];
   await bundle("creel", inputs, "build/creel/main.cjs", {
     entryPoints: { main: "cli/src/launcher/main.ts", program: "cli/src/main.ts" },
     format: "cjs",

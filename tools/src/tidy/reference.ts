@@ -3,7 +3,8 @@ import { CLIENT_VARIABLES, DAEMON_VARIABLES, OTHER_VARIABLES } from "../generate
 import type { Source } from "./files.ts";
 
 /** The TypeScript sources that are shipped. */
-export const PRODUCT = /^(shared|manager|worker|api|builder|bus|daemon|cli|dashboard)\/src\/.*\.tsx?$/;
+export const PRODUCT =
+  /^(shared|manager|worker|api|builder|bus|daemon|cli|dashboard)\/(?:src|server)\/.*\.tsx?$/;
 /** At the start of a string. One that ends with a dot is the prefix of several. */
 const LABEL = /["`](creel\.[a-z][a-z0-9.-]*)/g;
 /** Files, annotations, options of networks and keys of other data. */

@@ -1,6 +1,7 @@
 import type { Source } from "./files.ts";
 
-const PRODUCT = /^(api|builder|bus|cli|daemon|dashboard|manager|node-raft-server|shared|worker)\/src\//;
+const PRODUCT =
+  /^(api|builder|bus|cli|daemon|dashboard|manager|node-raft-server|shared|worker)\/(?:src|server)\//;
 const VALUE = String.raw`(\{\}|\[\]|"[^"\n]*"|-?\d+|void 0|[A-Za-z_.]+|\(\{[^()]*\}\)|new (Map|Set)(<.*>)?\(\))( as [^()\n]+)?`;
 /** A function that ignores the error and only returns a value, and the end of the call. */
 const CONSTANT = String.raw`(async )?\((_\w*)?\) => (${VALUE}|\{\s*return( ${VALUE})?;\s*\}),?\s*\)`;

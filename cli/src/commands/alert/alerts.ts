@@ -1,4 +1,5 @@
 import type { AlertList, AlertSilence } from "@creel/shared/api/alerts";
+import { printable } from "@creel/shared/client/printable";
 import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -6,7 +7,6 @@ import { type Context, forEachName } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { parseDuration } from "../../options/values.ts";
 import { ago, humanDuration, plural } from "../../output/format.ts";
-import { printable } from "../../output/printable.ts";
 import { type JsonOptions, jsonOption, printReport } from "../../output/report.ts";
 import { terminalWidth } from "../../output/style.ts";
 import { formatTable } from "../../output/text-table.ts";

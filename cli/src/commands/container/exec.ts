@@ -1,3 +1,4 @@
+import { truncatedOutputError } from "@creel/shared/client/frames";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -7,7 +8,6 @@ import { linesOfFiles } from "../../options/files.ts";
 import { environment } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import type { Client } from "../../rest/client.ts";
-import { truncatedOutputError } from "../../rest/frames.ts";
 import { copyOutput, exitForFailure } from "./foreground.ts";
 import { locateContainer } from "./locate.ts";
 import { configuredDetachKeys, followSize, forwardInput, requireTerminal, resize } from "./terminal.ts";

@@ -1,7 +1,7 @@
+import { demultiplex, truncatedOutputError, write } from "@creel/shared/client/frames";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import type { Hijacked } from "../../rest/client.ts";
-import { demultiplex, truncatedOutputError, write } from "../../rest/frames.ts";
 import { configuredDetachKeys, followSize, forwardInput, resize } from "./terminal.ts";
 
 interface AttachOptions {

@@ -1,3 +1,4 @@
+import { demultiplex, write } from "@creel/shared/client/frames";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -7,7 +8,6 @@ import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import type { Client } from "../../rest/client.ts";
-import { demultiplex, write } from "../../rest/frames.ts";
 import { findByComposeName } from "../../scope/compose-name.ts";
 import { findTask, inspectContainer } from "./locate.ts";
 

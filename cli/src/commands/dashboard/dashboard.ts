@@ -1,9 +1,10 @@
 import { spawn } from "node:child_process";
+import { watchOnce } from "@creel/shared/client/watch";
 import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { watchOnce } from "../../live/watch.ts";
 import { parseWholeNumber } from "../../options/values.ts";
+import { backendOf } from "./backend.ts";
 
 /** `creel dashboard` */
 export function dashboard(command: Command, bind: Bind): void {
@@ -24,8 +25,8 @@ async function run({ client, print, warn }: Context, o: { port?: number; open: b
   // Connect once, so that a wrong context or a non-manager node is reported in the terminal instead of the browser.
   for await (const _ of watchOnce(client, new AbortController().signal)) break;
   // Imported lazily: the page is built separately, and `--help` does not need it.
-  const { serveDashboard } = await import("./server.ts");
-  const { address, singleUseAddress } = await serveDashboard(client, o.port ?? 0);
+  const { serveDashboard } = await import("@creel/dashboard/server/local");
+  const { address, singleUseAddress } = await serveDashboard(backendOf(client), o.port ?? 0);
   print(address);
   warn(
     "The dashboard is running; press Ctrl-C to stop it. Anyone on this machine with the URL has your permissions.",

@@ -1,4 +1,5 @@
 import type { Task } from "@creel/shared/api/tasks";
+import { demultiplex, write } from "@creel/shared/client/frames";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -7,7 +8,6 @@ import { Exit, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { logOutput } from "../../output/log-output.ts";
-import { demultiplex, write } from "../../rest/frames.ts";
 
 const STARTED_STATES = ["running", "complete", "failed", "shutdown"];
 

@@ -1,12 +1,12 @@
 // Generic dry runs: a command runs with a client that records its writes, and the manager then simulates them.
 
 import type { PlannedRequest, PlanResponse } from "@creel/shared/api/plan";
+import type { ResolvedCall } from "@creel/shared/client/calls";
 import type { DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { ineffectiveLines } from "../../output/policy.ts";
-import type { ResolvedCall } from "../../rest/calls.ts";
 import { Client, type Query } from "../../rest/client.ts";
 import { planLines } from "./show.ts";
 

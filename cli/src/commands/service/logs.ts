@@ -1,5 +1,7 @@
 import { Writable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
+import { demultiplex, write } from "@creel/shared/client/frames";
+import { parseDetails, searchLogs, splitTaskName } from "@creel/shared/client/logs";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -7,8 +9,6 @@ import { hasStatus } from "../../error.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
-import { demultiplex, write } from "../../rest/frames.ts";
-import { parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 
 interface Options extends LogOptions {
   raw?: boolean;

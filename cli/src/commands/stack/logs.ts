@@ -1,3 +1,5 @@
+import { demultiplex, write } from "@creel/shared/client/frames";
+import { parseDetails, searchLogs, splitTaskName } from "@creel/shared/client/logs";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -8,8 +10,6 @@ import { type LogOptions, logOptions, logQuery, searchOptions } from "../../opti
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import type { Client } from "../../rest/client.ts";
-import { demultiplex, write } from "../../rest/frames.ts";
-import { parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 import { lineSink } from "../service/logs.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { findServices, keyOfService, shortName, splitSlot } from "./objects.ts";

@@ -1,10 +1,10 @@
 import type { ClusterStatus, Problem, Risk, Severity, Tally } from "@creel/shared/api/status";
+import { printable } from "@creel/shared/client/printable";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { plural } from "../../output/format.ts";
-import { printable } from "../../output/printable.ts";
 import { paint } from "../../output/style.ts";
 
 /** Further problems are only counted, unless `--all` is given. */

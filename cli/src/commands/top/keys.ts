@@ -1,7 +1,7 @@
 // Keyboard handling for `creel top`.
 
 import type { Key } from "node:readline";
-import { printable } from "../../output/printable.ts";
+import { printable } from "@creel/shared/client/printable";
 import type { Client } from "../../rest/client.ts";
 import type { Model } from "./model.ts";
 import { keysPane, logPane, whyPane } from "./panes.ts";

@@ -1,5 +1,5 @@
-import { followLog } from "../../live/logs.ts";
-import { printable } from "../../output/printable.ts";
+import { followLog } from "@creel/shared/client/follow-log";
+import { printable } from "@creel/shared/client/printable";
 import { whyLines } from "../../output/why-lines.ts";
 import type { Client } from "../../rest/client.ts";
 import type { Pane } from "./model.ts";

@@ -1,7 +1,7 @@
 // Renders the state of `creel top` as lines of text.
 
+import { printable } from "@creel/shared/client/printable";
 import { missingTexts } from "@creel/shared/overview";
-import { printable } from "../../output/printable.ts";
 import { paint } from "../../output/style.ts";
 import { truncate, truncateMiddle, visibleWidth } from "../../output/text-width.ts";
 import { describeCounts, describeHealth, MARKS } from "../status/status.ts";

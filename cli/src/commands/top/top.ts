@@ -1,7 +1,8 @@
 import { emitKeypressEvents, type Key } from "node:readline";
+import { watchOnce } from "@creel/shared/client/watch";
 import { Overview } from "@creel/shared/overview";
 import type { Context } from "../../context.ts";
-import { watchForever, watchOnce } from "../../live/watch.ts";
+import { watchForever } from "../../live/watch.ts";
 import { pressKey } from "./keys.ts";
 import { Model } from "./model.ts";
 import { screenLines } from "./screen.ts";

@@ -1,12 +1,12 @@
 import type { IncomingMessage } from "node:http";
-import type { LogQuery } from "@creel/shared/api/common";
-import type { Client } from "./client.ts";
+import type { LogQuery } from "../api/common.ts";
+import type { RestClient } from "./calls.ts";
 
 export type LogSearch = LogQuery & { service?: string[]; stack?: string; grep?: string };
 
 /** Streams the logs of services, including removed tasks. */
 export async function searchLogs(
-  client: Client,
+  client: RestClient,
   query: LogSearch,
   signal?: AbortSignal,
 ): Promise<IncomingMessage> {

@@ -1,11 +1,11 @@
 import { Writable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import { setTimeout as delay } from "node:timers/promises";
-import { LOG_TAIL, type LogBatch } from "@creel/shared/api/dashboard";
-import { printable } from "../output/printable.ts";
-import type { Client } from "../rest/client.ts";
-import { demultiplex } from "../rest/frames.ts";
-import { parseDetails, searchLogs, splitTaskName } from "../rest/logs.ts";
+import { LOG_TAIL, type LogBatch } from "../api/dashboard.ts";
+import type { RestClient } from "./calls.ts";
+import { demultiplex } from "./frames.ts";
+import { parseDetails, searchLogs, splitTaskName } from "./logs.ts";
+import { printable } from "./printable.ts";
 
 const BATCH_MS = 250;
 /** Per batch; the oldest lines are dropped. */
@@ -34,7 +34,7 @@ interface RawLine {
 
 /** Follows a log in rate-limited batches, until it ends or `signal` aborts. The first batch may be empty. */
 export async function* followLog(
-  client: Client,
+  client: RestClient,
   query: LogQuery,
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {

@@ -3,15 +3,18 @@
 import type { Stored } from "@creel/shared/api/common";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
+import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
 import type { RestKey } from "@creel/shared/api/rest";
+import type { RestClient } from "@creel/shared/client/calls";
+import { isRefusal, unlessOlderDaemon } from "@creel/shared/client/errors";
+import { sleep } from "@creel/shared/clock";
 import { CreelError, invalid } from "@creel/shared/errors";
-import { OUTAGE_MS, polled, until } from "../../live/follow.ts";
-import { balancedNodes, DEFAULT_WAIT_MS, drainBehindBalancer } from "../../machines/balancers.ts";
-import type { Client } from "../../rest/client.ts";
-import { startDrain } from "../node/drain.ts";
-import { requireSuccess } from "../operation/procedures.ts";
-import { author } from "../stack/author.ts";
+import type { Backend } from "./backend.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
+
+const POLL_MS = 200;
+/** How long the managers may be unreachable during a drain, such as for an election. */
+const OUTAGE_MS = 60_000;
 
 const KINDS: Action["Kind"][] = [
   "scale",
@@ -58,36 +61,40 @@ export function parseAction(body: unknown): Action {
   return { Kind, ID, Replicas, To, Version, ...(typeof From === "string" && { From }) };
 }
 
-export async function planAction(client: Client, action: Action): Promise<PlannedChange> {
+export async function planAction({ client, author }: Backend, action: Action): Promise<PlannedChange> {
   if (CANCEL_TEXTS[action.Kind]) return { Text: CANCEL_TEXTS[action.Kind], Version: 0 };
   if (isBackupAction(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     const Version = await lastDeployment(client, action.ID);
     return {
-      Plan: await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action)),
+      Plan: await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action, author)),
       Version,
     };
   }
   const { planned, version } = await changeFor(client, action);
   const Plan = await client.call("POST /creel/plan", { body: { Requests: [planned] } });
-  if (action.Kind === "drain" && (await balancedNodes(client)).includes(action.ID))
+  if (action.Kind === "drain" && (await hasBalancer(client, action.ID)))
     Plan.Warnings.push(
-      `Creel first waits ${DEFAULT_WAIT_MS / 1000} s for the load balancer to detect that the node is not ready.`,
+      `Creel first waits ${BALANCER_WAIT_MS / 1000} s for the load balancer to detect that the node is not ready.`,
     );
   return { Plan, Version: version };
 }
 
 /** Applies a planned action. Fails if the object has changed since it was planned. */
-export async function applyAction(client: Client, action: Action): Promise<{ Warnings: string[] }> {
+export async function applyAction(backend: Backend, action: Action): Promise<{ Warnings: string[] }> {
+  const { client, author } = backend;
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
   if (isBackupAction(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
   if (action.Kind === "rollback-stack") {
     if ((await lastDeployment(client, action.ID)) !== action.Version) throw new CreelError("out_of_sequence");
-    const { Warnings } = await client.call("POST /creel/stacks/:name/rollback", stackRollback(action));
+    const { Warnings } = await client.call(
+      "POST /creel/stacks/:name/rollback",
+      stackRollback(action, author),
+    );
     return { Warnings };
   }
   if (CANCEL_TEXTS[action.Kind]) {
-    const body = { Number: action.To, KillJobs: action.Kind === "kill-jobs", Author: author() };
+    const body = { Number: action.To, KillJobs: action.Kind === "kill-jobs", Author: author };
     const { Warnings } = await client.call("POST /creel/stacks/:name/cancel", {
       params: { name: action.ID },
       body,
@@ -97,21 +104,34 @@ export async function applyAction(client: Client, action: Action): Promise<{ War
   if (action.Kind !== "drain") return await send(client, action);
   const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
-  const started = await startDrain(client, node.ID, {});
-  if (started) {
-    const fetchProcedure = () => client.call("GET /creel/procedures/:id", { params: { id: started.ID } });
-    requireSuccess(
-      await until(polled(fetchProcedure, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"),
-    );
-    return { Warnings: [] };
-  }
-  // With older managers the client waits for the load balancer. The plan has announced that, so nothing is printed.
-  const ignoreProgress = (): void => {};
-  await drainBehindBalancer(client, node, DEFAULT_WAIT_MS, ignoreProgress, () => send(client, action));
+  const started = await client
+    .call("POST /creel/nodes/:id/drain", { params: { id: node.ID }, body: {} })
+    .catch(backend.drainByClient ? unlessOlderDaemon : undefined);
+  if (started) await waitForProcedure(client, started.ID);
+  else await backend.drainByClient?.(node, () => send(client, action));
   return { Warnings: [] };
 }
 
-async function send(client: Client, action: Action): Promise<{ Warnings: string[] }> {
+async function hasBalancer(client: RestClient, nodeId: string): Promise<boolean> {
+  const proxies = await client.call("GET /creel/routes/proxies");
+  return proxies.some(({ NodeID, HasBalancer }) => NodeID === nodeId && HasBalancer);
+}
+
+/** Throws if the procedure fails. */
+async function waitForProcedure(client: RestClient, id: string): Promise<void> {
+  const { clock } = client;
+  for (let lastSuccessAt = clock.now(); ; await sleep(clock, POLL_MS)) {
+    const procedure = await client.call("GET /creel/procedures/:id", { params: { id } }).catch((error) => {
+      if (isRefusal(error) || clock.now() - lastSuccessAt > OUTAGE_MS) throw error;
+    });
+    if (!procedure) continue;
+    if (procedure.State === "failed") throw invalid(`operation ${id} failed: ${procedure.Message}`);
+    if (procedure.State !== "running") return;
+    lastSuccessAt = clock.now();
+  }
+}
+
+async function send(client: RestClient, action: Action): Promise<{ Warnings: string[] }> {
   const { key, id, query, body } = await changeFor(client, action);
   const request = { params: { id }, query: { ...query, version: action.Version }, body };
   const response: { Warnings?: string[] | null } | undefined = await client.call(
@@ -121,14 +141,17 @@ async function send(client: Client, action: Action): Promise<{ Warnings: string[
   return { Warnings: response?.Warnings ?? [] };
 }
 
-const stackRollback = ({ ID: name, To }: Action) => ({ params: { name }, body: { To, Author: author() } });
+const stackRollback = ({ ID: name, To }: Action, author: string) => ({
+  params: { name },
+  body: { To, Author: author },
+});
 
-async function lastDeployment(client: Client, stack: string): Promise<number> {
+async function lastDeployment(client: RestClient, stack: string): Promise<number> {
   const [last] = await client.call("GET /creel/deployments", { query: { stack } });
   return last?.Number ?? 0;
 }
 
-async function changeFor(client: Client, { Kind, ID: id, Replicas }: Action): Promise<Change> {
+async function changeFor(client: RestClient, { Kind, ID: id, Replicas }: Action): Promise<Change> {
   if (Kind === "drain" || Kind === "activate") {
     const node = await client.call("GET /nodes/:id", { params: { id } });
     return change(

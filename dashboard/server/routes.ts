@@ -1,9 +1,8 @@
 import { READ_CALLS } from "@creel/shared/api/dashboard";
-import { followLog } from "../../live/logs.ts";
-import { reconnectWatch } from "../../live/reconnect.ts";
-import { watchOnce } from "../../live/watch.ts";
-import { type Client, readText } from "../../rest/client.ts";
+import { followLog } from "@creel/shared/client/follow-log";
+import { readAll } from "@creel/shared/streams";
 import { applyAction, parseAction, planAction } from "./actions.ts";
+import type { Backend } from "./backend.ts";
 
 /** A dashboard request that has passed the origin and token checks. */
 export interface PageRequest {
@@ -16,25 +15,26 @@ export interface PageRequest {
 
 /** Routes a dashboard request. The page is limited to these routes, not the whole API. Returns undefined for an unknown route. */
 export async function handlePageRequest(
-  client: Client,
+  backend: Backend,
   { route, query, body, signal }: PageRequest,
 ): Promise<{ json: unknown } | { lines: AsyncIterable<unknown> } | undefined> {
+  const { client } = backend;
   const text = (name: string) => query.get(name) ?? "";
   switch (route) {
     case "GET /api/watch":
-      return { lines: reconnectWatch(client, () => watchOnce(client, signal)) };
+      return { lines: backend.watch(signal) };
     case "GET /api/logs": {
       const times = { since: text("since"), until: text("until") };
       const wanted = { id: text("id"), service: text("service"), search: text("search"), ...times };
       return { lines: followLog(client, wanted, signal) };
     }
     case "POST /api/plan":
-      return { json: await planAction(client, parseAction(body)) };
+      return { json: await planAction(backend, parseAction(body)) };
     case "POST /api/apply":
-      return { json: await applyAction(client, parseAction(body)) };
+      return { json: await applyAction(backend, parseAction(body)) };
   }
   const key = READ_CALLS.find((each) => each.replace(" ", " /api") === route);
   if (!key) return undefined;
   const response = await client.open(key, { query: Object.fromEntries(query), signal } as never);
-  return { json: JSON.parse(await readText(response)) };
+  return { json: JSON.parse((await readAll(response)).toString()) };
 }

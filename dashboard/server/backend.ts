@@ -1,0 +1,14 @@
+import type { Node } from "@creel/shared/api/nodes";
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { RestClient } from "@creel/shared/client/calls";
+
+/** How the server reaches the cluster for one user. */
+export interface Backend {
+  /** Has the user's permissions, and no others. */
+  client: RestClient;
+  /** Recorded with a deployment if the managers cannot identify the caller. */
+  author: string;
+  watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
+  /** For managers that are too old to run a drain: waits for the load balancer, and calls `drain`. */
+  drainByClient?(node: Node, drain: () => Promise<unknown>): Promise<void>;
+}
