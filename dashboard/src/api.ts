@@ -1,12 +1,18 @@
-// Requests to `creel dashboard`, which passes them on to the cluster.
+// Requests to the dashboard's server, which passes them on to the cluster.
 import type { Action, PlannedChange, READ_CALLS } from "@creel/shared/api/dashboard";
 import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 
 const TOKEN = "creel-token";
 
+/** Whether the page comes from the shared address, with a login, and not from `creel dashboard`. */
+export const isShared = location.protocol === "https:";
+export const NO_RESPONSE = isShared
+  ? "the cluster is not responding"
+  : "creel dashboard is not responding: is it still running?";
+
 export type ReadCall = (typeof READ_CALLS)[number];
 
-/** Status 0: `creel dashboard` does not answer. */
+/** Status 0: the server does not answer. */
 export class ApiError extends Error {
   readonly status: number;
   constructor(status: number, message: string) {
@@ -27,10 +33,18 @@ export async function signIn(): Promise<void> {
 
 async function send(path: string, init: RequestInit, token = localStorage.getItem(TOKEN)): Promise<Response> {
   const response = await fetch(path, { ...init, headers: { authorization: `Bearer ${token}` } }).catch(() => {
-    throw new ApiError(0, "creel dashboard is not responding: is it still running?");
+    throw new ApiError(0, NO_RESPONSE);
   });
-  if (!response.ok) throw new ApiError(response.status, (await response.json()).message);
-  return response;
+  if (response.ok) return response;
+  if (response.status === 401 && isShared) location.replace(`/login${location.hash}`);
+  // the proxy's own errors are plain text
+  const isJson = response.headers.get("content-type")?.includes("json");
+  throw new ApiError(response.status, isJson ? (await response.json()).message : await response.text());
+}
+
+export async function logOut(): Promise<void> {
+  await send("/api/logout", { method: "POST" });
+  location.replace("/login");
 }
 
 function withQuery(path: string, query: object = {}): string {

@@ -1,8 +1,10 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { href, usePath } from "./address.ts";
+import { isShared } from "./api.ts";
 import { cluster, lost, useCluster } from "./cluster.ts";
 import { count, timeOfDay } from "./format.ts";
+import { LogoutButton } from "./login/logout-button.tsx";
 import { Empty, Page } from "./parts/basics.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
 import { DeploymentsView } from "./views/deployments.tsx";
@@ -90,7 +92,7 @@ export function App() {
 }
 
 function Content({ section, rest }: { section: Section | undefined; rest: string[] }) {
-  if (lost?.status === 401) {
+  if (lost?.status === 401 && !isShared) {
     return (
       <Page title="No access">
         <Empty title="This page needs an access token" command="creel dashboard">
@@ -148,6 +150,7 @@ function Sidebar({ current, skip }: { current: Section | undefined; skip(): void
           {lost ? "Offline" : status ? "Live" : "Connecting"}
         </span>
         <span class="muted who">{[caller?.Name, caller?.Role].filter(Boolean).join(" · ")}</span>
+        {isShared && <LogoutButton />}
         <ThemeButton />
       </div>
     </header>

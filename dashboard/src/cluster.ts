@@ -2,7 +2,7 @@
 import type { OverviewChanges, ServiceSummary } from "@creel/shared/api/overview";
 import { Overview } from "@creel/shared/overview";
 import { useEffect, useState } from "preact/hooks";
-import { ApiError, lines } from "./api.ts";
+import { ApiError, lines, NO_RESPONSE } from "./api.ts";
 
 const RETRY_MS = 1_000;
 /** `creel dashboard` gives up on a silent manager sooner: this is for when it hangs itself. */
@@ -56,7 +56,7 @@ async function watch(): Promise<ApiError | undefined> {
     clearTimeout(timer);
     over.abort();
   }
-  return new ApiError(0, "creel dashboard is not responding: is it still running?");
+  return new ApiError(0, NO_RESPONSE);
 }
 
 /** Whether the user's role allows changing a service or stack; without one, a node. */

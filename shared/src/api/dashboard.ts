@@ -1,7 +1,7 @@
 // Messages between the dashboard page and `creel dashboard`, other than REST API responses.
 import type { PlanResponse } from "./plan.ts";
 
-/** The REST routes that the page may read, under /api. */
+/** The REST routes that the page may read, under /api. The shared address serves them too, so they must show no secret. */
 export const READ_CALLS = [
   "GET /creel/why",
   "GET /creel/stats/history",
