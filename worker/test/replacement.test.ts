@@ -101,6 +101,26 @@ describe("the stop signal", () => {
       assert.equal(await set("t", delay - 200, { desiredState: SHUTDOWN }), RUNNING);
       assert.equal(await set("t", 600, { desiredState: SHUTDOWN }), SHUTDOWN);
     });
+
+  const container = (more: object) => ({ spec: { container: { image: "app:1", ...more } } });
+  const onStandby = { stoppedBy: { wasOnStandby: true } };
+  const noSockets = { unansweredMillis: [], acceptsNothing: true };
+  const tasks: [string, DeepPartial<Task>, ClientActivity, TaskState][] = [
+    ["a task that was on standby", onStandby, { unansweredMillis: [] }, SHUTDOWN],
+    ["one on standby with a request in flight", onStandby, asked(0), RUNNING],
+    ["a queue worker", {}, noSockets, SHUTDOWN],
+    ["a UDP server", {}, { ...noSockets, acceptsNothing: false }, RUNNING],
+    ["a NAT gateway", container({ capAdd: ["NET_ADMIN"] }), noSockets, RUNNING],
+    ["a task with a published port", { ports: [{ protocol: "sctp", targetPort: 9 }] }, noSockets, RUNNING],
+  ];
+  for (const [what, fields, activity, state] of tasks)
+    it(`${state === SHUTDOWN ? "comes at once" : "waits"} for ${what}`, async () => {
+      const { engine, set } = worker();
+      engine.listeners = async () => ({ open: [], loopback: [] });
+      engine.clientActivity = async () => activity;
+      assert.equal(await set("t", 1_000, fields), RUNNING);
+      assert.equal(await set("t", 300, { ...fields, desiredState: SHUTDOWN }), state);
+    });
 });
 
 describe("a task without a health check", () => {

@@ -1,38 +1,14 @@
 import assert from "node:assert/strict";
 import type { HttpRoute } from "@creel/shared/api/http-routes";
-import type { Service } from "@creel/shared/api/services";
 import type { DeploymentStep } from "@creel/shared/api/stacks";
 import type { Task } from "@creel/shared/api/tasks";
 import { nextCommand, onSameCluster } from "../../src/commands/stack/report/next-command.ts";
 import type { Outcome, ReportOptions } from "../../src/commands/stack/report/outcome.ts";
 import { withReport } from "../../src/commands/stack/report/report.ts";
 import { runningLines, type StateAfterFailure } from "../../src/commands/stack/report/running.ts";
-import type { StackState } from "../../src/commands/stack/report/sites.ts";
 import type { Context } from "../../src/context.ts";
 import { Exit } from "../../src/error.ts";
-import { deployment, step, time, verdict } from "./support.ts";
-
-function site(route: Partial<HttpRoute> = {}, more: object = {}): StackState {
-  const Labels = { "creel.http.hosts": "s.internal", "creel.http.port": "80" };
-  return {
-    services: [
-      {
-        ID: "web",
-        Spec: { Name: "web", Labels, TaskTemplate: { ContainerSpec: {} } },
-        ...more,
-      } as unknown as Service,
-    ],
-    routes: [
-      {
-        Host: "s.internal",
-        Path: "/",
-        ServiceID: "web",
-        Tasks: { Serving: 1, Desired: 1 },
-        ...route,
-      } as HttpRoute,
-    ],
-  };
-}
+import { deployment, site, step, time, verdict } from "./support.ts";
 
 describe("the end of a deployment's output", () => {
   /** Takes 24 s, on a cluster that fails every further request. */
@@ -70,6 +46,19 @@ describe("the end of a deployment's output", () => {
       out: ["Updating", "Deployment 2 of stack s is complete (24s)", "https://s.internal"],
       err: [],
     });
+  });
+
+  it("claims no success during the probation, even with --quiet", async () => {
+    const onProbation = deployment([], { ProbationUntil: time(120) });
+    const outcome = { state: site(), deployment: onProbation, isOnProbation: true };
+    const { out, err } = await report({ json: true, quiet: true }, outcome);
+    assert.partialDeepStrictEqual(JSON.parse(out.join("\n")), {
+      Result: "on-probation",
+      ProbationUntil: time(120),
+      Address: "https://s.internal",
+    });
+    assert.match(err.join("\n"), /is live \(24s\), but still on probation: a rollback may follow/);
+    assert.doesNotMatch(err.join("\n"), /complete/);
   });
 
   it("warns of a URL that does not lead to the service", async () => {

@@ -1,5 +1,8 @@
+import type { HttpRoute } from "@creel/shared/api/http-routes";
+import type { Service } from "@creel/shared/api/services";
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import type { StackState } from "../../src/commands/stack/report/sites.ts";
 
 export const time = (seconds: number): string => new Date(seconds * 1000).toISOString();
 
@@ -32,5 +35,28 @@ export function verdict(more: Partial<ServiceVerdict> = {}): ServiceVerdict {
     Ready: 1,
     Completed: 0,
     ...more,
+  };
+}
+
+/** The service web with the route s.internal. */
+export function site(route: Partial<HttpRoute> = {}, more: object = {}): StackState {
+  const Labels = { "creel.http.hosts": "s.internal", "creel.http.port": "80" };
+  return {
+    services: [
+      {
+        ID: "web",
+        Spec: { Name: "web", Labels, TaskTemplate: { ContainerSpec: {} } },
+        ...more,
+      } as unknown as Service,
+    ],
+    routes: [
+      {
+        Host: "s.internal",
+        Path: "/",
+        ServiceID: "web",
+        Tasks: { Serving: 1, Desired: 1 },
+        ...route,
+      } as HttpRoute,
+    ],
   };
 }

@@ -41,6 +41,7 @@ describe("the output of creel up", () => {
     const { code, stdout, stderr } = await release("v1").run(["up", "--probation=2s"]);
     assert.equal(code, 0, stderr);
     assert.ok(linesOf(stdout + stderr).length <= 12, stdout + stderr);
+    assert.match(stdout, /\nblog_web: ready, and live at http:\/\/blog\.internal\n/);
     assert.match(stdout, /\nDeployment 1 of stack blog is complete \([\dm.]+s\)\nhttp:\/\/blog\.internal\n$/);
 
     const broken = release("v2", "echo no title; exit 1");
@@ -59,6 +60,45 @@ describe("the output of creel up", () => {
     assert.equal((await ask(fixture.lab.node("node1").address, "http://blog.internal/")).body, "v1\n");
     assert.match(await broken.ok(...Next.split(" ").slice(1)), /blog_web/);
     await broken.ok("down");
+  });
+
+  it("ends with --until-live while the cluster goes on, and can still roll back", async () => {
+    const release = releases("news");
+    const page = async () => (await ask(fixture.lab.node("node1").address, "http://news.internal/")).body;
+    await release("v1").ok("up", "--probation=0s");
+    const project = release("v2");
+    const { code, stdout, stderr } = await project.run(["up", "--until-live", "--json", "--probation=1h"]);
+    assert.equal(code, 0, stderr);
+    assert.partialDeepStrictEqual(JSON.parse(stdout), {
+      Result: "on-probation",
+      Address: "http://news.internal",
+    });
+    assert.match(stderr, /still on probation: a rollback may follow/);
+    await until("the new version", async () => (await page()) === "v2\n");
+
+    await project.ok("stack", "cancel", "news");
+    await until("the old version", async () => (await page()) === "v1\n");
+    assert.equal((await release("v3", "exit 1").run(["up", "--until-live", "--probation=1h"])).code, 1);
+    assert.match((await project.run(["up", "--until-live", "--detach"])).stderr, /cannot be used with/);
+    await project.ok("down");
+  });
+
+  it("says once what it has cost to kill containers that ignore SIGTERM", async () => {
+    const project = new Project(fixture.lab, "deaf");
+    const up = async (version: number, init: boolean): Promise<string> => {
+      const service = `{image: busybox, command: sleep 10000${version}, stop_grace_period: 1s, init: ${init}}`;
+      project.write({ "compose.yaml": `services:\n  mail: ${service}\n  jobs: ${service}` });
+      const { code, stderr } = await project.run(["up", "--probation=0s"]);
+      assert.equal(code, 0, stderr);
+      return stderr;
+    };
+    await up(1, false);
+    const notes = (await up(2, false)).split("\n").filter((line) => line.includes("killed"));
+    assert.equal(notes.length, 1);
+    assert.match(notes.join(), /of deaf_\w+, deaf_\w+ took [12]s: .* Set init: true/);
+    await up(3, true);
+    assert.doesNotMatch(await up(4, true), /killed/);
+    await project.ok("down");
   });
 
   it("is one JSON document for every kind of deployment [long]", async () => {

@@ -253,7 +253,7 @@ export class Sim {
     this.setNode(id, status, { ...description!, volumes, volumesCreatedAt });
   }
 
-  private advance(task: TaskRecord): TaskStatus | undefined {
+  protected advance(task: TaskRecord): TaskStatus | undefined {
     if (isFinished(task) || task.state < S.TASK_STATE_ASSIGNED) return undefined;
     const status = { ...task.toTask().status!, timestamp: this.now, message: "" };
     if (this.lingering.has(task.id)) return undefined;

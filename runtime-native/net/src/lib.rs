@@ -19,7 +19,7 @@ pub use controller::gateway::gateway_order;
 pub use dns::ResolvFile;
 pub use host::Host;
 pub use ingress::node_probe::NodePath;
-pub use inspect::client_activity::{ClientActivity, client_activity};
+pub use inspect::client_activity::{ClientActivity, client_activity, has_servers};
 pub use inspect::conntrack_usage::ConntrackTable;
 pub use inspect::host_listeners::{HostListener, host_listeners};
 pub use inspect::listening_ports::{TcpListeners, listeners_of_processes, listening_ports};

@@ -54,6 +54,9 @@ export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 
 /** A waiting task that has the addresses of its predecessor. An older leader would route them to the wrong one. */
 export const KEPT_ADDRESSES: Feature = { what: "keeping a replica's address through an update", level: 6 };
 
+/** `UpdatePlan.oldWasOnStandby` and `Cause.wasOnStandby` */
+export const STANDBY_STOPS: Feature = { what: "stopping a task on standby at once", level: 6 };
+
 /** `StackPath.created`, which keeps a second stack of the project out of the directory. */
 export const CREATED_PATHS: Feature = { what: "creating a missing path on a node", level: 6 };
 

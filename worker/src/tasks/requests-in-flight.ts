@@ -1,8 +1,11 @@
 // Some servers, such as php-fpm, abandon their requests at the stop signal. The kernel's TCP statistics show whether there are any.
 import { elapsed, type Millis, sleep } from "@creel/shared";
+import type { Task, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClientActivity } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
+/** The least time between the removal of a server from all load balancers and its stop signal. */
+const DRAIN_MS = 500;
 const POLL_MS = 100;
 /** A connection is idle after this long without data, unless its client awaits a response. */
 const IDLE_MS = 1_000;
@@ -14,6 +17,27 @@ const MAX_RESPONSE_WAIT_MS = 10_000;
 function isBusy({ quietMillis = IDLE_MS, unansweredMillis }: ClientActivity, waited: Millis): boolean {
   if (quietMillis < IDLE_MS && waited < NEW_REQUESTS_MS) return true;
   return unansweredMillis.some((age) => age < MAX_RESPONSE_WAIT_MS && waited - age < NEW_REQUESTS_MS);
+}
+
+/** Waits for the connections that were on their way when the task left the load balancers, unless there can be none. */
+export async function awaitLateConnections(
+  { engine, clock }: RunnerEnvironment,
+  containerId: string,
+  task: Task,
+  listeners: TaskListeners | undefined,
+): Promise<void> {
+  if (task.stoppedBy?.wasOnStandby) return;
+  if (listeners?.open.length === 0 && task.ports.length === 0 && !mayForward(task)) {
+    // after an error, it counts as a server
+    const activity = await engine.clientActivity?.(containerId).catch(() => undefined);
+    if (activity?.acceptsNothing) return;
+  }
+  await sleep(clock, DRAIN_MS);
+}
+
+/** A NAT gateway receives connections without a socket. */
+function mayForward({ spec: { container } }: Task): boolean {
+  return container.privileged || container.capAdd.some((name) => /^(CAP_)?(NET_ADMIN|ALL)$/i.test(name));
 }
 
 /** Resolves when a draining container has finished its requests in flight, or after `limit`. */

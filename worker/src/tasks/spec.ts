@@ -2,6 +2,7 @@ import { groupingLabels } from "@creel/shared/compose-names";
 import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { graceSeconds } from "@creel/shared/grace-period";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { hostnameTemplate } from "@creel/shared/members";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
@@ -42,10 +43,6 @@ function cdiDevices({ task, node }: TemplateContext): string[] {
     ...task.spec.container.devices.map(({ hostPath }) => hostPath).filter(isDeviceName),
   ];
 }
-
-/** For tasks without a grace period of their own. */
-export const DEFAULT_GRACE_SECONDS = 10;
-const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 /** Whether load balancers send connections to the task: they have to stop before the task does. */
 export function isLoadBalanced(task: Task): boolean {
@@ -165,13 +162,6 @@ export function containerSpec(
 /** Whether the capabilities allow mounts, which the default AppArmor profile forbids. Earlier releases ran such services. */
 function mayMount(added: string[]): boolean {
   return added.some((name) => /^(ALL|(CAP_)?SYS_ADMIN)$/i.test(name));
-}
-
-/** Seconds between the stop signal and SIGKILL. */
-export function graceSeconds(task: Task): number {
-  const ms = task.spec?.container?.stopGracePeriod ?? 0;
-  if (ms === 0 && task.spec?.container?.stopGracePeriodNanos === 0) return 0;
-  return ms > 0 ? Math.min(Math.max(1, Math.round(ms / 1000)), MAX_GRACE_SECONDS) : DEFAULT_GRACE_SECONDS;
 }
 
 /**

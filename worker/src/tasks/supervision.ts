@@ -1,6 +1,7 @@
 import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import { graceSeconds } from "@creel/shared/grace-period";
 import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
 import type { RunnerEnvironment } from "./environment.ts";
@@ -18,11 +19,9 @@ import {
   type TaskOutcome,
 } from "./outcomes.ts";
 import type { Readiness } from "./readiness.ts";
-import { awaitRequests } from "./requests-in-flight.ts";
-import { graceSeconds, isLoadBalanced } from "./spec.ts";
+import { awaitLateConnections, awaitRequests } from "./requests-in-flight.ts";
+import { isLoadBalanced } from "./spec.ts";
 
-/** The least time between the removal of a task's endpoint from all load balancers and its stop signal. */
-const DRAIN_MS = 500;
 /** Time allowed for the container to exit if its `pre_stop` hook has shut it down. */
 const HOOK_EXIT_MS = 500;
 /** Delays before a starting task's failing health check is reported. Only two, since each report counts as progress. */
@@ -211,7 +210,12 @@ export class Supervision {
     const getsTraffic =
       isLoadBalanced(this.#runner.task()) && this.#runner.state() === TaskState.TASK_STATE_RUNNING;
     if (getsTraffic && !taskFailure) {
-      await sleep(this.#env.clock, DRAIN_MS);
+      await awaitLateConnections(
+        this.#env,
+        this.#containerId,
+        this.#runner.task(),
+        this.#runner.listeners.current,
+      );
       await awaitRequests(this.#env, this.#containerId, grace() * 1000);
     }
     if (drained) await drained;

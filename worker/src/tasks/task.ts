@@ -8,6 +8,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { graceSeconds } from "@creel/shared/grace-period";
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
@@ -26,7 +27,6 @@ import { placeProblem } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
-import { graceSeconds } from "./spec.ts";
 import { Supervision } from "./supervision.ts";
 import { hasEnded, type Intent, volumeWaitReason } from "./volumes.ts";
 

@@ -2,12 +2,12 @@ import { type Logger, type Millis, messageOf, sleep } from "@creel/shared";
 import type { OwnTasks } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { DEFAULT_GRACE_SECONDS } from "@creel/shared/grace-period";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
 import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
 import { placeProblem } from "./places.ts";
-import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { TaskRunner } from "./task.ts";
 import { ServiceThrottle } from "./throttle.ts";
 

@@ -8,6 +8,7 @@ import { followVerdicts } from "../../live/verdicts.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
 import { type WaitOptions, waitFor } from "../service/wait.ts";
 import { stackFilter } from "./objects.ts";
+import { isLive, LiveAddresses } from "./report/live.ts";
 import { onSameCluster } from "./report/next-command.ts";
 import type { ReportOptions } from "./report/outcome.ts";
 import { DeploymentPrinter, type Snapshot } from "./report/printer.ts";
@@ -18,23 +19,35 @@ const hasFinished = ({ State }: Deployment) => State === "completed" || State ==
 
 /**
  * Shows a deployment's progress until it finishes or, with `detach`, until the services without dependencies have their new
- * specs. On failure, prints the cause and exits with code 1. Ctrl-C stops the waiting but not the deployment.
+ * specs. With `untilLive`, it stops when the probation begins. On failure, prints the cause and exits with code 1. Ctrl-C stops
+ * the waiting but not the deployment.
  */
 export async function followDeployment(context: Context, first: Deployment, o: ReportOptions): Promise<void> {
   const isDetached = o.detach && !o.wait;
   const { outcome = {} } = o;
-  const printer = new DeploymentPrinter(progressOf(context, o), o);
+  const addresses = o.quiet || isDetached ? undefined : new LiveAddresses(context.client, outcome.exposed);
+  const printer = new DeploymentPrinter(progressOf(context, o), o, addresses);
   const check = onSameCluster(context, `creel why stack ${first.Stack}`);
   const cancel = onSameCluster(context, `creel stack cancel ${first.Stack} ${first.Number}`);
   const { deployment } = await follow(context, {
     interruptMessage: `the deployment continues.\nTo check it: ${check}\nTo cancel it: ${cancel}`,
     states: (signal) => watchDeployment(context, first, signal),
-    show(snapshot) {
-      outcome.deployment = snapshot.deployment;
-      printer.show(snapshot);
-      return hasFinished(snapshot.deployment) || Boolean(isDetached && hasStarted(snapshot.deployment));
+    async show(snapshot) {
+      const { deployment } = snapshot;
+      outcome.deployment = deployment;
+      outcome.isOnProbation = Boolean(o.untilLive) && isLive(deployment);
+      // the final report takes the place of the probation's line
+      await printer.show(
+        outcome.isOnProbation
+          ? { ...snapshot, deployment: { ...deployment, ProbationUntil: undefined } }
+          : snapshot,
+      );
+      return (
+        outcome.isOnProbation || hasFinished(deployment) || Boolean(isDetached && hasStarted(deployment))
+      );
     },
   });
+  if (outcome.isOnProbation) return;
   if (isDetached && deployment.Behind && !deployment.Waiting)
     context.warn(`Deployment ${deployment.Number} is queued behind deployment ${deployment.Behind}`);
   if (deployment.State !== "failed") {

@@ -14,6 +14,8 @@ export interface UpdateSettings {
   startFirst: boolean;
   /** Old tasks stay beside their replacements for now. */
   keepsOld: boolean;
+  /** Old tasks have had no traffic for a while. */
+  oldWasOnStandby: boolean;
   /** New tasks restart the containers of the old ones, which stop at once. */
   reusesContainers: boolean;
 }
@@ -47,6 +49,7 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
     startFirst: !reusesContainers && (startsFirst || plan?.startFirst === true),
     reusesContainers,
     keepsOld: plan?.keepsOld === true,
+    oldWasOnStandby: plan?.oldWasOnStandby === true,
   };
 }
 

@@ -1,8 +1,9 @@
 //! Whether the servers of a network namespace are busy with clients, judged by the kernel's TCP statistics.
 
 use crate::kernel::netns::Netns;
-use crate::kernel::sock_diag::tcp_connections;
+use crate::kernel::sock_diag::{LISTEN, UNCONNECTED, inet_sockets, tcp_connections};
 use crate::types::error::Result;
+use crate::types::model::Protocol;
 use std::collections::BTreeSet;
 
 const MAX_LISTED: usize = 1000;
@@ -36,4 +37,12 @@ pub fn client_activity(netns: &Netns, ports: &BTreeSet<u16>) -> Result<ClientAct
         }
     })?;
     Ok(activity)
+}
+
+/// Whether a TCP or UDP socket waits for clients, except at a loopback address.
+pub fn has_servers(netns: &Netns) -> Result<bool> {
+    let mut found = false;
+    let states = [(Protocol::Tcp, LISTEN), (Protocol::Udp, UNCONNECTED)];
+    inet_sockets(netns, &states, |_, socket| found |= !socket.address.is_loopback())?;
+    Ok(found)
 }

@@ -3,7 +3,7 @@
 use crate::common::*;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
-use creel_net::{Balancer, IngressPort, Protocol, Update, client_activity};
+use creel_net::{Balancer, IngressPort, Protocol, Update, client_activity, has_servers};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
@@ -159,4 +159,26 @@ fn a_request_in_flight_differs_from_an_idle_connection() {
             "{idle:?}"
         );
     }
+}
+
+#[test]
+fn a_server_is_a_tcp_or_udp_socket_that_others_reach() {
+    let world = World::new();
+    let host = world.machine(1);
+    let tcp = |address: &'static str| host.run(move || TcpListener::bind(address)).unwrap().unwrap();
+    let udp = |address: &'static str| {
+        host.run(move || std::net::UdpSocket::bind(address))
+            .unwrap()
+            .unwrap()
+    };
+    let client = udp("0.0.0.0:0");
+    client.connect((machine_address(2), 53)).unwrap();
+    let _hidden = (tcp("127.0.0.1:80"), udp("127.0.0.1:53"));
+    assert!(!has_servers(&host).unwrap());
+    let listener = tcp("[::]:81");
+    assert!(has_servers(&host).unwrap());
+    drop(listener);
+    assert!(!has_servers(&host).unwrap());
+    let _receiver = udp("0.0.0.0:8125");
+    assert!(has_servers(&host).unwrap());
 }

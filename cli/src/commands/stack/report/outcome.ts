@@ -11,6 +11,10 @@ export interface Outcome {
   deployment?: Deployment;
   /** Nothing had to change, and `deployment` is an earlier one. */
   isUnchanged?: boolean;
+  /** The services that have a route or a published port. */
+  exposed?: string[];
+  /** The command has stopped waiting during the probation. */
+  isOnProbation?: boolean;
   /** A failed task has written to its log. */
   hasLogs?: boolean;
   /** The final state, if a stage has already fetched it. */
@@ -32,6 +36,7 @@ export interface ReportOptions extends WaitOptions, ProgressOptions {
   outcome?: Outcome;
   /** The command is `stack deploy`. */
   isLikeDocker?: boolean;
+  untilLive?: boolean;
 }
 
 /** Adds the options for the output of a deployment. */

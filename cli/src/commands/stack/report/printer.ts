@@ -3,6 +3,7 @@ import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Millis } from "@creel/shared/clock";
 import { elapsedText, type ProgressLog, type Wait } from "../../../live/progress-log.ts";
 import { convergedText, serviceWait } from "../../service/progress.ts";
+import { isLive, type LiveAddresses } from "./live.ts";
 import type { ReportOptions } from "./outcome.ts";
 
 /** The state of a deployment and its services at one point in time. */
@@ -18,32 +19,40 @@ export class DeploymentPrinter {
   readonly #log: ProgressLog;
   readonly #isLikeDocker: boolean;
   readonly #printed: Set<string>;
+  readonly #addresses: Pick<LiveAddresses, "of"> | undefined;
 
   constructor(
     log: ProgressLog,
     { isLikeDocker = false, outcome }: Pick<ReportOptions, "isLikeDocker" | "outcome"> = {},
+    addresses?: Pick<LiveAddresses, "of">,
   ) {
     // Skip these warnings: the final report lists them.
     this.#printed = new Set(outcome?.ineffective);
     this.#log = log;
+    this.#addresses = addresses;
     this.#isLikeDocker = isLikeDocker;
   }
 
-  show({ deployment, verdicts, now }: Snapshot): void {
-    const { Steps, Warnings, Waiting, ProbationUntil, Number: number } = deployment;
+  async show({ deployment, verdicts, now }: Snapshot): Promise<void> {
+    const { Stack, Steps, Warnings, Waiting, ProbationUntil, Number: number } = deployment;
     for (const warning of [...Warnings, ...(Waiting ? [`Deployment ${number} is queued: ${Waiting}`] : [])])
       if (this.#isNew(warning)) this.#log.warn(warning);
 
     const byName = new Map(verdicts.map((verdict) => [verdict.Name, verdict]));
     for (const step of Steps) {
       const line = step.Changes && this.#milestone(step, byName.get(step.Service));
-      if (line && this.#isNew(`service ${step.Service}`)) this.#log.milestone(line);
+      if (!line || !this.#isNew(`service ${step.Service}`)) continue;
+      const where = step.State === "running" && (await this.#addresses?.of(Stack, [step.Service]));
+      this.#log.milestone(where ? `${line}, and live ${where}` : line);
     }
     const probationLeft = ProbationUntil ? Date.parse(ProbationUntil) - now : 0;
-    if (probationLeft >= 1000 && this.#isNew("probation"))
+    if (probationLeft >= 1000 && this.#isNew("probation")) {
+      // such as the site of an unchanged nginx in front of the changed services
+      const where = isLive(deployment) && (await this.#addresses?.of(Stack));
       this.#log.milestone(
-        `The new version is on probation for ${elapsedText(probationLeft)}: watching for crashes and errors`,
+        `The new version is ${where ? `live ${where}, and ` : ""}on probation for ${elapsedText(probationLeft)}: watching for crashes and errors`,
       );
+    }
     this.#log.waiting(waitsOf(deployment, byName, probationLeft));
   }
 

@@ -19,8 +19,10 @@ export interface DeployResult {
   /** The name of the environment or preview. */
   Name?: string | undefined;
   Stack?: string | undefined;
-  /** `started`: with `--detach`. */
-  Result: "deployed" | "started" | "failed";
+  /** `started`: with `--detach`. `on-probation`: with `--until-live`. After either, the deployment may still fail. */
+  Result: "deployed" | "started" | "on-probation" | "failed";
+  /** With `on-probation`: its planned end. */
+  ProbationUntil?: string | undefined;
   Deployment?: number | undefined;
   Changes?: StackChange[] | undefined;
   Address?: string | undefined;
@@ -91,15 +93,22 @@ export async function withReport<O extends Options>(
     const sites = state ? sitesOf(state) : [];
     for (const { url, problem } of sites)
       if (problem && !isDetached) context.warn(`WARNING: ${url}: ${problem}`);
-    const { stack, deployment, isUnchanged } = outcome;
+    const { stack, deployment, isUnchanged, isOnProbation } = outcome;
     const name = deployment ? `Deployment ${deployment.Number}` : "Deployment";
-    if (!isUnchanged)
-      progress.milestone(`${name} of stack ${stack} is complete (${elapsedText(clock.now() - start)})`);
+    const took = elapsedText(clock.now() - start);
+    if (isOnProbation)
+      progress.warn(
+        `${name} of stack ${stack} is live (${took}), but still on probation: a rollback may follow. For the result: ${onSameCluster(context, `creel stack history ${stack}`)}`,
+      );
+    else if (!isUnchanged) progress.milestone(`${name} of stack ${stack} is complete (${took})`);
     for (const { url } of sites) (o.json ? context : given).print(url);
     for (const line of state ? exposureLines(portsOf(state), outcome) : []) progress.milestone(line);
     if (outcome.unusedValues?.length) context.warn(unusedValuesLine(outcome.unusedValues));
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
-    printResult({ Result: isDetached ? "started" : "deployed", ...(state && endpointsOf(state)) });
+    const result: DeployResult = isOnProbation
+      ? { Result: "on-probation", ProbationUntil: deployment?.ProbationUntil }
+      : { Result: isDetached ? "started" : "deployed" };
+    printResult({ ...result, ...(state && endpointsOf(state)) });
   } catch (error) {
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     // After a failed migration Docker is serving again, which the migration reports itself.

@@ -24,6 +24,12 @@ function deployOptions(command: Command): Command {
   );
   waitOptions(command, "fail after this long without progress (default: 5m, longer for jobs and pulls)")
     .addOption(probationOption())
+    .addOption(
+      new Option(
+        "--until-live",
+        "exit as soon as the new version is live; the probation continues, and a rollback may follow",
+      ).conflicts(["detach", "fromDocker"]),
+    )
     .option(
       "--now",
       "emergency deployment: cancel earlier deployments, skip the probation and never roll back",
@@ -96,6 +102,7 @@ export function up(command: Command, bind: Bind): void {
     "creel up",
     "creel up web",
     "creel up --json",
+    "creel up --until-live",
     "creel up --from-docker",
     "creel up --from-docker --with-connected",
     "creel up -e production --from staging",

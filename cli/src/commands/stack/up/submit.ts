@@ -92,7 +92,10 @@ async function deploy(
 
   const { outcome = {} } = o;
   const isUnchanged = !New && Deployment.State === "completed";
-  Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective });
+  const exposed = prepared.services
+    .filter(({ Spec }) => policyOfSpec(Spec).wantsRoutes || Spec.EndpointSpec?.Ports?.length)
+    .map(({ Spec }) => Spec.Name);
+  Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective, exposed });
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   const checkServices = async (): Promise<void> => {
     const state = earlyState ?? (await readStackState(client, name));

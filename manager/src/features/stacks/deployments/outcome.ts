@@ -6,6 +6,7 @@ import { mayFixWithout } from "../rollout/sites.ts";
 import { setState } from "../rollout/state.ts";
 import { dependenciesOn, isUpdated, type Round, serviceIn } from "../round.ts";
 import { type Decision, decide, type Failure, type StackConditions } from "./decision.ts";
+import { killedTasksNote } from "./killed-tasks.ts";
 import { propagateValues } from "./prepare.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
 import { abortRollout, undo, undoSteps } from "./undo.ts";
@@ -44,7 +45,7 @@ export function applyDecision(round: Round, { action, reason, isolated }: Decisi
     for (const step of deployment.steps) abortRollout(round, step);
   if (action === "roll-back") undo(round);
   else propagateValues(round);
-  append(warnings, keptWarnings(round));
+  append(warnings, [...keptWarnings(round), ...killedTasksNote(round)]);
   const kept = deployment.steps.filter(
     (step) => step.state === "done" && isUpdated(deployment, step.service),
   );

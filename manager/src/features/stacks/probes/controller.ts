@@ -1,5 +1,6 @@
 // The one loop that probes all deployments.
-import { messageOf } from "@creel/shared";
+import { messageOf, minOf } from "@creel/shared";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
 import { hasChangesOf } from "../../../state/store/mod.ts";
@@ -33,12 +34,18 @@ export function probes(connect: (context: ControllerContext) => ProbeClient): Co
     async run(context) {
       const { clock, logger, signal } = context;
       const view = context.view();
+      const startedAt = clock.now();
+      const probationEnds = view
+        .list(DEPLOYMENTS)
+        .map(({ probationUntil }) => probationUntil)
+        .filter((until) => until > startedAt);
       const start = (probe: string, check: () => Promise<unknown>): void => {
         if (busy.has(probe)) return;
         busy.add(probe);
         const release = (): void => {
           busy.delete(probe);
-          if (context.view().index !== view.index) context.wake();
+          const hasEnded = probationEnds.some((until) => until <= clock.now());
+          if (hasEnded || context.view().index !== view.index) context.wake();
         };
         check().then(release, (error: unknown) => {
           if (signal.aborted) return;
@@ -73,7 +80,7 @@ export function probes(connect: (context: ControllerContext) => ProbeClient): Co
         const { sites } = own;
         start(`${deployment.id} sites`, () => sites.check(watch, deployment));
       }
-      return deployments.size > 0 ? tickAt : undefined;
+      return deployments.size > 0 ? minOf([tickAt, ...probationEnds]) : undefined;
     },
   };
 }

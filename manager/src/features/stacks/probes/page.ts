@@ -26,11 +26,21 @@ export interface Site {
   senderFor(url: URL): Send | undefined;
 }
 
+/** The loads of one page from one task. */
+interface Queue {
+  free?: Promise<void>;
+  /** When `free` resolves, if the waiting loads take no time. */
+  freeAt: Millis;
+  pause: Millis;
+  hasWorked?: boolean;
+}
+
 /** Serializes and rate-limits the page loads of all probes of a deployment, so that they do not overload a task. */
 export class PageLoader {
   readonly #clock: Clock;
-  readonly #queues = new Map<string, { free?: Promise<void>; pause: Millis; hasWorked?: boolean }>();
+  readonly #queues = new Map<string, Queue>();
   readonly #baselines = new Map<string, Promise<Page | undefined>>();
+  readonly #finalLoads = new Map<string, Promise<Page | undefined>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -57,9 +67,33 @@ export class PageLoader {
     return page;
   }
 
+  /**
+   * Loads a page that has worked so far, during a probation that ends at `until`. The pause after a load must not delay the
+   * final check, so a load shortly before the end waits for it. The probes then share that load, unless it shows an error.
+   */
+  async monitor(site: Site, withAssets: boolean, until: Millis): Promise<Page | undefined> {
+    const now = this.#clock.now();
+    const startsAt = Math.max(now, this.#queues.get(site.key)?.freeAt ?? 0);
+    const isNearEnd = until > 0 && startsAt + INTERVAL_MS > until && now + 2 * INTERVAL_MS >= until;
+    if (!isNearEnd) return await this.load(site, withAssets);
+    if (now < until) await sleep(this.#clock, until - now);
+    const key = `${site.key} ${site.url} ${until}`;
+    const earlier = this.#finalLoads.get(key);
+    if (!earlier) {
+      const loading = this.load(site);
+      this.#finalLoads.set(key, loading);
+      return await loading.finally(() => this.#clock.after(INTERVAL_MS, () => this.#finalLoads.delete(key)));
+    }
+    // The probe that started a load reports its error.
+    const shared = await earlier.catch(() => undefined);
+    const works = shared && shared.status > 0 && shared.status < 500;
+    return works ? shared : await this.load(site);
+  }
+
   /** Undefined if a task could not be probed. */
   async load(site: Site, withAssets = true): Promise<Page | undefined> {
-    const queue = this.#queues.getOrInsert(site.key, { pause: INTERVAL_MS });
+    const queue = this.#queues.getOrInsert(site.key, { freeAt: 0, pause: INTERVAL_MS });
+    queue.freeAt = Math.max(queue.freeAt, this.#clock.now()) + queue.pause;
     const [previous, own] = [queue.free, Promise.withResolvers<void>()];
     queue.free = own.promise;
     await previous;
@@ -74,6 +108,7 @@ export class PageLoader {
       queue.hasWorked = page && page.status > 0 && page.status < 500;
       return page;
     } finally {
+      queue.freeAt = Math.max(queue.freeAt, this.#clock.now() + queue.pause);
       this.#clock.after(queue.pause, own.resolve);
     }
   }

@@ -118,6 +118,7 @@ export class SiteProbe {
   }
 
   async #load(pages: WatchedPage[], deployment: Deployment, withAssets: boolean): Promise<Loaded[]> {
+    const until = this.#failingSince === undefined ? deployment.probationUntil : 0;
     const loads = pages.map(async (each): Promise<Loaded[]> => {
       const [target, before] = [this.#targetOf(each), each.before];
       if (!target || !before) return [];
@@ -127,7 +128,7 @@ export class SiteProbe {
         tasks.some((task) => hasFailed(task) && task.updatedAt >= deployment.startedAt);
       const page = hasCrashed
         ? Page.fromPartial({})
-        : target.site && (await this.#context.pages.load(target.site, withAssets));
+        : target.site && (await this.#context.pages.monitor(target.site, withAssets, until));
       if (!page) return [];
       const regression = pageRegression(target.check, page, before, deployment.rollbackTo === 0);
       return [{ ...target, before, page, regression }];

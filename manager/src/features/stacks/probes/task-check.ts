@@ -67,7 +67,10 @@ export class TaskCheck {
     }
     if (this.result.kind === "good" && clock.now() < this.#fullyLoadedAt + INTERVAL_MS) return;
     const withAssets = isHttp && (isLast || !this.hasPassed);
-    const page = await pages.load(this.#siteOn(state, this.task), withAssets);
+    const site = this.#siteOn(state, this.task);
+    const page = await (this.hasPassed
+      ? pages.monitor(site, withAssets, state.deployment.probationUntil)
+      : pages.load(site, withAssets));
     if (!page) {
       this.result = { kind: clock.now() < this.#respondedAt + UNCHECKED_MS ? "undecided" : "unchecked" };
       return;

@@ -1,6 +1,7 @@
 // Derives the stored step, rollout and update plan from a service's state. No other code changes a stored state.
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
+import { nodesWithout, STANDBY_STOPS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -11,6 +12,9 @@ import { keeping, taskToKeep } from "./keep-old.ts";
 import { isPhase, type Phase, planForPhase, type State, type Transition } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import type { Probation } from "./probation.ts";
+
+/** Tasks that have had no traffic for this long need no time to leave the load balancers. */
+const MIN_STANDBY_MS = 2_000;
 
 /** Stores a state in the step, where all phases are `running`. */
 export function setState(step: DeploymentStep, { state, cause }: Transition, now: Millis): void {
@@ -49,5 +53,16 @@ function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfw
   if (observed.phase === "probation" && rollout.earlier.length > 0)
     plan.keptTask = taskToKeep(round, service, capacity.deferred.length === 0 ? ready.old : []) ?? "";
   else if (!hasAllSlots(observed)) plan.keptTask = "";
+  if (wasOnStandby(observed, rollout)) plan.oldWasOnStandby = true;
   return { ...plan, needsClearance: false, cleared: [], counting: 0 };
+}
+
+/** Whether the probation that ends now has kept all traffic from the old tasks. */
+function wasOnStandby({ round, phase }: Observation, { plan, phaseSince }: Rollout): boolean {
+  return (
+    phase === "probation" &&
+    plan.traffic === "new" &&
+    round.now - phaseSince >= MIN_STANDBY_MS &&
+    nodesWithout(STANDBY_STOPS, round.view.nodes()).length === 0
+  );
 }

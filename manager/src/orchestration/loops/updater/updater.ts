@@ -144,7 +144,12 @@ function updateSlots(
     (settings.reusesContainers && due.includes(s)) || (mayStopOld(s, settings) && hasTurn(s));
   const stop = slots.filter(stopsNow).flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
-  const actions = [...createTasks(service.id, replacement, cause), ...stopTasks(stop, cause)];
+  // if a new task is missing, the old ones may be serving again
+  const wasOnStandby = settings.oldWasOnStandby && slots.every(({ isReplaced }) => isReplaced);
+  const actions = [
+    ...createTasks(service.id, replacement, cause),
+    ...stopTasks(stop, wasOnStandby ? { ...cause, wasOnStandby } : cause),
+  ];
   const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
   const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
   return { actions, wakeAt: next };

@@ -53,7 +53,10 @@ impl Containers {
             let netns = Netns::open(path.as_ref()).map_err(net_error)?;
             let ports = creel_net::listening_ports(&netns).map_err(net_error)?;
             let activity = creel_net::client_activity(&netns, &ports).map_err(net_error)?;
+            // A kernel without udp_diag cannot tell.
+            let accepts_nothing = ports.is_empty() && creel_net::has_servers(&netns).is_ok_and(|has| !has);
             Ok(ListeningReply {
+                accepts_nothing: Some(accepts_nothing),
                 ports: ports.into_iter().map(u32::from).collect(),
                 quiet_millis: activity.quiet_millis,
                 unanswered_millis: activity.unanswered_millis.into_iter().collect(),

@@ -1,0 +1,41 @@
+// Tells when and where a deployment's new version is live, which is long before the deployment completes.
+import type { Deployment } from "@creel/shared/api/stacks";
+import type { Client } from "../../../rest/client.ts";
+import { portsOf, readStackState, type StackState, sitesOf } from "./sites.ts";
+
+/** Whether all services run their new version, none has failed, and the probation is under way. */
+export function isLive({ State, ProbationUntil, Steps, Cancelled }: Deployment): boolean {
+  const hasFailure = Steps.some((step) => step.Error || ["failed", "skipped", "undone"].includes(step.State));
+  return State === "running" && ProbationUntil !== undefined && !Cancelled && !hasFailure;
+}
+
+/** Finds the addresses of the services that have gone live. Each service's are returned once. */
+export class LiveAddresses {
+  readonly #client: Client;
+  readonly #untold: Set<string>;
+
+  /** `exposed`: the services that have a route or a published port. */
+  constructor(client: Client, exposed: string[] = []) {
+    this.#client = client;
+    this.#untold = new Set(exposed);
+  }
+
+  /** Such as "at https://shop.example" or "on port 8080". Empty if they have no working address, or it is unknown. */
+  async of(stack: string, services = [...this.#untold]): Promise<string> {
+    const names = services.filter((name) => this.#untold.delete(name));
+    if (names.length === 0) return "";
+    // the final report asks again, and warns of an error
+    const state = await readStackState(this.#client, stack).catch(() => undefined);
+    return state
+      ? addressText({ ...state, services: state.services.filter(({ Spec }) => names.includes(Spec.Name)) })
+      : "";
+  }
+}
+
+function addressText(state: StackState): string {
+  const sites = sitesOf(state);
+  const urls = sites.filter(({ problem }) => !problem).map(({ url }) => url);
+  if (sites.length > 0) return urls.length > 0 ? `at ${urls.join(", ")}` : "";
+  const [first, ...others] = new Set(portsOf(state).map(({ Port }) => Port));
+  return first ? `on port ${first}${others.length > 0 ? ` and ${others.length} more` : ""}` : "";
+}
