@@ -28,13 +28,17 @@ export function addressOf(task: Task, network: string): string {
 }
 
 /** Calls `ask` until it returns a value, for two minutes at most. */
-export async function poll<T>(what: string, ask: () => Promise<T | undefined>): Promise<T> {
+export async function poll<T>(
+  what: string,
+  ask: () => Promise<T | undefined>,
+  everyMs = POLL_MS,
+): Promise<T> {
   const until = Date.now() + LIMIT_MS;
   for (;;) {
     const found = await ask();
     if (found !== undefined) return found;
     if (Date.now() > until) throw new Error(`${what}: still waiting after ${LIMIT_MS / 1000} s`);
-    await delay(POLL_MS);
+    await delay(everyMs);
   }
 }
 

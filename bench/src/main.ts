@@ -12,7 +12,7 @@ import { disturbanceNote, disturbedSamples } from "./steal-time.ts";
 
 const BENCHES: Record<string, () => Promise<Bench>> = {
   start: async () => (await import("./start/bench.ts")).start,
-  scale: async () => (await import("./scale.ts")).scale,
+  scale: async () => (await import("./scale/bench.ts")).scale,
   surge: async () => (await import("./surge.ts")).surge,
   "surge-cpu": async () => (await import("./surge.ts")).surgeByProcessor,
   network: async () => (await import("./network/bench.ts")).network,

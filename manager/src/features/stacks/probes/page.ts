@@ -11,6 +11,8 @@ const BASELINE_ATTEMPTS = 3;
 /** The pause between two loads of a page from one task, and the pause if it has a rate limit. */
 export const INTERVAL_MS = 1_000;
 const RATE_LIMITED_MS = 10_000;
+/** How long a load may wait for the end of a probation: two probes' loads may be ahead of it. */
+const MAX_DEFERRAL_MS = 3 * INTERVAL_MS;
 const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** Resolves with undefined if the task cannot be probed. */
@@ -74,7 +76,7 @@ export class PageLoader {
   async monitor(site: Site, withAssets: boolean, until: Millis): Promise<Page | undefined> {
     const now = this.#clock.now();
     const startsAt = Math.max(now, this.#queues.get(site.key)?.freeAt ?? 0);
-    const isNearEnd = until > 0 && startsAt + INTERVAL_MS > until && now + 2 * INTERVAL_MS >= until;
+    const isNearEnd = until > 0 && startsAt + INTERVAL_MS > until && until - now <= MAX_DEFERRAL_MS;
     if (!isNearEnd) return await this.load(site, withAssets);
     if (now < until) await sleep(this.#clock, until - now);
     const key = `${site.key} ${site.url} ${until}`;
