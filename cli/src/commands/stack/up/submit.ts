@@ -93,7 +93,7 @@ async function deploy(
   const { outcome = {} } = o;
   const isUnchanged = !New && Deployment.State === "completed";
   const exposed = prepared.services
-    .filter(({ Spec }) => policyOfSpec(Spec).wantsRoutes || Spec.EndpointSpec?.Ports?.length)
+    .filter(({ Spec }) => policyOfSpec(Spec).servesVisitors)
     .map(({ Spec }) => Spec.Name);
   Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective, exposed });
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
