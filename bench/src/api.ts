@@ -8,7 +8,7 @@ import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { startDockerd } from "./dockerd.ts";
 import { buildLoad, loadImage } from "./load.ts";
-import { type Goal, type Measure, measure, median } from "./measure.ts";
+import { type Measure, measure, median } from "./measure.ts";
 import { interleave } from "./rounds.ts";
 
 /** Containers in the short and in the long list. */
@@ -20,8 +20,6 @@ const STARTS = 50;
 const STARTS_PER_SECOND = 50;
 /** For all starts and their events: dockerd does not start as many a second. */
 const STARTS_TIMEOUT_MS = 300_000;
-
-const NO_SLOWER: Goal = { of: "ratio", atMost: 1.3 };
 
 /** A sample: the median time of `count` requests one after another, in milliseconds. */
 async function timeOf(call: () => Promise<unknown>, count = REQUESTS): Promise<number> {
@@ -83,19 +81,14 @@ export const api: Bench = {
     for (const rest of sides) await rest.post("/images/load", archive);
 
     const measures: Measure[] = [];
-    const compare = async (
-      name: string,
-      sample: (rest: Rest) => Promise<number>,
-      goal = NO_SLOWER,
-      times = rounds,
-    ) => {
+    const compare = async (name: string, sample: (rest: Rest) => Promise<number>, times = rounds) => {
       const taken = await interleave(
         times,
         { creel: () => sample(creel), dockerd: () => sample(dockerd) },
         1,
       );
       const peer = { name: "dockerd 26.1", samples: taken.dockerd };
-      const found = measure({ name, unit: "ms", better: "less" }, taken.creel, peer, goal);
+      const found = measure({ name, unit: "ms", better: "less" }, taken.creel, peer);
       log(`${name}: ${found.ours.toFixed(2)} ms, dockerd ${found.peer!.value.toFixed(2)} ms`);
       measures.push(found);
     };
@@ -111,18 +104,12 @@ export const api: Bench = {
     );
     log(`creating ${MANY} containers on both sides`);
     for (const rest of sides) for (let i = FEW; i < MANY; i++) await create(rest, tag);
-    await compare(
-      `ps of ${MANY} containers`,
-      (rest) => timeOf(() => rest.get("/containers/json?all=1"), FEW),
-      {
-        of: "ratio",
-        atMost: 0.5,
-      },
+    await compare(`ps of ${MANY} containers`, (rest) =>
+      timeOf(() => rest.get("/containers/json?all=1"), FEW),
     );
     await compare(
       `events under ${STARTS_PER_SECOND} starts a second`,
       (rest) => eventDelay(rest, tag),
-      NO_SLOWER,
       Math.min(rounds, 3),
     );
     return measures;

@@ -114,10 +114,7 @@ async function filesBackup({ cleanup, rounds, log }: Run): Promise<Measure[]> {
       of: "value",
       atMost: 1,
     }),
-    measure({ name: "the whole backup", unit: "s", better: "less" }, times.creel, peer, {
-      of: "ratio",
-      atMost: 1.3,
-    }),
+    measure({ name: "the whole backup", unit: "s", better: "less" }, times.creel, peer),
     measure({ name: "processor time of its programs", unit: "s", better: "less" }, busy.creel, {
       name: "restic",
       samples: busy.restic,

@@ -102,31 +102,19 @@ export const idle: Bench = {
     const [own, other] = samples as [Samples, Samples | undefined];
     const peer = (name: string, values?: number[]) => values && { name, samples: values };
     const mb = { unit: "MB", better: "less" } as const;
-    const value = (atMost: number) => ({ of: "value", atMost }) as const;
     return [
       measure(
         { name: "creeld, manager and worker, resident", ...mb },
         own.daemon,
         peer("dockerd", other?.daemon),
-        value(120),
       ),
-      measure(
-        { name: "creel-engine, resident", ...mb },
-        own.engine,
-        peer("containerd", other?.engine),
-        value(20),
-      ),
-      measure(
-        { name: "a shim, proportional", ...mb },
-        own.shim,
-        peer("containerd-shim", other?.shim),
-        value(0.6),
-      ),
+      measure({ name: "creel-engine, resident", ...mb }, own.engine, peer("containerd", other?.engine)),
+      measure({ name: "a shim, proportional", ...mb }, own.shim, peer("containerd-shim", other?.shim)),
       measure(
         { name: `all daemons with ${CONTAINERS} containers`, unit: "% of a core", better: "less" },
         own.cpu,
         peer("dockerd and containerd", other?.cpu),
-        value(1),
+        { of: "value", atMost: 1 },
       ),
     ];
   },

@@ -37,10 +37,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,
   growth: async () => (await import("./growth/bench.ts")).growth,
   logs: async () => (await import("./logs.ts")).logs,
-  store: async () => (await import("./store/bench.ts")).store,
-  agents: async () => (await import("./agents/bench.ts")).agents,
   nodes: async () => (await import("./nodes/bench.ts")).nodes,
-  schedule: async () => (await import("./schedule/bench.ts")).schedule,
   raft: async () => (await import("./raft/bench.ts")).raft,
 };
 

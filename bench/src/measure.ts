@@ -3,21 +3,6 @@ export interface Goal {
   of: "value" | "ratio";
   atMost?: number;
   atLeast?: number;
-  /** Estimates whether a time that misses the goal would meet it on the machine for which the goal was set. */
-  pace?: Pace;
-}
-
-/**
- * The speed of this machine relative to the one for which goals in milliseconds were set, measured by another program
- * with similar work. If that program takes longer here, Creel's time is divided by the same factor. This only
- * distinguishes a slow machine from slow code: a goal is met by the clock or not at all.
- */
-export interface Pace {
-  program: string;
-  /** Milliseconds on the machine of the goals. */
-  reference: number;
-  /** Milliseconds here, in the same run. */
-  samples: number[];
 }
 
 /**
@@ -33,9 +18,7 @@ export interface Measure {
   peer: { name: string; value: number } | undefined;
   ratio: number | undefined;
   goal: string | undefined;
-  /** Creel's value scaled to the machine of the goal, and whether it would meet the goal. */
-  paced: { value: number; program: string; here: number; reference: number; met: boolean } | undefined;
-  /** Whether the goal is met by the clock. Undefined without a goal or without a value to compare. */
+  /** Whether the goal is met. Undefined without a goal or without a value to compare. */
   met: boolean | undefined;
   /** All values, in the order they were taken. */
   samples: { ours: number[]; peer?: number[] };
@@ -66,14 +49,6 @@ const holds = (
   value: number,
 ) => value <= atMost && value >= atLeast;
 
-function atPace(own: number, goal: Goal): Measure["paced"] {
-  if (goal.pace === undefined) return undefined;
-  const { program, reference, samples } = goal.pace;
-  const here = median(samples);
-  const value = own / Math.max(1, here / reference);
-  return { value, program, here, reference, met: holds(goal, value) };
-}
-
 /** Makes a measure of samples; `at` reduces them to one value. */
 export function measure(
   what: { name: string; unit: string; better: "less" | "more" },
@@ -93,7 +68,6 @@ export function measure(
     peer: other,
     ratio,
     goal: goal && text(goal),
-    paced: goal && atPace(own, goal),
     met,
     samples: { ours, ...(peer && { peer: peer.samples }) },
   };
@@ -102,18 +76,9 @@ export function measure(
 const digits = (value: number) =>
   value >= 1000 ? value.toFixed(0) : value >= 100 ? value.toFixed(1) : value.toPrecision(3);
 
-function shownGoal({ goal = "-", paced }: Measure): string {
-  return paced ? `${goal}: ${digits(paced.value)}*` : goal;
-}
-
-function noteOf({ program, reference, here }: NonNullable<Measure["paced"]>): string {
-  return `* at ${program}'s ${reference} ms: the goal is for a machine where it takes that; here ${digits(here)}`;
-}
-
-function verdict({ goal, met, paced }: Measure): string {
+function verdict({ goal, met }: Measure): string {
   if (met === undefined) return goal === undefined ? "-" : "not compared";
-  if (met) return "met";
-  return paced?.met ? "NOT MET by the clock, met at pace" : "NOT MET";
+  return met ? "met" : "NOT MET";
 }
 
 /** Formats the measures as a table. */
@@ -125,20 +90,19 @@ export function table(measures: Measure[]): string {
     m.peer ? digits(m.peer.value) : "-",
     m.peer?.name ?? "-",
     m.ratio === undefined ? "-" : m.ratio.toFixed(3),
-    shownGoal(m),
+    m.goal ?? "-",
     verdict(m),
   ]);
   const all = [["measure", "unit", "Creel", "peer", "peer's name", "ratio", "goal", ""], ...rows];
   const widths = all[0]!.map((_, column) => Math.max(...all.map((row) => row[column]!.length)));
   const right = new Set([2, 3, 5]);
-  const notes = new Set(measures.flatMap(({ paced }) => (paced ? [noteOf(paced)] : [])));
   const lines = all.map((row) =>
     row
       .map((cell, i) => (right.has(i) ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)))
       .join("  ")
       .trimEnd(),
   );
-  return [...lines, ...notes].join("\n");
+  return lines.join("\n");
 }
 
 /** How many milliseconds the work takes. */

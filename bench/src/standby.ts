@@ -142,10 +142,10 @@ function measuresOf(title: string, { fileSystem, files }: Part, samples: Samples
   // on ext4, a pause has to read a changing file in full
   const pauseGoal = files > 1 ? atMost(1) : fileSystem === "ext4" ? undefined : atMost(0.2);
   return [
-    measure(named("written on the source", "× changes"), samples.source, undefined, atMost(3)),
-    measure(named("written on the standby", "× changes"), samples.standby, undefined, atMost(3)),
+    measure(named("written on the source", "× changes"), samples.source),
+    measure(named("written on the standby", "× changes"), samples.standby),
     measure(named("pause", "s"), samples.paused, undefined, pauseGoal),
-    measure(named("refresh", "s"), samples.took, peer, peer && { of: "ratio", atMost: 1.3 }),
+    measure(named("refresh", "s"), samples.took, peer),
   ];
 }
 

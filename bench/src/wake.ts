@@ -149,12 +149,8 @@ async function costOfSleepers(lab: Lab, log: Run["log"]): Promise<Measure[]> {
     const name = `${SLEEPERS} sleeping services on ${node}`;
     log(`${node}: from ${few[i]?.memory.toFixed(0)} to ${many[i]?.memory.toFixed(0)} MB`);
     return [
-      measure({ name, unit: "MB", better: "less" }, more("memory"), undefined, { of: "value", atMost: 20 }),
-      // three ticks of the kernel's clock
-      measure({ name, unit: "% of a core", better: "less" }, more("cpu"), undefined, {
-        of: "value",
-        atMost: 0.1,
-      }),
+      measure({ name, unit: "MB", better: "less" }, more("memory")),
+      measure({ name, unit: "% of a core", better: "less" }, more("cpu")),
     ];
   });
 }

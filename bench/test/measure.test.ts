@@ -33,22 +33,6 @@ describe("a measure", () => {
     assert.equal(alone.met, undefined);
     assert.match(table([alone]), /ratio ≤ 0\.25 +not compared/);
   });
-
-  it("shows whether a time would meet the goal on the goal's machine, but judges it by the clock", () => {
-    const goal = (...samples: number[]) =>
-      ({ of: "value", atMost: 15, pace: { program: "p", reference: 20, samples } }) as const;
-    const slow = measure(time, [30], undefined, goal(60, 50, 70));
-    assert.deepEqual([slow.ours, slow.paced?.value, slow.paced?.met, slow.met], [30, 10, true, false]);
-    assert.match(
-      table([slow]),
-      /30\.0 .* ≤ 15: 10\.0\* +NOT MET by the clock, met at pace\n\* at p's 20 ms: .* here 60\.0/,
-    );
-    assert.match(table([measure(time, [30], undefined, goal(30))]), /≤ 15: 20\.0\* +NOT MET\n/);
-    const fast = measure(time, [14], undefined, goal(10));
-    assert.deepEqual([fast.paced?.value, fast.met], [14, true]);
-    assert.match(table([fast]), /≤ 15: 14\.0\* +met\n/);
-    assert.match(table([measure(time, [16], undefined, goal(10))]), /≤ 15: 16\.0\* +NOT MET\n/);
-  });
 });
 
 describe("rounds", () => {

@@ -11,7 +11,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import { PLOTTED } from "@creel/shared/usage-series";
 import { dispatcherConnector, type Engine, startWorker } from "@creel/worker";
-import { simulatedEngine } from "../agents/engine.ts";
+import { simulatedEngine } from "./engine.ts";
 
 const [count, token, manager, ownAddress] = process.argv.slice(2) as [string, string, string, string];
 

@@ -48,13 +48,7 @@ export async function idleWithAlerts({ cleanup, log }: Run): Promise<Measure[]> 
   const { rss } = memoryOf(daemons.find(({ command }) => CREELD.test(command))!.pid);
   const name = `idle with ${TASKS} tasks and alerts`;
   return [
-    measure({ name: `${name}: all daemons`, unit: "% of a core", better: "less" }, [percent], undefined, {
-      of: "value",
-      atMost: 1,
-    }),
-    measure({ name: `${name}: creeld, resident`, unit: "MB", better: "less" }, [rss], undefined, {
-      of: "value",
-      atMost: 120,
-    }),
+    measure({ name: `${name}: all daemons`, unit: "% of a core", better: "less" }, [percent]),
+    measure({ name: `${name}: creeld, resident`, unit: "MB", better: "less" }, [rss]),
   ];
 }

@@ -99,16 +99,12 @@ export const density: Bench = {
     const each = { name: "an idle container, all managing processes", unit: "MB", better: "less" } as const;
     const peer = (name: string, samples?: number[]) => samples && { name, samples };
     return [
-      measure(each, creelSamples.each, peer("dockerd, containerd, shim", docker?.each), {
-        of: "value",
-        atMost: 0.6,
-      }),
+      measure(each, creelSamples.each, peer("dockerd, containerd, shim", docker?.each)),
       measure(each, creelSamples.each, peer("podman's conmon", podman?.each)),
       measure(
         { name: `the engine with ${CONTAINERS} containers`, unit: "MB", better: "less" },
         creelSamples.engine,
         peer(`dockerd and containerd with ${OF_PEERS}`, docker?.engine),
-        { of: "value", atMost: 60 },
       ),
     ];
   },

@@ -14,7 +14,7 @@ export async function containerStart(lab: Lab, node: string, { rounds, log }: Ru
   await lab.rest(node).post("/images/load", await whoamiImage(IMAGE));
   const engine = connectEngine(join(lab.execRoot(node), "engine.sock"));
   try {
-    return await startWithServices(engine, { image: IMAGE, cmd: [] }, rounds * STARTS_A_ROUND, 2, log);
+    return await startWithServices(engine, { image: IMAGE, cmd: [] }, rounds * STARTS_A_ROUND, log);
   } finally {
     engine.close();
   }

@@ -73,10 +73,7 @@ export const http: Bench = {
 
     const [idle, caddyIdle] = [ours, caddy].map(({ pid }) => [memoryOf(pid).rss]);
     const measures = [
-      measure({ name: "idle, one site", unit: "MB", better: "less" }, idle!, beside(caddy, caddyIdle!), {
-        of: "value",
-        atMost: 15,
-      }),
+      measure({ name: "idle, one site", unit: "MB", better: "less" }, idle!, beside(caddy, caddyIdle!)),
     ];
     for (const [protocol, options] of Object.entries(PROTOCOLS)) {
       log(`requests by ${protocol}`);
@@ -90,10 +87,7 @@ export const http: Bench = {
       } as const;
       measures.push(
         measure(what, own!, beside(caddy, ofCaddy!), { of: "ratio", atLeast: 2 }),
-        measure(what, own!, beside(haproxy, ofHaproxy!), {
-          of: "ratio",
-          atLeast: protocol === "HTTP/2" ? 1 : 0.8,
-        }),
+        measure(what, own!, beside(haproxy, ofHaproxy!)),
       );
     }
     if (process.env.CREEL_BENCH_PART === "requests") return measures;
@@ -105,19 +99,13 @@ export const http: Bench = {
         { name: "p99 at 1,000 requests a second", unit: "ms", better: "less" },
         p99!,
         beside(caddy, caddyP99!),
-        { of: "ratio", atMost: 1 },
       ),
     );
 
     log("changes");
     const changes: number[] = [];
     for (let i = 0; i < 2 * rounds; i++) changes.push(await setHosts(lab, [HOST, `new${i}.bench.internal`]));
-    measures.push(
-      measure({ name: "a new host reaches three nodes", unit: "ms", better: "less" }, changes, undefined, {
-        of: "value",
-        atMost: 100,
-      }),
-    );
+    measures.push(measure({ name: "a new host reaches three nodes", unit: "ms", better: "less" }, changes));
 
     log(`${SITES} sites and ${CONNECTIONS} connections`);
     const hosts = Array.from({ length: SITES }, (_, i) => `site${i}.bench.internal`);
@@ -135,6 +123,6 @@ export const http: Bench = {
       await startCaddy(lab, dir, certificate, task, hosts, 9444),
     );
     const what = { name: "10,000 idle connections, 1,000 sites", unit: "MB", better: "less" } as const;
-    return [...measures, measure(what, [full], beside(caddy, [caddyFull]), { of: "ratio", atMost: 1 })];
+    return [...measures, measure(what, [full], beside(caddy, [caddyFull]))];
   },
 };

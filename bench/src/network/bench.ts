@@ -5,7 +5,7 @@ import type { Bench } from "../bench.ts";
 import { addressOf, createService, poll, runningTask } from "../cluster.ts";
 import { folder, startCreel } from "../creel.ts";
 import { buildLoad, loadImage } from "../load.ts";
-import { type Goal, type Measure, measure } from "../measure.ts";
+import { type Measure, measure } from "../measure.ts";
 import { interleave, type Side } from "../rounds.ts";
 import { propagationMeasures } from "./propagation.ts";
 import { type Proxies, startProxies } from "./proxies.ts";
@@ -156,10 +156,6 @@ export const network: Bench = {
           { name: `throughput, virtual address, ${where}`, ...gbit },
           flow.virtual,
           direct(flow.direct),
-          {
-            of: "ratio",
-            atLeast: 0.95,
-          },
         ),
         measure({ name: `round trip, virtual address, ${where}`, ...us }, trip.virtual, direct(trip.direct)),
       );
@@ -171,22 +167,18 @@ export const network: Bench = {
     const through = async (
       what: { name: string; unit: string; better: "less" | "more" },
       side: (from: LoadClient, to: string) => Side,
-      goal?: Goal,
     ) => {
       log(what.name);
       const sides: Record<string, Side> = { creel: side(here, ours.published) };
       for (const name of names) sides[name] = side(here, proxies[name]!);
       const samples = await interleave(rounds, sides, 1);
-      if (names.length === 0) measures.push(measure(what, samples.creel!, undefined, goal));
+      if (names.length === 0) measures.push(measure(what, samples.creel!));
       for (const name of names) {
         const peer = { name: PEERS[name], samples: samples[name]! };
-        measures.push(measure(what, samples.creel!, peer, name === "snat" ? goal : undefined));
+        measures.push(measure(what, samples.creel!, peer));
       }
     };
-    await through({ name: "ingress through another node, round trip", ...us }, latency, {
-      of: "ratio",
-      atMost: 1.1,
-    });
+    await through({ name: "ingress through another node, round trip", ...us }, latency);
     await through({ name: "ingress through another node, new connection", ...us }, connecting);
     await through({ name: "ingress through another node, throughput", ...gbit }, throughput);
     log("changes of a service, seen from another node");

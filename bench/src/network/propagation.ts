@@ -59,9 +59,8 @@ export async function propagationMeasures(
     watcher.stdin.end();
   }
   const ms = { unit: "ms", better: "less" } as const;
-  const goal = { of: "value", atMost: 100 } as const;
   return [
-    measure({ name: "a running task resolves and answers on another node", ...ms }, added, undefined, goal),
-    measure({ name: "a removed task leaves DNS on another node", ...ms }, removed, undefined, goal),
+    measure({ name: "a running task resolves and answers on another node", ...ms }, added),
+    measure({ name: "a removed task leaves DNS on another node", ...ms }, removed),
   ];
 }

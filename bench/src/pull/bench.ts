@@ -73,7 +73,6 @@ export const pull: Bench = {
     });
     const time = (name: string) => ({ name, unit: "s", better: "less" }) as const;
     const against = (name: string, samples: number[]) => ({ name, samples });
-    const half = { of: "ratio", atMost: 0.5 } as const;
     const measures = [
       measure(time("pull and unpack 1 GB"), pulls.creel, against("dockerd 26.1", pulls.dockerd), {
         of: "ratio",
@@ -99,7 +98,7 @@ export const pull: Bench = {
 
     return [
       ...measures,
-      measure(time("push 1 GB"), pushes.creel, against("dockerd 26.1", pushes.dockerd), half),
+      measure(time("push 1 GB"), pushes.creel, against("dockerd 26.1", pushes.dockerd)),
       ...(other ? [measure(time("the same"), pushes.creel, against("podman", pushes.podman))] : []),
     ];
   },

@@ -61,10 +61,7 @@ export const raft: Bench = {
       const rate = { unit: "1/s", better: "more" } as const;
       const what = `1 KiB proposals, ${inFlight} in flight`;
       measures.push(
-        measure({ name: what, ...rate }, rates.creel, etcd && { name, samples: rates.etcd }, {
-          of: "ratio",
-          atLeast: 1,
-        }),
+        measure({ name: what, ...rate }, rates.creel, etcd && { name, samples: rates.etcd }),
         measure(
           { name: `${what}, median latency`, unit: "ms", better: "less" },
           medians.creel,

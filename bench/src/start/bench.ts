@@ -20,7 +20,7 @@ export const start: Bench = {
     const dir = folder(cleanup);
     const program = buildLoad();
     log(`${rounds} rounds`);
-    const { measures, pace } = await ociMeasures(join(dir, "oci"), program, rounds, log);
+    const measures = await ociMeasures(join(dir, "oci"), program, rounds, log);
 
     const { tag, archive } = await loadImage(program);
     const lab = await startCreel(join(dir, "c"), 1, 1, cleanup);
@@ -30,7 +30,7 @@ export const start: Bench = {
     await peer.rest.post("/images/load", archive);
     const engine = bySocket(join(lab.execRoot("node1"), "engine.sock"), tag, cleanup);
     const engines = { engine, own: creelRest, dockerd: peer };
-    measures.push(...(await engineMeasures(engines, tag, rounds, pace)));
+    measures.push(...(await engineMeasures(engines, tag, rounds)));
 
     const env = { DOCKER_CONFIG: dir, DOCKER_CLI_HINTS: "false" };
     const ms = { unit: "ms", better: "less" } as const;

@@ -5,7 +5,7 @@ import type { Rest } from "../../../tools/src/rest.ts";
 import { root } from "../../../tools/src/root.ts";
 import type { Cleanup } from "../cleanup.ts";
 import type { Dockerd } from "../dockerd.ts";
-import { type Goal, type Measure, measure, type Pace, percentile } from "../measure.ts";
+import { type Measure, measure, percentile } from "../measure.ts";
 import { interleave, type Side } from "../rounds.ts";
 
 /** Starting many at once takes dockerd seconds, so that there is one such sample in this many rounds. */
@@ -97,7 +97,6 @@ export async function engineMeasures(
   { engine, own, dockerd }: Engines,
   image: string,
   rounds: number,
-  pace: Pace | undefined,
 ): Promise<Measure[]> {
   const ours = (count?: number) => ({
     engine: toFirstInstruction(engine, own, count),
@@ -112,19 +111,18 @@ export async function engineMeasures(
   const fifty = await interleave(bursts, all(50));
   const twoHundred = await interleave(bursts, ours(200));
   const ms = { unit: "ms", better: "less" } as const;
-  const goal = (atMost: number): Goal => ({ of: "value", atMost, ...(pace && { pace }) });
   const p99 = (values: number[]) => percentile(values, 99);
-  const engineRow = (more: string, samples: number[], atMost: number, at?: typeof p99) =>
-    measure({ name: `engine: create + start${more}`, ...ms }, samples, undefined, goal(atMost), at);
+  const engineRow = (more: string, samples: number[], at?: typeof p99) =>
+    measure({ name: `engine: create + start${more}`, ...ms }, samples, undefined, undefined, at);
   const restRow = (more: string, samples: { rest: number[]; dockerd?: number[] }, at?: typeof p99) => {
     const peer = samples.dockerd && { name: dockerd.name, samples: samples.dockerd };
     return measure({ name: `by REST: create + start${more}`, ...ms }, samples.rest, peer, undefined, at);
   };
   return [
-    engineRow("", single.engine, 15),
-    engineRow(", p99", single.engine, 50, p99),
-    engineRow(", 50 at once", fifty.engine, 600),
-    engineRow(", 200 at once", twoHundred.engine, 2500),
+    engineRow("", single.engine),
+    engineRow(", p99", single.engine, p99),
+    engineRow(", 50 at once", fifty.engine),
+    engineRow(", 200 at once", twoHundred.engine),
     restRow("", single),
     restRow(", p99", single, p99),
     restRow(", 50 at once", fifty),

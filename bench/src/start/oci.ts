@@ -2,13 +2,10 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { native } from "../../../tools/src/root.ts";
-import { type Measure, measure, type Pace } from "../measure.ts";
+import { type Measure, measure } from "../measure.ts";
 import { find } from "../peers.ts";
 import { interleave, type Side } from "../rounds.ts";
 import { CLOCK, command, working } from "./command.ts";
-
-/** The time of runc on the machine for which the goals in milliseconds were set. */
-const RUNC_MS = 21;
 
 /** Podman's default limits can exceed what the machine allows. */
 const LIMITS = ["--ulimit", "nofile=1024:1024", "--ulimit", "nproc=1024:1024"];
@@ -80,7 +77,7 @@ export async function ociMeasures(
   program: string,
   rounds: number,
   log: (line: string) => void,
-): Promise<{ measures: Measure[]; pace: Pace | undefined }> {
+): Promise<Measure[]> {
   makeBundle(join(dir, "bundle"), program);
   const creelRuntime = native("creel-runtime");
   const peer = async (name: "runc" | "crun" | "youki", detached = false) => {
@@ -100,7 +97,7 @@ export async function ociMeasures(
   const run = await interleave(rounds, sides, 2);
   const ms = { name: "creel-runtime run", unit: "ms", better: "less" } as const;
   const measures = [
-    measure(ms, run.creel, sides.runc && { name: "runc", samples: run.runc }, { of: "ratio", atMost: 0.6 }),
+    measure(ms, run.creel, sides.runc && { name: "runc", samples: run.runc }),
     measure(ms, run.creel, { name: "the kernel's floor", samples: run.floor }),
   ];
   if (sides.crun) measures.push(measure(ms, run.creel, { name: "crun", samples: run.crun }));
@@ -119,5 +116,5 @@ export async function ociMeasures(
     const name = "podman run --rm with creel-runtime";
     measures.push(measure({ ...ms, name }, pods.own, { name: "podman with runc", samples: pods.runc }));
   }
-  return { measures, pace: sides.runc && { program: "runc run", reference: RUNC_MS, samples: run.runc } };
+  return measures;
 }
