@@ -48,10 +48,27 @@ export function timeOfDay(time: string | number, withSeconds = true): string {
   return new Date(time).toTimeString().slice(0, withSeconds ? 8 : 5);
 }
 
+/** "Mon 4" */
+export function day(time: string | number): string {
+  const date = new Date(time);
+  return `${date.toLocaleDateString("en", { weekday: "short" })} ${date.getDate()}`;
+}
+
+/** With the day, unless that is today. */
+export function moment(time: number, withSeconds = true): string {
+  const isToday = new Date(time).toDateString() === new Date().toDateString();
+  return isToday ? timeOfDay(time, withSeconds) : `${day(time)}, ${timeOfDay(time, false)}`;
+}
+
 export function sentence(text: string): string {
   // names keep their case
   return text.replace(
     /^(the|one|job|no|a|deployment) /,
     (word) => word.charAt(0).toUpperCase() + word.slice(1),
   );
+}
+
+/** The REST API replaces a text that the user's role may not read. */
+export function explained(text: string): string {
+  return text === "<hidden>" ? "Your role does not allow you to read this." : text;
 }

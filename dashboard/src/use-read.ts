@@ -1,6 +1,6 @@
 import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 import { useEffect, useState } from "preact/hooks";
-import { type ReadCall, read } from "./api.ts";
+import { type ApiError, type ReadCall, read } from "./api.ts";
 import { cluster } from "./cluster.ts";
 
 const CHECK_MS = 300;
@@ -24,11 +24,16 @@ export function useRead<K extends ReadCall>(
   useEffect(() => {
     const over = new AbortController();
     void (async () => {
-      while (!over.signal.aborted) {
+      // each refusal is an entry in the audit log
+      let isRefused = false;
+      while (!over.signal.aborted && !isRefused) {
         const [index, at] = [cluster.index, Date.now()];
         const result = await read(key, query, over.signal).then(
           (value) => ({ value, error: undefined }),
-          (error: Error) => ({ error: error.message }),
+          (error: ApiError) => {
+            isRefused = error.status === 403;
+            return { error: error.message };
+          },
         );
         if (over.signal.aborted) return;
         setReading((before) => ({ ...(before.id === id && before), ...result, id }));

@@ -21,6 +21,7 @@ import { newMember, readMember, retireMember } from "./cluster/startup/raft-memb
 import { openRaftServer } from "./cluster/startup/raft-server.ts";
 import { Startup } from "./cluster/startup/startup.ts";
 import { stuckText, verdictOf } from "./diagnostics/causes/verdict.ts";
+import { DeploymentMarks } from "./diagnostics/usage/deployment-marks.ts";
 import { Monitor } from "./diagnostics/status/monitor.ts";
 import { withStatus } from "./diagnostics/status/why.ts";
 import { why } from "./diagnostics/why/why.ts";
@@ -103,7 +104,7 @@ export class Manager {
   constructor(options: ManagerOptions, raft: RaftServer, transport: GrpcTransport, store: Store) {
     const { server, clock, random, logger } = options;
     const dependencies = dependenciesOf(options);
-    const { peers } = dependencies;
+    const { peers, files } = dependencies;
     this.#options = options;
     this.#raft = raft;
     const { promise, resolve } = Promise.withResolvers<CreelError | undefined>();
@@ -111,7 +112,8 @@ export class Manager {
     this.#close = (error) => resolve(error);
     const replica = new Replica({ raft, store, clock, logger, onProposed: options.onProposed });
     this.#replica = replica;
-    this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, clock, sources: FEATURES });
+    const marks = new DeploymentMarks(files, options.dataDir, logger);
+    this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, marks, clock, sources: FEATURES });
     const context: ManagerContext & ManagerDependencies = {
       ...dependencies,
       replica,

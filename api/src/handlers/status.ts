@@ -1,5 +1,5 @@
 import { invalid } from "@creel/shared";
-import { ALL_TASKS, MACHINE } from "@creel/shared/usage-series";
+import { ALL_TASKS, HISTORY_MINUTES, MACHINE } from "@creel/shared/usage-series";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -7,8 +7,6 @@ import { integer, type Query, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { findNode, findService } from "../map/find.ts";
-
-const MAX_MINUTES = 360;
 
 /** How the cluster is, and what it uses. None of these needs a leader. */
 export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
@@ -40,7 +38,7 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
 
   rest.add("GET /creel/stats/history", "read:cluster", async ({ query }) => {
     const minutes = integer(query, "minutes", 15);
-    if (minutes < 1 || minutes > MAX_MINUTES) throw invalid(`minutes must be from 1 to ${MAX_MINUTES}`);
+    if (minutes < 1 || minutes > HISTORY_MINUTES) throw invalid(`minutes must be from 1 to ${HISTORY_MINUTES}`);
     const view = await cluster.view();
     const node = text(query, "node");
     const nodeId = node === "" ? "" : findNode(view, node, cluster.local().id).id;

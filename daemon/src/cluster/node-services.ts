@@ -47,7 +47,7 @@ export function serveNodeServices(
     server,
     signal,
   );
-  serveTaskLoads(server, { engine, containerOf, clock, logger });
+  serveTaskLoads(server, { engine, containerOf, dataRoot, clock, logger });
   serveProxy(server, proxy, engine);
   serveConnectivityChecks(server, engine, dataPathAddr, clock, () => worker.connected());
   serveNodeFirewall(server, dataPathAddr);

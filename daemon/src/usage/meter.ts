@@ -9,6 +9,7 @@ import {
   NodeUsageService,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import type { NodeServer } from "@creel/shared/tls";
+import { PLOTTED } from "@creel/shared/usage-series";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import {
   type ContainerCounters,
@@ -51,14 +52,16 @@ interface Reading {
 /** Samples the resource usage of this node's tasks, on a manager's request and periodically for the history. */
 export class UsageMeter {
   readonly #options: MeterOptions;
-  readonly #history = new UsageHistory();
+  readonly #history: UsageHistory;
   readonly #semaphore = new Semaphore(1, MAX_WAITING);
   #last: Reading | undefined;
   /** Until this time all containers are measured, since a user watches them. */
   #allUntil = 0;
 
   constructor(options: MeterOptions) {
+    const { dataRoot, clock, logger } = options;
     this.#options = options;
+    this.#history = new UsageHistory({ dataRoot, name: "usage", columns: PLOTTED, absent: 0, logger }, clock.now());
   }
 
   /** Serves the usage RPCs, and records the history until `signal` aborts. */
@@ -92,7 +95,7 @@ export class UsageMeter {
     const now = this.#options.clock.now();
     const stepStart = now - (now % (request.step * 1000));
     if ((this.#last?.at ?? 0) < stepStart) await this.#record();
-    return this.#history.read(request, now);
+    return await this.#history.read(request, now);
   }
 
   async #keepHistory(signal: AbortSignal): Promise<void> {
@@ -101,6 +104,7 @@ export class UsageMeter {
       await this.#record();
       await sleep(clock, Math.max(IDLE_MS, (this.#last?.containers.size ?? 0) * IDLE_MS_PER_TASK), signal);
     }
+    await this.#history.save();
   }
 
   async #record(): Promise<void> {
@@ -139,8 +143,7 @@ export class UsageMeter {
         serviceId: proxy.serviceOf(now.Route) ?? "",
         ...requestRates(now, before.routes.get(now.Route), at - before.at),
       }));
-      for (const [series, values] of seriesOf(usage, requests))
-        this.#history.add(series, before.at, at, values);
+      this.#history.add(before.at, at, seriesOf(usage, requests));
     }
     const byId = new Map(containers.map((each) => [each.id, each]));
     // keep the old counters if the proxy did not respond, or its next totals would look like a burst

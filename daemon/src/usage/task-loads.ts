@@ -24,16 +24,19 @@ const MAX_CONCURRENT = 4;
 interface TaskLoadDependencies {
   engine: EngineClient;
   containerOf(taskId: string): string | undefined;
+  dataRoot: string;
   clock: Clock;
   logger: Logger;
 }
 
 /** Serves the autoscaler's RPCs: measures the requested tasks, and stores the load history while this node is the leader. */
 export function serveTaskLoads(server: NodeServer, dependencies: TaskLoadDependencies): void {
-  const history = new UsageHistory(LOAD_COLUMNS, Number.NaN);
+  const { dataRoot, clock, logger } = dependencies;
+  const options = { dataRoot, name: "load", columns: LOAD_COLUMNS, absent: Number.NaN, logger };
+  const history = new UsageHistory(options, clock.now());
   const record = ({ span, services }: LoadRecord): void => {
-    const now = dependencies.clock.now();
-    for (const [id, { values }] of Object.entries(services)) history.add(id, now - span, now, values);
+    const now = clock.now();
+    history.add(now - span, now, Object.entries(services).map(([id, { values }]) => [id, values]));
   };
   const service: NodeLoadServer = {
     measure: unary(({ tasks }) => measure(tasks, dependencies)),
@@ -41,7 +44,7 @@ export function serveTaskLoads(server: NodeServer, dependencies: TaskLoadDepende
       record(request);
       return {};
     }),
-    history: unary(async (request) => history.read(request, dependencies.clock.now())),
+    history: unary((request) => history.read(request, clock.now())),
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(NodeLoadService, service, { measure: managers, record: managers, history: managers });

@@ -38,7 +38,7 @@ export function ActionButton(props: ActionProps) {
         disabled={lost !== undefined}
         onClick={() => setOpen(true)}
       >
-        {title}
+        {props.action.Kind === "rollback-stack" ? `${title} to #${props.action.To}` : title}
       </button>
       {isOpen && <ActionDialog {...props} close={() => setOpen(false)} />}
     </>

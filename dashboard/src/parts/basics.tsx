@@ -80,8 +80,8 @@ const TONES: Record<string, string[]> = {
     "node removed",
     "expired",
   ],
-  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "cancelled", "replaced"],
-  idle: ["stopped", "asleep", "shutdown", "stopping", "never run", "scheduled"],
+  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "cancelled", "replaced", "rolled back", "interrupted"],
+  idle: ["stopped", "asleep", "shutdown", "stopping", "never run", "scheduled", "unchanged", "not started"],
 };
 const RANKS = ["bad", "warn", "busy", "good", "idle"];
 
@@ -105,6 +105,11 @@ export function Time({ at }: { at: string | undefined }) {
       {relative(at)}
     </time>
   );
+}
+
+/** Says why a page has no buttons. */
+export function ReadOnly() {
+  return <span class="muted">Read-only for your role</span>;
 }
 
 /** A share as a bar, beside its text. `tone`: by default it warns of a bar that is nearly full. */

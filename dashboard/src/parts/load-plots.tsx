@@ -1,4 +1,4 @@
-import type { PlottedLoad, UsageHistory } from "@creel/shared/api/usage";
+import type { DeploymentMark, PlottedLoad, UsageHistory } from "@creel/shared/api/usage";
 import { cpu } from "../format.ts";
 import { Plot } from "./plot.tsx";
 
@@ -15,11 +15,12 @@ interface LoadPlotsProps {
   load: NonNullable<UsageHistory["Load"]>;
   /** Those of the last values. */
   times: number[];
+  marks: DeploymentMark[];
   colours: [replicas: string, load: string];
 }
 
 /** A service's replicas, and beside them each load that its rule goes by. */
-export function LoadPlots({ load, times, colours }: LoadPlotsProps) {
+export function LoadPlots({ load, times, marks, colours }: LoadPlotsProps) {
   const names = (Object.keys(PLOTS) as (keyof PlottedLoad)[]).filter((name) => load[name]);
   return (
     <div class="plot-grid two load">
@@ -27,7 +28,7 @@ export function LoadPlots({ load, times, colours }: LoadPlotsProps) {
         <Plot
           key={name}
           {...PLOTS[name]}
-          times={times}
+          times={times} marks={marks}
           lines={[
             { label: "", colour: colours[i === 0 ? 0 : 1], values: load[name]?.slice(-times.length) ?? [] },
           ]}

@@ -1,11 +1,13 @@
+import type { DeploymentMark } from "@creel/shared/api/usage";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { timeOfDay } from "../format.ts";
+import { day, moment, timeOfDay } from "../format.ts";
 
 const HEIGHT = 128;
 const FONT = "11px Inter, system-ui, sans-serif";
 /** Readable on light and on dark, so that a change of the theme needs no drawing. */
-const [AXIS, GRID] = ["#7b8494", "#7b849426"];
+const [AXIS, GRID, FAILED] = ["#7b8494", "#7b849426", "#e5484d"];
+const DAY = 86_400;
 
 export interface Line {
   label: string;
@@ -18,6 +20,7 @@ interface PlotProps {
   /** Seconds since 1970. */
   times: number[];
   lines: Line[];
+  marks: DeploymentMark[];
   format(value: number): string;
   /** The axis reaches at least this value, so that noise does not look like load. */
   least: number;
@@ -30,11 +33,13 @@ export function Plot(props: PlotProps) {
   const { title, times, lines, format } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
+  const marks = useRef(props.marks);
+  marks.current = props.marks;
   const [pointed, setPointed] = useState<number | null>(null);
   useLayoutEffect(() => {
     const element = box.current!;
     const made = new uPlot(
-      options(props, element.clientWidth, setPointed),
+      options(props, element.clientWidth, setPointed, () => marks.current),
       [[], ...lines.map(() => [])],
       element,
     );
@@ -47,14 +52,14 @@ export function Plot(props: PlotProps) {
     };
   }, []);
   const data: uPlot.AlignedData = [times, ...lines.map(({ values }) => values)];
-  useEffect(() => plot.current?.setData(data), [JSON.stringify(data)]);
+  useEffect(() => plot.current?.setData(data), [JSON.stringify([data, props.marks])]);
   const index = pointed ?? times.length - 1;
   return (
     <figure class="card plot">
       <figcaption>
         <span class="muted">
           {title}
-          {pointed !== null && times[pointed] && ` at ${timeOfDay(times[pointed] * 1000)}`}
+          {pointed !== null && times[pointed] && ` at ${moment(times[pointed] * 1000)}`}
         </span>
         <span class="values">
           {lines.map(({ label, colour, values }) => (
@@ -78,6 +83,7 @@ function options(
   { lines, format, least, binary }: PlotProps,
   width: number,
   point: (index: number | null) => void,
+  marks: () => DeploymentMark[],
 ): uPlot.Options {
   const axis = { stroke: AXIS, font: FONT, ticks: { show: false } };
   const top = (most: number) => {
@@ -92,16 +98,16 @@ function options(
     padding: [8, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "plots" } },
-    hooks: { setCursor: [(plot) => point(plot.cursor.idx ?? null)] },
+    hooks: { setCursor: [(plot) => point(plot.cursor.idx ?? null)], draw: [(plot) => drawMarks(plot, marks())] },
     scales: { y: { range: (_, __, most) => [0, top(most ?? 0)] } },
     axes: [
       {
         ...axis,
         size: 24,
         space: 50,
-        incrs: [30, 60, 120, 300, 600, 1200, 1800, 3600, 7200],
+        incrs: [30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14_400, 21_600, 43_200, DAY, 2 * DAY, 3 * DAY],
         grid: { show: false },
-        values: (_, splits, __, ___, step) => splits.map((time) => timeOfDay(time * 1000, step < 60)),
+        values: (_, splits, __, ___, step) => splits.map((time) => tick(time * 1000, step)),
       },
       {
         ...axis,
@@ -122,4 +128,26 @@ function options(
       })),
     ],
   };
+}
+
+/** Midnight has the name of its day. */
+function tick(time: number, step: number): string {
+  return step >= DAY || timeOfDay(time) === "00:00:00" ? day(time) : timeOfDay(time, step < 60);
+}
+
+/** A dashed line for each deployment. One in the step that is not complete yet is at the right edge. */
+function drawMarks(plot: uPlot, marks: DeploymentMark[]): void {
+  const { ctx, bbox } = plot;
+  ctx.save();
+  ctx.lineWidth = devicePixelRatio;
+  ctx.setLineDash([3 * devicePixelRatio, 3 * devicePixelRatio]);
+  for (const { Time, Failed } of marks) {
+    const x = Math.max(bbox.left, Math.min(plot.valToPos(Time, "x", true), bbox.left + bbox.width));
+    ctx.strokeStyle = Failed ? FAILED : AXIS;
+    ctx.beginPath();
+    ctx.moveTo(Math.round(x), bbox.top);
+    ctx.lineTo(Math.round(x), bbox.top + bbox.height);
+    ctx.stroke();
+  }
+  ctx.restore();
 }

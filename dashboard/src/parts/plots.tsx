@@ -1,8 +1,8 @@
 import type { QueryOf } from "@creel/shared/api/rest";
-import type { UsageHistory } from "@creel/shared/api/usage";
+import type { DeploymentMark, UsageHistory } from "@creel/shared/api/usage";
 import { missingTexts } from "@creel/shared/overview";
-import { parameter, setParameter } from "../address.ts";
-import { bytes, cpu, latency, perSecond, rate } from "../format.ts";
+import { href, parameter, setParameter } from "../address.ts";
+import { bytes, cpu, latency, moment, perSecond, rate } from "../format.ts";
 import { useRead } from "../use-read.ts";
 import { Note } from "./basics.tsx";
 import { LoadPlots } from "./load-plots.tsx";
@@ -12,9 +12,12 @@ const RANGES = [
   { title: "15 min", minutes: 15, refreshMs: 5_000 },
   { title: "1 h", minutes: 60, refreshMs: 30_000 },
   { title: "6 h", minutes: 360, refreshMs: 60_000 },
+  { title: "24 h", minutes: 1_440, refreshMs: 300_000 },
+  { title: "7 d", minutes: 10_080, refreshMs: 300_000 },
 ];
 /** A young history is shown wider, but with at least so many values. */
 const MIN_VALUES = 12;
+const MAX_LISTED_MARKS = 6;
 const [TEAL, VIOLET, BLUE, AMBER, RED] = ["#14a3b0", "#8b6cf0", "#3f86f0", "#dd9216", "#e5484d"];
 
 interface PlotsProps {
@@ -33,6 +36,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
     range.refreshMs,
   );
   const { times, column } = trimmed(value);
+  const period = { times, marks: value?.Deployments ?? [] };
   const line = (name: keyof UsageHistory["Values"], label: string, colour: string): Line => ({
     label,
     colour,
@@ -44,7 +48,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
     <Plot
       key="requests"
       title="Requests"
-      times={times}
+      {...period}
       format={perSecond}
       least={1}
       lines={[line("Requests", "all", TEAL), line("Errors", "errors", RED)]}
@@ -67,13 +71,13 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
           ))}
         </fieldset>
       </div>
-      {value?.Load && !requestsOnly && <LoadPlots load={value.Load} times={times} colours={[BLUE, TEAL]} />}
+      {value?.Load && !requestsOnly && <LoadPlots load={value.Load} {...period} colours={[BLUE, TEAL]} />}
       {requestsOnly ? (
         <div class="plot-grid two">
           {requestPlot}
           <Plot
             title="Mean latency"
-            times={times}
+            {...period}
             format={latency}
             least={0.001}
             lines={[{ label: "", colour: VIOLET, values: means }]}
@@ -81,10 +85,10 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
         </div>
       ) : (
         <div class="plot-grid">
-          <Plot title="CPU" times={times} format={cpu} least={0.01} lines={[line("CPU", "", TEAL)]} />
+          <Plot title="CPU" {...period} format={cpu} least={0.01} lines={[line("CPU", "", TEAL)]} />
           <Plot
             title="Memory"
-            times={times}
+            {...period}
             format={bytes}
             least={2 ** 20}
             binary
@@ -92,7 +96,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
           />
           <Plot
             title="Network"
-            times={times}
+            {...period}
             format={rate}
             least={1000}
             lines={[line("NetworkIn", "in", BLUE), line("NetworkOut", "out", AMBER)]}
@@ -103,7 +107,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
             <Plot
               key="disk"
               title="Disk"
-              times={times}
+              {...period}
               format={rate}
               least={1000}
               lines={[line("DiskRead", "read", BLUE), line("DiskWrite", "write", AMBER)]}
@@ -111,21 +115,41 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
           )}
         </div>
       )}
+      <Marks marks={period.marks} />
       <Note>
-        {error ? `The charts are out of date: ${error}` : missingTexts(value?.Missing ?? []).join("; ")}
+        {error ? `The charts are ${value ? "out of date" : "not available"}: ${error}` : missingTexts(value?.Missing ?? []).join("; ")}
       </Note>
     </section>
   );
 }
 
-/** Without the time before the first value. */
+/** The legend of the dashed lines, newest first. */
+function Marks({ marks }: { marks: DeploymentMark[] }) {
+  if (marks.length === 0) return null;
+  const listed = marks.slice(-MAX_LISTED_MARKS).toReversed();
+  return (
+    <ul class="marks" aria-label="Deployments in the charts">
+      {listed.map(({ Stack, Number: number, Time, Failed }) => (
+        <li key={`${Stack} ${number} ${Time}`} class={Failed ? "bad" : "idle"}>
+          <a href={href("deployments", Stack, String(number))}>
+            {Stack} #{number}
+          </a>{" "}
+          {Failed ? "failed" : "deployed"} {moment(Time * 1000, false)}
+        </li>
+      ))}
+      {marks.length > listed.length && <li class="idle">{marks.length - listed.length} earlier</li>}
+    </ul>
+  );
+}
+
+/** Without the time before the first value or deployment. */
 function trimmed(history: UsageHistory | undefined) {
-  const { Start = 0, Step = 0, Values } = history ?? {};
+  const { Start = 0, Step = 0, Values, Deployments: [mark] = [] } = history ?? {};
   const all = (Values?.CPU ?? []).map((value, i) => value ?? history?.Load?.Replicas?.[i] ?? null);
   const first = Math.max(
     0,
     Math.min(
-      all.findIndex((value) => value !== null),
+      all.findIndex((value, i) => value !== null || (mark && mark.Time < Start + (i + 2) * Step)),
       all.length - MIN_VALUES,
     ),
   );

@@ -63,6 +63,7 @@ function ProblemCard({ problem, consequences }: { problem: Problem; consequences
           {Severity} · <Time at={Since} />
         </span>
         {Subject.Kind === "service" && <a href={href("services", Subject.Name, "logs")}>Logs</a>}
+        {problem.Kind === "deployment-failed" && <a href={href("deployments", Subject.Name)}>Deployment</a>}
       </p>
     </article>
   );

@@ -2,6 +2,7 @@ import type { Deployment } from "@creel/shared/api/stacks";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { href } from "../address.ts";
 import { cluster, isJob, mayChange } from "../cluster.ts";
+import { explained } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
 import { NONE, stateColumn } from "../parts/columns.tsx";
@@ -25,19 +26,21 @@ function changeLines({ Changes, RollbackTo, Steps, State, Waiting }: Deployment)
   ];
 }
 
+/** `running` would have the green of a service that runs. */
+export function deploymentState({ State, Cancelled }: Deployment): string {
+  return Cancelled ? "cancelled" : State === "running" ? "in progress" : State;
+}
+
 const COLUMNS: Column<Deployment>[] = [
   {
     title: "Deployment",
     cell: (each) => (
-      <a class="name" href={href("stacks", each.Stack)}>
+      <a class="name" href={href("deployments", each.Stack, String(each.Number))}>
         {each.Stack} #{each.Number}
       </a>
     ),
   },
-  // not the green of a service that runs
-  stateColumn(({ State, Cancelled }) =>
-    Cancelled ? "cancelled" : State === "running" ? "in progress" : State,
-  ),
+  stateColumn(deploymentState),
   { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
   { title: "By", class: "minor", cell: ({ Author }) => Author || NONE },
   {
@@ -50,7 +53,7 @@ const COLUMNS: Column<Deployment>[] = [
             <code>{shortCommit(each.Commit)}</code> {each.Commit.Subject}
           </p>
         )}
-        {each.Error && <p class="failure">{each.Error}</p>}
+        {each.Error && <p class="failure">{explained(each.Error)}</p>}
         {changeLines(each).map((line) => (
           <p key={line}>{line}</p>
         ))}
@@ -69,36 +72,26 @@ function hasRunningJob({ Steps }: Deployment): boolean {
 }
 
 /** Buttons that cancel a deployment, or restore a completed one that a later one has followed. */
-function actionsColumn(all: Deployment[]): Column<Deployment> {
-  const isEarlier = ({ Stack, Number: number }: Deployment) =>
-    all.some((each) => each.Stack === Stack && each.Number > number);
-  return {
-    title: "Actions",
-    class: "narrow",
-    cell: (each) =>
-      mayChange(each) && (
-        <>
-          {each.State === "completed" && isEarlier(each) && (
-            <ActionButton
-              action={{ Kind: "rollback-stack", ID: each.Stack, To: each.Number }}
-              name={`${each.Stack} to deployment ${each.Number}`}
-            />
-          )}
-          {!each.EndedAt && (
-            <ActionButton
-              action={{ Kind: "cancel", ID: each.Stack, To: each.Number }}
-              name={`${each.Stack} #${each.Number}`}
-            />
-          )}
-          {hasRunningJob(each) && (
-            <ActionButton
-              action={{ Kind: "kill-jobs", ID: each.Stack, To: each.Number }}
-              name={`of ${each.Stack} #${each.Number}`}
-            />
-          )}
-        </>
-      ),
-  };
+export function DeploymentActions({ deployment, all }: { deployment: Deployment; all: Deployment[] }) {
+  if (!mayChange(deployment)) return null;
+  const { Stack: ID, Number: To, State, EndedAt } = deployment;
+  const isEarlier = all.some((each) => each.Stack === ID && each.Number > To);
+  return (
+    <>
+      {State === "completed" && isEarlier && (
+        <ActionButton action={{ Kind: "rollback-stack", ID, To }} name={`${ID} to deployment ${To}`} />
+      )}
+      {!EndedAt && <ActionButton action={{ Kind: "cancel", ID, To }} name={`${ID} #${To}`} />}
+      {hasRunningJob(deployment) && (
+        <ActionButton action={{ Kind: "kill-jobs", ID, To }} name={`of ${ID} #${To}`} />
+      )}
+    </>
+  );
+}
+
+function actionsColumns(all: Deployment[]): Column<Deployment>[] {
+  const cell = (each: Deployment) => <DeploymentActions deployment={each} all={all} />;
+  return all.some(mayChange) ? [{ title: "Actions", class: "actions", cell }] : [];
 }
 
 export function DeploymentsView() {
@@ -134,7 +127,7 @@ export function Deployments({ stack }: { stack?: string }) {
           <Table
             label="deployments"
             items={found}
-            columns={[...COLUMNS, actionsColumn(value)]}
+            columns={[...COLUMNS, ...actionsColumns(value)]}
             keyOf={(each) => `${each.Stack} ${each.Number}`}
             empty={empty}
           />

@@ -38,7 +38,7 @@ const COLUMNS: Column<Job>[] = [
 const CAUSE: Column<Job> = { title: "Cause", class: "text minor", cell: ({ Runs }) => Runs[0]?.Message };
 const ACTION: Column<Job> = {
   title: "Action",
-  class: "number",
+  class: "actions",
   cell: (job) => mayRun(job) && <ActionButton action={{ Kind: "run", ID: job.ID }} name={job.Name} />,
 };
 

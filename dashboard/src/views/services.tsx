@@ -3,7 +3,7 @@ import { href } from "../address.ts";
 import { cluster, isJob, mayChange, serviceNamed } from "../cluster.ts";
 import { bytes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Facts, labelList, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, Facts, labelList, Page, ReadOnly, Search, searched, Time } from "../parts/basics.tsx";
 import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Log } from "../parts/log.tsx";
 import { Plots } from "../parts/plots.tsx";
@@ -109,7 +109,7 @@ export function ServiceView({ name, tab }: { name: string; tab: string | undefin
 }
 
 export function ServiceActions({ service }: { service: ServiceSummary }) {
-  if (!mayChange(service)) return null;
+  if (!mayChange(service)) return <ReadOnly />;
   const { ID, Name, Mode, Desired, CanRollBack } = service;
   if (isJob(service)) return <ActionButton action={{ Kind: "run", ID }} name={Name} />;
   return (

@@ -1,11 +1,11 @@
-import type { ServiceSummary } from "@creel/shared/api/overview";
+import type { ServiceSummary, StackSummary } from "@creel/shared/api/overview";
 import type { Usage } from "@creel/shared/api/usage";
 import { addUsage } from "@creel/shared/overview";
 import { href } from "../address.ts";
-import { cluster, isJob } from "../cluster.ts";
+import { cluster } from "../cluster.ts";
 import { plural } from "../format.ts";
-import { Card, Empty, Page, rankOf, Search, searched } from "../parts/basics.tsx";
-import { nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
+import { Card, Empty, Note, Page, Search, searched } from "../parts/basics.tsx";
+import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -13,57 +13,38 @@ import { Deployments } from "./deployments.tsx";
 import { Projects } from "./projects.tsx";
 import { ServiceTable } from "./services.tsx";
 
-interface Stack {
-  name: string;
+interface Stack extends Omit<StackSummary, "State"> {
+  State: StackSummary["State"] | "unknown";
   services: ServiceSummary[];
-  /** That of its worst service, or `deploying` if they are well and a deployment is under way. */
-  state: string;
-  Running: number;
-  Desired: number;
   usage: Usage | undefined;
 }
 
 export function stacks(): Stack[] {
-  const found = new Map<string, Stack>();
-  for (const service of cluster.services.values()) {
-    const { Stack: name, State } = service;
-    if (name === "") continue;
-    const stack = found.get(name) ?? {
-      name,
-      services: [],
-      state: State,
-      Running: 0,
-      Desired: 0,
-      usage: undefined,
-    };
-    found.set(name, stack);
-    stack.services.push(service);
-    if (rankOf(State) < rankOf(stack.state) || (State === "running" && stack.state === "completed"))
-      stack.state = State;
-    const usage = cluster.serviceUsage.get(service.ID);
-    if (usage) stack.usage = addUsage(stack.usage, usage);
-    if (isJob(service)) continue;
-    stack.Running += service.Running;
-    stack.Desired += service.Desired;
-  }
-  for (const { Kind, Severity, Subject } of cluster.status?.Problems ?? []) {
-    const stack = Kind === "deployment-failed" && Severity === "pending" && found.get(Subject.Name);
-    if (stack && rankOf(stack.state) > rankOf("deploying")) stack.state = "deploying";
-  }
-  // a stack of which something runs is not down as a whole
-  return [...found.values()].map((stack) =>
-    rankOf(stack.state) === 0 && stack.Running > 0 ? { ...stack, state: "degraded" } : stack,
-  );
+  const groups = Map.groupBy(cluster.services.values(), ({ Stack }) => Stack);
+  groups.delete("");
+  return [...groups].map(([Name, services]) => ({
+    ...(cluster.stacks.get(Name) ?? { Name, State: "unknown", Running: 0, Desired: 0 }),
+    services,
+    usage: services
+      .flatMap(({ ID }) => cluster.serviceUsage.get(ID) ?? [])
+      .reduce<Usage | undefined>(addUsage, undefined),
+  }));
 }
 
+function OlderManager() {
+  const isOlder = stacks().some(({ State }) => State === "unknown");
+  return <Note>{isOlder && "The health of stacks needs a manager of release 0.7.0 or newer."}</Note>;
+}
+
+const TASKS = replicasColumn<Stack>("Tasks", (stack) => stack);
 const COLUMNS: Column<Stack>[] = [
   nameColumn(
     "Stack",
-    ({ name }) => name,
-    ({ name }) => href("stacks", name),
+    ({ Name }) => Name,
+    ({ Name }) => href("stacks", Name),
   ),
-  stateColumn(({ state }) => state),
-  replicasColumn("Tasks", (stack) => stack),
+  stateColumn(({ State }) => State),
+  { ...TASKS, cell: (stack) => (stack.State === "unknown" ? NONE : TASKS.cell(stack)) },
   {
     title: "Services",
     class: "number narrow",
@@ -81,13 +62,14 @@ export function StacksView() {
   );
   return (
     <Page title="Stacks" tools={<Search label="Filter stacks" />}>
-      <Projects states={new Map(stacks().map(({ name, state }) => [name, state]))} />
+      <OlderManager />
+      <Projects states={new Map(stacks().map(({ Name, State }) => [Name, State]))} />
       <Card>
         <Table
           label="stacks"
-          items={searched(stacks(), ({ name, state }) => `${name} ${state}`)}
+          items={searched(stacks(), ({ Name, State }) => `${Name} ${State}`)}
           columns={COLUMNS}
-          keyOf={({ name }) => name}
+          keyOf={({ Name }) => Name}
           sortedBy="State"
           empty={empty}
         />
@@ -97,13 +79,14 @@ export function StacksView() {
 }
 
 export function StackView({ name }: { name: string }) {
-  const stack = stacks().find((each) => each.name === name);
+  const stack = stacks().find((each) => each.Name === name);
   const services = stack?.services ?? [];
   const own = problems().filter(({ Subject }) =>
     Subject.Kind === "stack" ? Subject.Name === name : services.some(({ ID }) => ID === Subject.ID),
   );
   return (
-    <Page title={name} parent="Stacks" state={stack?.state} subtitle={plural(services.length, "service")}>
+    <Page title={name} parent="Stacks" state={stack?.State} subtitle={plural(services.length, "service")}>
+      <OlderManager />
       <Problems all={own} />
       <Plots title="Usage" of={{ stack: name }} />
       <Card title="Services">

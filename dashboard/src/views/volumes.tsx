@@ -67,6 +67,7 @@ function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
     },
     {
       title: "Last backup",
+      class: "text",
       cell: ({ Backup, Included }) =>
         Included || Backup.At ? <LastBackup of={Backup} /> : <span class="muted">not included</span>,
       by: ({ Backup }) => Backup.At ?? "",
@@ -90,10 +91,10 @@ function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPl
   const actions = ({ Name: ID, Node, Backup }: BackupPlace) => {
     const From = Places.filter(({ Name }) => Name === ID).length > 1 ? Node : undefined;
     return (
-      <span class="title">
+      <>
         {Backup && !Rehearsal && <ActionButton action={{ Kind: "backup", ID }} name={ID} />}
         {Backup?.At && <ActionButton action={{ Kind: "restore", ID, From }} name={ID} />}
-      </span>
+      </>
     );
   };
   return [
@@ -122,7 +123,7 @@ function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPl
         ),
     },
     ...(mayChange()
-      ? [{ title: "Action", class: "number", cell: actions } satisfies Column<BackupPlace>]
+      ? [{ title: "Action", class: "actions", cell: actions } satisfies Column<BackupPlace>]
       : []),
   ];
 }

@@ -59,6 +59,16 @@ export interface ServiceSummary {
   UpdatedAt: string;
 }
 
+/** A stack that has services, for lists. */
+export interface StackSummary {
+  Name: string;
+  /** The state of its worst service. It is only `degraded` while a replica runs, and `deploying` unless a service has a problem. */
+  State: ServiceState | "deploying";
+  /** The replicas of its services, without jobs. */
+  Desired: number;
+  Running: number;
+}
+
 /** A task that has not ended, or the last one of its slot. */
 export interface TaskSummary {
   ID: string;
@@ -99,6 +109,8 @@ export interface OverviewChanges {
   Caller?: { Name: string; Role: "viewer" | "deployer" | "admin"; Stacks: string[] };
   Status?: ClusterStatus;
   Nodes?: TableChanges<NodeSummary>;
+  /** By name. Absent from managers before 0.7.0. */
+  Stacks?: TableChanges<StackSummary>;
   Services?: TableChanges<ServiceSummary>;
   Tasks?: TableChanges<TaskSummary>;
   NodeUsage?: TableChanges<NodeUsage>;

@@ -70,6 +70,15 @@ export interface PlottedLoad {
   Reported: number;
 }
 
+/** The start of a deployment, for marking it in charts. */
+export interface DeploymentMark {
+  Stack: string;
+  Number: number;
+  /** In seconds since 1970. */
+  Time: number;
+  Failed: boolean;
+}
+
 /** A time series of resource usage. */
 export interface UsageHistory {
   /** The time of the first values, in seconds since 1970. */
@@ -80,6 +89,8 @@ export interface UsageHistory {
   Values: { [Name in keyof PlottedUsage]: (number | null)[] };
   /** For one autoscaled service: its replicas, and the metrics that its rule uses. */
   Load?: { [Name in keyof PlottedLoad]?: (number | null)[] };
+  /** The latest deployments in this period that changed the services, oldest first. Absent before release 0.7.0. */
+  Deployments?: DeploymentMark[];
   Missing: MissingNode[];
 }
 
@@ -87,7 +98,7 @@ export interface UsageApi {
   /** Returns the resource usage of all containers, or of the tasks of `services` (comma-separated names). */
   "GET /creel/stats": { query: { services?: string }; response: ClusterStats };
   /**
-   * The usage in the last `minutes` (at most 360): of all tasks, or of those of a service or a stack, on all nodes or on one.
+   * The usage in the last `minutes` (at most 10,080, which is a week): of all tasks, or of those of a service or a stack, on all nodes or on one.
    * With only `node`, CPU and memory are those of the whole machine.
    */
   "GET /creel/stats/history": {

@@ -3,6 +3,7 @@ import type {
   NodeSummary,
   OverviewChanges,
   ServiceSummary,
+  StackSummary,
   TableChanges,
   TaskSummary,
 } from "../api/overview.ts";
@@ -24,6 +25,7 @@ export class Overview {
   /** The oldest first. */
   activity: Activity[] = [];
   readonly nodes = new Map<string, NodeSummary>();
+  readonly stacks = new Map<string, StackSummary>();
   readonly services = new Map<string, ServiceSummary>();
   readonly tasks = new Map<string, TaskSummary>();
   readonly nodeUsage = new Map<string, NodeUsage>();
@@ -39,6 +41,7 @@ export class Overview {
     this.missing = changes.Missing ?? this.missing;
     if (changes.Activity) this.activity = this.activity.concat(changes.Activity).slice(-MAX_ACTIVITY);
     applyTo(this.nodes, changes.Nodes);
+    applyTo(this.stacks, changes.Stacks);
     applyTo(this.services, changes.Services);
     applyTo(this.tasks, changes.Tasks);
     applyTo(this.nodeUsage, changes.NodeUsage);

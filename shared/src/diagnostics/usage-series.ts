@@ -23,7 +23,11 @@ export const LOAD_COLUMNS: readonly (keyof PlottedLoad)[] = ["Replicas", ...Obje
 export const RESOLUTIONS = [
   { step: 5, count: 180 },
   { step: 60, count: 360 },
+  { step: 600, count: 1_008 },
 ] as const;
+
+/** The length of the history: a week. */
+export const HISTORY_MINUTES = (RESOLUTIONS[2].step * RESOLUTIONS[2].count) / 60;
 
 /** The series besides those of services: the sum of a node's tasks, and its whole machine. */
 export const ALL_TASKS = "tasks";

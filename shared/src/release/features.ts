@@ -72,6 +72,9 @@ export const VISITOR_PATHS: Feature = { what: "keeping the addresses of IPv6 vis
 /** The records of clones, which an older leader would never remove. */
 export const CLONE_REPORTS: Feature = { what: "reporting a clone of a node", level: 6 };
 
+/** The history of metrics in steps of ten minutes. Only the node that is asked needs it. */
+export const WEEK_OF_METRICS: Feature = { what: "keeping a week of metrics", level: 6, everywhere: true };
+
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 

@@ -9,6 +9,7 @@ import type { RaftServer, RaftStatus } from "node-raft-server";
 import type { Replica } from "../../state/replica/replica.ts";
 import { isReady } from "../../state/store/mod.ts";
 import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
+import type { DeploymentMarks } from "../usage/deployment-marks.ts";
 import { LiveUsage } from "../usage/live-usage.ts";
 import { ActivityLog } from "./activity.ts";
 import { type Health, healthOf, statusOf } from "./health.ts";
@@ -49,6 +50,7 @@ export interface MonitorOptions {
   stalls: RaftServer["stalls"];
   sources: readonly StatusSource[];
   peers: NodeConnector;
+  marks: DeploymentMarks;
   clock: Clock;
 }
 
@@ -76,6 +78,7 @@ export class Monitor {
     this.#liveUsage = new LiveUsage(this.#usage, () => replica.view(), clock);
     replica.onChange((changes, view) => {
       this.#activity.changed(changes, view);
+      options.marks.changed(changes, view);
       this.#changed();
     });
   }
@@ -133,8 +136,10 @@ export class Monitor {
     return this.#usage.stats(this.#options.replica.view(), serviceIds);
   }
 
-  history(query: HistoryQuery): Promise<UsageHistory> {
-    return this.#usage.history(this.#options.replica.view(), query);
+  async history(query: HistoryQuery): Promise<UsageHistory> {
+    const { replica, marks } = this.#options;
+    const history = await this.#usage.history(replica.view(), query);
+    return { ...history, Deployments: await marks.list(replica.view(), query.series, history.Start) };
   }
 
   /** The state and its changes, until `signal` aborts or the manager stops. */

@@ -1,5 +1,6 @@
-import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
+import type { NodeSummary, ServiceSummary, StackSummary, TaskSummary } from "@creel/shared/api/overview";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf, policyOf } from "@creel/shared/policy";
 import { restartsBefore } from "../../orchestration/loops/restart-policy.ts";
@@ -27,18 +28,23 @@ const MODES = {
   globalJob: "global-job",
 } as const;
 
-/** Nodes, services and tasks by their ids. */
+/** A stack has the first of these states that applies to it or to one of its services. */
+const STACK_STATES: StackSummary["State"][] = ["down", "failed", "degraded", "deploying", "updating", "starting", "running", "completed", "asleep", "scheduled", "stopped"];
+
+/** Nodes, services and tasks by their ids, and stacks by their names. */
 export interface Summaries {
   nodes: Map<string, NodeSummary>;
+  stacks: Map<string, StackSummary>;
   services: Map<string, ServiceSummary>;
   tasks: Map<string, TaskSummary>;
 }
 
-/** Summarizes nodes, services and tasks for list views. */
+/** Summarizes nodes, stacks, services and tasks for list views. */
 export function summariesOf({ view, raft, services }: Health): Summaries {
   const byId = <T extends { ID: string }>(all: T[]) => new Map(all.map((each) => [each.ID, each]));
   return {
     nodes: byId(view.nodes().map((node) => nodeSummary(view, node, raft.leaderId))),
+    stacks: stackSummaries(view, services),
     services: byId(services.map(serviceSummary)),
     tasks: byId(services.flatMap((health) => taskSummaries(view, health))),
   };
@@ -60,6 +66,22 @@ function nodeSummary(view: StoreView, node: Node, leaderId: string): NodeSummary
     Labels: spec?.labels ?? {},
     Tasks: isReady(node) ? running.length : 0,
   };
+}
+
+function stackSummaries(view: StoreView, services: ServiceHealth[]): Map<string, StackSummary> {
+  const deploying = new Set(view.list(DEPLOYMENTS).flatMap((each) => (hasEnded(each) ? [] : each.stack)));
+  const stacks = new Map<string, StackSummary>();
+  for (const [Name, members] of Map.groupBy(services, ({ service }) => stackOf(service))) {
+    if (!Name) continue;
+    const sum = (field: "desired" | "running") =>
+      members.reduce((total, { service, replicas }) => total + (isJob(service) ? 0 : replicas[field]), 0);
+    const applies = (state: StackSummary["State"]) =>
+      state === "deploying" ? deploying.has(Name) : members.some((each) => each.state === state);
+    const [worst = "stopped", Running] = [STACK_STATES.find(applies), sum("running")];
+    const State = (worst === "down" || worst === "failed") && Running > 0 ? "degraded" : worst;
+    stacks.set(Name, { Name, State, Desired: sum("desired"), Running });
+  }
+  return stacks;
 }
 
 function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSummary {

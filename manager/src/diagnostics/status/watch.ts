@@ -28,6 +28,7 @@ export function changeReader(
       Index: now.index,
       Status: ifChanged(before?.status, now.status),
       Nodes: differences(before?.nodes, now.nodes),
+      Stacks: differences(before?.stacks, now.stacks),
       Services: differences(before?.services, now.services),
       Tasks: differences(before?.tasks, now.tasks),
       NodeUsage: differences(usedBefore?.nodes, used.nodes),
