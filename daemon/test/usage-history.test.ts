@@ -1,5 +1,15 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Logger, newId, seededRandom } from "@creel/shared";
@@ -29,12 +39,19 @@ describe("a node's history of usage", () => {
   const path = (name: string) => join(dataRoot, "metrics", name);
   function open(seconds = 0, options: Partial<HistoryOptions> = {}): UsageHistory {
     const logger = { warn: (_: unknown, text: string) => warnings.push(text) } as unknown as Logger;
-    const history = new UsageHistory({ dataRoot, name: "usage", columns: PLOTTED, absent: 0, logger, ...options }, at(seconds));
+    const history = new UsageHistory(
+      { dataRoot, name: "usage", columns: PLOTTED, absent: 0, logger, ...options },
+      at(seconds),
+    );
     opened.push(history);
     return history;
   }
   const add = (history: UsageHistory, from: number, to: number, cpus: Record<string, number>) =>
-    history.add(at(from), at(to), Object.entries(cpus).map(([series, CPU]) => [series, { CPU }]));
+    history.add(
+      at(from),
+      at(to),
+      Object.entries(cpus).map(([series, CPU]) => [series, { CPU }]),
+    );
   const cpu = async (history: UsageHistory, series: string[], step: number, count: number, seconds: number) =>
     (await history.read({ series, step, count }, at(seconds))).columns.CPU?.values;
   /** Records the number of each hour as the usage of `a`. */
@@ -44,7 +61,8 @@ describe("a node's history of usage", () => {
       await history.save();
     }
   }
-  const hours = (from: number, to: number) => Array.from({ length: (to - from) * 6 }, (_, i) => from + Math.floor(i / 6));
+  const hours = (from: number, to: number) =>
+    Array.from({ length: (to - from) * 6 }, (_, i) => from + Math.floor(i / 6));
 
   it("has the mean of each step, the sum of several series, and gaps", async () => {
     const history = open();
@@ -108,7 +126,11 @@ describe("a node's history of usage", () => {
     for (const end of [weekEnd, weekEnd + 4 * HOUR, weekEnd + 8 * HOUR, weekEnd + 1_009 * 600]) {
       ids.splice(200, 100, ...Array.from({ length: 100 }, () => newId(random)));
       for (const history of histories) {
-        history.add(at(end - 4 * HOUR), at(end), ids.map((id) => [id, { CPU: 1, Replicas: 1 }]));
+        history.add(
+          at(end - 4 * HOUR),
+          at(end),
+          ids.map((id) => [id, { CPU: 1, Replicas: 1 }]),
+        );
         await history.save();
       }
     }

@@ -1,6 +1,7 @@
 // Each view has an address: #/services/web/logs?q=error
-import type { Subject } from "@creel/shared/api/status";
 import { useEffect, useState } from "preact/hooks";
+
+export { href, hrefOf } from "@creel/shared/pages";
 
 const listeners = new Set<() => void>();
 const changed = () => {
@@ -40,15 +41,4 @@ export function setParameter(name: string, value: string): void {
   else url.searchParams.set(name, value);
   history.replaceState(null, "", `#${url.pathname}${url.search}`);
   changed();
-}
-
-export function href(...parts: string[]): string {
-  return `#/${parts.map(encodeURIComponent).join("/")}`;
-}
-
-export function hrefOf({ Kind, ID, Name }: Subject): string {
-  if (Kind === "service" || Kind === "stack") return href(`${Kind}s`, Name);
-  if (Kind === "node") return href("nodes", ID);
-  if (Kind === "route") return `${href("routes")}?q=${encodeURIComponent(Name)}`;
-  return href(Kind === "cluster" ? "nodes" : "volumes");
 }

@@ -7,6 +7,7 @@ import { count, timeOfDay } from "./format.ts";
 import { LogoutButton } from "./login/logout-button.tsx";
 import { Empty, Page } from "./parts/basics.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
+import { DeploymentView } from "./views/deployment.tsx";
 import { DeploymentsView } from "./views/deployments.tsx";
 import { EventsView } from "./views/events.tsx";
 import { JobsView } from "./views/jobs.tsx";
@@ -61,7 +62,13 @@ const SECTIONS: Section[] = [
   { name: "routes", title: "Routes", key: "r", view: () => <RoutesView /> },
   { name: "jobs", title: "Jobs", key: "j", view: () => <JobsView /> },
   { name: "volumes", title: "Volumes", key: "v", view: () => <VolumesView /> },
-  { name: "deployments", title: "Deployments", key: "d", view: () => <DeploymentsView /> },
+  {
+    name: "deployments",
+    title: "Deployments",
+    key: "d",
+    view: ([stack, number]) =>
+      stack ? <DeploymentView stack={stack} number={number} /> : <DeploymentsView />,
+  },
   { name: "events", title: "Events", key: "e", view: () => <EventsView /> },
 ];
 
@@ -120,6 +127,8 @@ function LostBanner() {
 function Sidebar({ current, skip }: { current: Section | undefined; skip(): void }) {
   const { status, caller } = cluster;
   const problems = status?.Problems.filter(({ Severity }) => Severity !== "pending").length ?? 0;
+  // on a phone, the menu is behind a button
+  const [isOpen, setOpen] = useState(false);
   return (
     <header class="sidebar">
       <button type="button" class="skip" onClick={skip}>
@@ -130,6 +139,10 @@ function Sidebar({ current, skip }: { current: Section | undefined; skip(): void
         <strong>Creel</strong>
         {status?.Name !== "default" && <span>{status?.Name}</span>}
       </p>
+      <button type="button" class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        Menu
+        {problems > 0 && <span class="count bad">{count(problems)}</span>}
+      </button>
       <nav aria-label="Views">
         {SECTIONS.map((section) => (
           <a
@@ -137,6 +150,7 @@ function Sidebar({ current, skip }: { current: Section | undefined; skip(): void
             href={href(section.name === "overview" ? "" : section.name)}
             title={`g, then ${section.key}`}
             aria-current={section === current ? "page" : undefined}
+            onClick={() => setOpen(false)}
           >
             <Icon name={section.name} />
             {section.title}

@@ -21,9 +21,9 @@ import { newMember, readMember, retireMember } from "./cluster/startup/raft-memb
 import { openRaftServer } from "./cluster/startup/raft-server.ts";
 import { Startup } from "./cluster/startup/startup.ts";
 import { stuckText, verdictOf } from "./diagnostics/causes/verdict.ts";
-import { DeploymentMarks } from "./diagnostics/usage/deployment-marks.ts";
 import { Monitor } from "./diagnostics/status/monitor.ts";
 import { withStatus } from "./diagnostics/status/why.ts";
+import { DeploymentMarks } from "./diagnostics/usage/deployment-marks.ts";
 import { why } from "./diagnostics/why/why.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import type { ManagerContext } from "./feature.ts";
@@ -113,7 +113,14 @@ export class Manager {
     const replica = new Replica({ raft, store, clock, logger, onProposed: options.onProposed });
     this.#replica = replica;
     const marks = new DeploymentMarks(files, options.dataDir, logger);
-    this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, marks, clock, sources: FEATURES });
+    this.monitor = new Monitor({
+      replica,
+      stalls: () => raft.stalls(),
+      peers,
+      marks,
+      clock,
+      sources: FEATURES,
+    });
     const context: ManagerContext & ManagerDependencies = {
       ...dependencies,
       replica,

@@ -38,7 +38,8 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
 
   rest.add("GET /creel/stats/history", "read:cluster", async ({ query }) => {
     const minutes = integer(query, "minutes", 15);
-    if (minutes < 1 || minutes > HISTORY_MINUTES) throw invalid(`minutes must be from 1 to ${HISTORY_MINUTES}`);
+    if (minutes < 1 || minutes > HISTORY_MINUTES)
+      throw invalid(`minutes must be from 1 to ${HISTORY_MINUTES}`);
     const view = await cluster.view();
     const node = text(query, "node");
     const nodeId = node === "" ? "" : findNode(view, node, cluster.local().id).id;

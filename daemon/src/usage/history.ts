@@ -68,7 +68,9 @@ export class UsageHistory {
   /** Records the mean values of a span of time. The first sample of each minute is saved at once, with those before it. */
   add(from: Millis, to: Millis, sample: [series: string, values: Partial<Record<string, number>>][]): void {
     const { columns, absent } = this.#options;
-    const rows = sample.map(([series, values]): Row => [series, columns.map((name) => values[name] ?? absent)]);
+    const rows = sample.map(
+      ([series, values]): Row => [series, columns.map((name) => values[name] ?? absent)],
+    );
     this.#remember(from, to, rows);
     const last = Math.floor(to / MINUTE_MS);
     const oldest = last - MINUTES.count;
@@ -88,7 +90,9 @@ export class UsageHistory {
       try {
         const steps = new Set(minutes.map((minute) => Math.floor(minute / MINUTES_PER_STEP)));
         await this.#files.week.write(steps, (step) => this.#rows(WEEK.step, step, this.#series.keys()));
-        await this.#files.minutes.write(minutes, (step) => this.#rows(MINUTES.step, step, this.#series.keys()));
+        await this.#files.minutes.write(minutes, (step) =>
+          this.#rows(MINUTES.step, step, this.#series.keys()),
+        );
         this.#isFailing = false;
       } catch (error) {
         for (const minute of minutes) this.#unsaved.add(minute);

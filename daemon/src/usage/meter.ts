@@ -61,7 +61,10 @@ export class UsageMeter {
   constructor(options: MeterOptions) {
     const { dataRoot, clock, logger } = options;
     this.#options = options;
-    this.#history = new UsageHistory({ dataRoot, name: "usage", columns: PLOTTED, absent: 0, logger }, clock.now());
+    this.#history = new UsageHistory(
+      { dataRoot, name: "usage", columns: PLOTTED, absent: 0, logger },
+      clock.now(),
+    );
   }
 
   /** Serves the usage RPCs, and records the history until `signal` aborts. */

@@ -96,7 +96,10 @@ export class StepFile {
       const valuesAt = at + 1 + slot.readUInt8(at);
       const series = slot.toString("utf8", at + 1, valuesAt);
       if (only?.has(series) ?? true)
-        rows.push([series, Array.from({ length: this.#width }, (_, i) => slot.readFloatLE(valuesAt + 4 * i))]);
+        rows.push([
+          series,
+          Array.from({ length: this.#width }, (_, i) => slot.readFloatLE(valuesAt + 4 * i)),
+        ]);
       at = valuesAt + 4 * this.#width;
     }
     return rows;

@@ -36,7 +36,11 @@ export function serveTaskLoads(server: NodeServer, dependencies: TaskLoadDepende
   const history = new UsageHistory(options, clock.now());
   const record = ({ span, services }: LoadRecord): void => {
     const now = clock.now();
-    history.add(now - span, now, Object.entries(services).map(([id, { values }]) => [id, values]));
+    history.add(
+      now - span,
+      now,
+      Object.entries(services).map(([id, { values }]) => [id, values]),
+    );
   };
   const service: NodeLoadServer = {
     measure: unary(({ tasks }) => measure(tasks, dependencies)),

@@ -80,7 +80,19 @@ const TONES: Record<string, string[]> = {
     "node removed",
     "expired",
   ],
-  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "cancelled", "replaced", "rolled back", "interrupted"],
+  warn: [
+    "degraded",
+    "unknown",
+    "drain",
+    "pause",
+    "orphaned",
+    "missed",
+    "skipped",
+    "cancelled",
+    "replaced",
+    "rolled back",
+    "interrupted",
+  ],
   idle: ["stopped", "asleep", "shutdown", "stopping", "never run", "scheduled", "unchanged", "not started"],
 };
 const RANKS = ["bad", "warn", "busy", "good", "idle"];

@@ -28,7 +28,8 @@ export function LoadPlots({ load, times, marks, colours }: LoadPlotsProps) {
         <Plot
           key={name}
           {...PLOTS[name]}
-          times={times} marks={marks}
+          times={times}
+          marks={marks}
           lines={[
             { label: "", colour: colours[i === 0 ? 0 : 1], values: load[name]?.slice(-times.length) ?? [] },
           ]}

@@ -98,7 +98,10 @@ function options(
     padding: [8, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "plots" } },
-    hooks: { setCursor: [(plot) => point(plot.cursor.idx ?? null)], draw: [(plot) => drawMarks(plot, marks())] },
+    hooks: {
+      setCursor: [(plot) => point(plot.cursor.idx ?? null)],
+      draw: [(plot) => drawMarks(plot, marks())],
+    },
     scales: { y: { range: (_, __, most) => [0, top(most ?? 0)] } },
     axes: [
       {

@@ -117,7 +117,9 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
       )}
       <Marks marks={period.marks} />
       <Note>
-        {error ? `The charts are ${value ? "out of date" : "not available"}: ${error}` : missingTexts(value?.Missing ?? []).join("; ")}
+        {error
+          ? `The charts are ${value ? "out of date" : "not available"}: ${error}`
+          : missingTexts(value?.Missing ?? []).join("; ")}
       </Note>
     </section>
   );

@@ -5,7 +5,18 @@ import { href } from "../address.ts";
 import { cluster, mayChange } from "../cluster.ts";
 import { bytes, count, plural } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Facts, labelList, Meter, Note, Page, ReadOnly, Search, searched } from "../parts/basics.tsx";
+import {
+  Card,
+  Empty,
+  Facts,
+  labelList,
+  Meter,
+  Note,
+  Page,
+  ReadOnly,
+  Search,
+  searched,
+} from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
 import { NodeFailureCard } from "../parts/node-failure.tsx";
 import { Plots } from "../parts/plots.tsx";
@@ -89,7 +100,9 @@ export function NodeView({ id }: { id: string }) {
   const consequences = problems().filter(
     ({ CausedBy, Subject }) => Subject.ID !== ID && own.some((each) => each.ID === CausedBy),
   );
-  const tools = !mayChange() ? <ReadOnly /> : (
+  const tools = !mayChange() ? (
+    <ReadOnly />
+  ) : (
     <>
       {Availability !== "active" && <ActionButton action={{ Kind: "activate", ID }} name={Name} />}
       {Availability !== "drain" && <ActionButton action={{ Kind: "drain", ID }} name={Name} />}

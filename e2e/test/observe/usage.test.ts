@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { creel, docker } from "../../src/clients/cli.ts";
 import { Terminal } from "../../src/clients/terminal.ts";
-import { pidOf } from "../../src/faults/faults.ts";
+import { killProgram, pidOf } from "../../src/faults/faults.ts";
 import { loadTestImages } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -15,6 +15,8 @@ import { until } from "../../src/wait.ts";
 
 const MONITORING = join(root, "deploy/monitoring");
 const MIB = 2 ** 20;
+
+type History = { Start: number; Step: number; Values: Record<string, (number | null)[]>; Missing: object[] };
 
 describe("the usage of a cluster", () => {
   const fixture = useLab({ nodes: 2, managers: 1, flags: ["--metrics-addr", "0.0.0.0:9323"] });
@@ -76,7 +78,6 @@ describe("the usage of a cluster", () => {
   });
 
   it("has a history", async () => {
-    type History = { Step: number; Values: Record<string, (number | null)[]> };
     const history = (query: string) =>
       fixture.lab.rest("node1").get<History>(`/creel/stats/history?${query}`);
     await until("busy's memory is in its history", async () => {
@@ -87,7 +88,60 @@ describe("the usage of a cluster", () => {
     });
     assert.ok((await history("service=busy&node=node1")).Values.Memory!.every((value) => value === null));
     assert.equal((await history("minutes=360")).Values.CPU!.length, 360);
-    await assert.rejects(history("minutes=361"), /from 1 to 360/);
+    const week = await history("minutes=10080");
+    assert.deepEqual([week.Step, week.Values.CPU!.length], [600, 1008]);
+    await assert.rejects(history("minutes=10081"), /from 1 to 10080/);
+  });
+
+  it("keeps the history through kill -9, and runs on with damaged files [long]", async () => {
+    const { lab } = fixture;
+    const measured = async (service: string) => {
+      const path = `/creel/stats/history?service=${service}&minutes=60`;
+      const { Start, Values, Missing } = await lab.rest("node1").get<History>(path);
+      const times = Values.Memory!.flatMap((value, i) => (value ? Start + 60 * i : []));
+      return Missing.length === 0 && times;
+    };
+    const create = () =>
+      cli().ok(
+        "service",
+        "create",
+        "-q",
+        "--name",
+        "brief",
+        "--constraint",
+        "node.hostname==node2",
+        "whoami",
+      );
+    await create();
+    const [first] = await until(
+      "a minute is complete",
+      async () => {
+        const times = await measured("brief");
+        return times && times.length > 0 && times;
+      },
+      150_000,
+      2_000,
+    );
+    await killProgram(lab, "node2", "creeld");
+    assert.equal((await until("node2 answers", () => measured("brief")))[0], first);
+
+    await cli().ok("service", "rm", "brief");
+    await create();
+    assert.ok(!(await until("node2 answers", () => measured("brief"))).includes(first!));
+    await cli().ok("service", "rm", "brief");
+
+    const damage = `for file in ${lab.dir}/node2/data/metrics/usage-*; do test -s $file; yes | head -c 100000 >$file; done`;
+    assert.equal(lab.exec("node2", ["sh", "-ec", damage]).code, 0);
+    await killProgram(lab, "node2", "creeld");
+    await until(
+      "the history starts over",
+      async () => {
+        const times = await measured("busy");
+        return times && times.length > 0 && !times.includes(first!);
+      },
+      150_000,
+      2_000,
+    );
   });
 
   it("names a node that does not answer, and shows the rest [long]", async () => {

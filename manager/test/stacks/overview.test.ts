@@ -18,12 +18,19 @@ describe("a stack's health", () => {
   it("follows its deployment and its worst service, and counts no jobs", () => {
     const sim = new Cluster();
     assert.equal(healthOfStack(sim), undefined);
-    sim.start([service("migrate", "migrate:1", { job: true }), service("web", "web:1"), service("db", "db:1")]);
+    sim.start([
+      service("migrate", "migrate:1", { job: true }),
+      service("web", "web:1"),
+      service("db", "db:1"),
+    ]);
     sim.run(1_000);
     assert.match(String(healthOfStack(sim)), /^deploying \d\/2$/);
     sim.runUntil(() => sim.last.state === "completed");
     assert.equal(healthOfStack(sim), "running 2/2");
-    for (const [key, expected] of [["web", "degraded 1/2"], ["db", "down 0/2"]] as const) {
+    for (const [key, expected] of [
+      ["web", "degraded 1/2"],
+      ["db", "down 0/2"],
+    ] as const) {
       sim.broken.set(`${key}:1`, TaskState.TASK_STATE_STARTING);
       sim.fail(sim.running(key)[0]!.id);
       sim.run(120_000);

@@ -5,9 +5,18 @@ import type { AddressInfo } from "node:net";
 import { setImmediate } from "node:timers/promises";
 import { createLogger } from "@creel/shared";
 import type { AlertMessage } from "@creel/shared/api/alerts";
+import type { Subject } from "@creel/shared/api/status";
 import { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
+import { SharedDashboard } from "@creel/shared/gen/cluster/v1/dashboard.ts";
 import { write } from "@creel/shared/kind";
-import { ALERT_MESSAGES, ALERT_RECEIVERS, ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
+import {
+  ALERT_MESSAGES,
+  ALERT_RECEIVERS,
+  ALERT_SILENCES,
+  ALERTS,
+  toStoredProblem,
+} from "@creel/shared/kinds/alerts";
+import { DASHBOARD_ID, DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import type { NodeConnector } from "@creel/shared/tls";
 import { NO_PROXIES } from "../../src/cluster/outbound.ts";
 import { Alerts } from "../../src/features/alerts/alerts.ts";
@@ -304,6 +313,71 @@ describe("alerts", () => {
     await pass(30);
     alone.stop();
     assert.match(sent[0]?.Text ?? "", /host-m1, host-m2 do not respond[\s\S]*only host-m3 is cut off/);
+  });
+
+  describe("with a published dashboard", () => {
+    const BASE = "https://creel.example.com/#/";
+    const WEB: Subject = { Kind: "service", ID: "id", Name: "shop_web" };
+    const publish = () =>
+      cluster.apply(
+        write([DASHBOARDS.put(SharedDashboard.fromPartial({ id: DASHBOARD_ID, host: "creel.example.com" }))]),
+      );
+    function messageAbout(subjects: Subject[], Causes: string[] = []): AlertMessage {
+      const Since = new Date(0).toISOString();
+      const begun = subjects.map((Subject) =>
+        toStoredProblem({
+          ID: "p",
+          Kind: "crash-loop",
+          Severity: "critical",
+          Subject,
+          Summary: "down",
+          Causes,
+          Since,
+        }),
+      );
+      return alertMessage(cluster.view, { id: "1", time: 0, begun, ended: [] });
+    }
+    const as = (format: AlertReceiver["format"], message: AlertMessage) =>
+      webhookRequest(AlertReceiver.fromPartial({ format }), message);
+
+    it("link to the page of their subject, and a site's to its service", () => {
+      assert.doesNotMatch(JSON.stringify(messageAbout([WEB])), /URL|https/);
+      publish();
+      cluster.service("site-id", aServiceSpec("site", 0));
+      const pages: [Subject, string][] = [
+        [WEB, "services/shop_web"],
+        [{ Kind: "stack", ID: "shop", Name: "shop" }, "stacks/shop"],
+        [{ Kind: "node", ID: "w", Name: "host-w" }, "nodes/w"],
+        [{ Kind: "route", ID: "site-id", Name: "shop.example" }, "services/site"],
+        [{ Kind: "route", ID: "removed", Name: "shop.example" }, "routes?q=shop.example"],
+        [{ Kind: "backups", ID: "", Name: "backups" }, "volumes"],
+      ];
+      assert.deepEqual(
+        messageAbout(pages.map(([subject]) => subject)).Alerts.map(({ URL }) => URL),
+        pages.map(([, page]) => BASE + page),
+      );
+    });
+
+    it("have an intact link in every format, also when they are cut off", () => {
+      publish();
+      const url = `${BASE}services/shop_web`;
+      const message = messageAbout([WEB], ["https://other.example/a_b", "x".repeat(9_000)]);
+      const json = (format: AlertReceiver["format"]) => JSON.parse(as(format, message).body!);
+      const texts = [
+        json("json").Text,
+        json("slack").text,
+        as("ntfy", message).body,
+        as("email", message).body,
+      ];
+      for (const text of texts) assert.ok(text.split("\n").includes(`  ${url}`), text.slice(0, 200));
+      assert.ok(json("discord").content.includes(`\n  <${url}>\n  https://other.example/a\\_b\n`));
+      assert.equal(as("ntfy", message).headers.click, url);
+      for (let length = 0; length < 60; length++) {
+        const many = messageAbout(Array(50).fill(WEB), ["x".repeat(length)]);
+        for (const [link] of JSON.parse(as("slack", many).body!).text.matchAll(/https:[^\s…]*/g))
+          assert.equal(link, url);
+      }
+    });
   });
 
   it("treat user input as plain text, within each format's limits", () => {

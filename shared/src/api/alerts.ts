@@ -38,6 +38,8 @@ export interface AlertSilence {
 /** A problem that was sent to the receivers. */
 export interface Alert extends Problem {
   State: "firing" | "resolved";
+  /** In a message: the subject's page, if the dashboard is published. */
+  URL?: string;
 }
 
 export interface AlertList {

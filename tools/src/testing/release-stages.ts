@@ -34,7 +34,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
     files: [
       ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old", "clones"],
       ...["image-repair", "policy", "mounts", "ports", "balancing", "identity", "migration", "failover"],
-      "lineage",
+      ...["lineage", "metrics"],
     ],
     needs: [
       ...LAB_NEEDS,

@@ -29,7 +29,19 @@ const MODES = {
 } as const;
 
 /** A stack has the first of these states that applies to it or to one of its services. */
-const STACK_STATES: StackSummary["State"][] = ["down", "failed", "degraded", "deploying", "updating", "starting", "running", "completed", "asleep", "scheduled", "stopped"];
+const STACK_STATES: StackSummary["State"][] = [
+  "down",
+  "failed",
+  "degraded",
+  "deploying",
+  "updating",
+  "starting",
+  "running",
+  "completed",
+  "asleep",
+  "scheduled",
+  "stopped",
+];
 
 /** Nodes, services and tasks by their ids, and stacks by their names. */
 export interface Summaries {

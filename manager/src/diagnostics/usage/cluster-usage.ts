@@ -90,7 +90,8 @@ export class ClusterUsage {
       nodeId === "" ? this.#loadHistory(view, request) : undefined,
     ]);
     for (const { node } of responses)
-      if (outdated.includes(node)) missing.push({ Node: hostnameOf(node), Reason: "its release keeps only 6 hours" });
+      if (outdated.includes(node))
+        missing.push({ Node: hostnameOf(node), Reason: "its release keeps only 6 hours" });
     const Values = columnsOf(responses, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
     return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
   }

@@ -81,7 +81,7 @@ export class DeploymentMarks {
 function marksOf(view: StoreView, { stack, number, state, startedAt, endedAt, steps }: Deployment): Mark[] {
   const services = steps
     .flatMap(({ service, changes }) => (changes && view.serviceByName(service)) || [])
-    .filter(({ meta }) => endedAt === 0 || meta.createdAt <= endedAt)
+    .filter(({ meta }) => endedAt === 0 || (meta?.createdAt ?? 0) <= endedAt)
     .map(({ id }) => id);
   if (startedAt === 0 || services.length === 0) return [];
   const Time = Math.floor(startedAt / 1000);
