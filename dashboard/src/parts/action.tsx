@@ -38,7 +38,7 @@ export function ActionButton(props: ActionProps) {
         disabled={lost !== undefined}
         onClick={() => setOpen(true)}
       >
-        {props.action.Kind === "rollback-stack" ? `${title} to #${props.action.To}` : title}
+        {title}
       </button>
       {isOpen && <ActionDialog {...props} close={() => setOpen(false)} />}
     </>
