@@ -12,7 +12,11 @@ export interface Column<T> {
   cell(item: T): ComponentChildren;
   /** What it is sorted by; without it the column does not sort. */
   by?(item: T): string | number;
-  /** `number`: to the right, the largest first. `minor`: left out in a narrow window. `text`: may wrap. */
+  /**
+   * `number`: to the right, the largest first. `minor`: left out in a narrow window. `text`: may wrap. `actions`: buttons.
+   * On a phone, a table with texts or actions is a list, in which `titled` and `narrow` cells show their title. Other tables
+   * leave out the `narrow` ones there.
+   */
   class?: string;
 }
 
@@ -65,7 +69,7 @@ export function Table<T>({ label, items, columns, keyOf, sortedBy, rows = PAGE, 
             {sorted.slice(0, shown).map((item) => (
               <tr key={keyOf(item)}>
                 {columns.map((each) => (
-                  <td key={each.title} class={each.class}>
+                  <td key={each.title} class={each.class} data-title={each.title}>
                     {each.cell(item)}
                   </td>
                 ))}

@@ -7,7 +7,7 @@ import { NONE, ServiceLink, stateColumn } from "../parts/columns.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
-import { DeploymentActions, deploymentState } from "./deployments.tsx";
+import { DeploymentActions, deploymentState, RollBack } from "./deployments.tsx";
 
 const SITES = {
   checking: "being checked after the rollback",
@@ -84,7 +84,7 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
           {Author && ` by ${Author}`}
         </>
       }
-      tools={mayChange(deployment) ? <DeploymentActions deployment={deployment} all={all} /> : <ReadOnly />}
+      tools={<Actions deployment={deployment} all={all} />}
     >
       <Note>{error}</Note>
       <Failure deployment={deployment} />
@@ -115,6 +115,14 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
       </Card>
     </Page>
   );
+}
+
+/** The page of the running release also offers the one before it. */
+function Actions({ deployment, all }: { deployment: Deployment; all: Deployment[] }) {
+  if (!mayChange(deployment)) return <ReadOnly />;
+  const [running, previous] = all.filter(({ State }) => State === "completed");
+  const isRelease = deployment === all[0] && deployment === running && !deployment.RollbackTo;
+  return isRelease && previous ? <RollBack to={previous} /> : <DeploymentActions deployment={deployment} all={all} />;
 }
 
 function Failure({ deployment: { Error: error, Cancelled } }: { deployment: Deployment }) {

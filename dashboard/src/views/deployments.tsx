@@ -42,7 +42,7 @@ const COLUMNS: Column<Deployment>[] = [
   },
   stateColumn(deploymentState),
   { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
-  { title: "By", class: "minor", cell: ({ Author }) => Author || NONE },
+  { title: "By", class: "narrow", cell: ({ Author }) => Author || NONE },
   {
     title: "Changes",
     class: "text",
@@ -78,13 +78,20 @@ export function DeploymentActions({ deployment, all }: { deployment: Deployment;
   const isEarlier = all.some((each) => each.Stack === ID && each.Number > To);
   return (
     <>
-      {State === "completed" && isEarlier && (
-        <ActionButton action={{ Kind: "rollback-stack", ID, To }} name={`${ID} to deployment ${To}`} />
-      )}
+      {State === "completed" && isEarlier && <RollBack to={deployment} />}
       {!EndedAt && <ActionButton action={{ Kind: "cancel", ID, To }} name={`${ID} #${To}`} />}
       {hasRunningJob(deployment) && (
         <ActionButton action={{ Kind: "kill-jobs", ID, To }} name={`of ${ID} #${To}`} />
       )}
+    </>
+  );
+}
+
+export function RollBack({ to: { Stack: ID, Number: To } }: { to: Deployment }) {
+  return (
+    <>
+      <ActionButton action={{ Kind: "rollback-stack", ID, To }} name={`${ID} to deployment ${To}`} />
+      <span class="muted">to #{To}</span>
     </>
   );
 }

@@ -67,7 +67,7 @@ function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
     },
     {
       title: "Last backup",
-      class: "text",
+      class: "text titled",
       cell: ({ Backup, Included }) =>
         Included || Backup.At ? <LastBackup of={Backup} /> : <span class="muted">not included</span>,
       by: ({ Backup }) => Backup.At ?? "",
@@ -77,6 +77,7 @@ function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
 
 const STANDBY_COLUMN: Column<ClusterVolume> = {
   title: "Standby copy",
+  class: "titled",
   cell: ({ Standby }) =>
     Standby ? (
       <span>
@@ -114,7 +115,7 @@ function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPl
     },
     {
       title: "Last backup",
-      class: "text",
+      class: "text titled",
       cell: ({ Backup, NotBackedUp, Gap }) =>
         Backup && !NotBackedUp ? (
           <LastBackup of={Backup} />

@@ -172,7 +172,11 @@ describe("the dashboard on a phone", () => {
       await cli().ok("service", "inspect", "-f", "{{.Spec.TaskTemplate.ContainerSpec}}", WEB),
       /first version/,
     );
+    assert.equal(await page.locator(".heading button").count(), 0);
     await reach(`services/${WEB}`, `Roll back ${WEB}`);
+    commit("Repair it", "echo first version, repaired; sleep 1000");
+    await shop.ok("up");
+    await reach(`deployments/${STACK}/5`, `Roll back ${STACK} to deployment 4`);
   });
 
   it("cancels a deployment and kills its job", async () => {
