@@ -62,7 +62,7 @@ export interface ServiceSummary {
 /** A stack that has services, for lists. */
 export interface StackSummary {
   Name: string;
-  /** The state of its worst service. It is only `degraded` while a replica runs, and `deploying` unless a service has a problem. */
+  /** The state of its worst service. While any replica runs, it is `degraded` at worst. */
   State: ServiceState | "deploying";
   /** The replicas of its services, without jobs. */
   Desired: number;
