@@ -68,7 +68,9 @@ export function sentence(text: string): string {
   );
 }
 
-/** The REST API replaces a text that the user's role may not read. */
+/** What the REST API puts in place of a text that the user may not read. */
+export const HIDDEN = "<hidden>";
+
 export function explained(text: string): string {
-  return text === "<hidden>" ? "Your role does not allow you to read this." : text;
+  return text === HIDDEN ? "Your role does not allow you to read this." : text;
 }

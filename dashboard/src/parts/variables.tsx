@@ -1,4 +1,6 @@
 import { useState } from "preact/hooks";
+import { isShared } from "../api.ts";
+import { HIDDEN } from "../format.ts";
 import { useRead } from "../use-read.ts";
 import { Card, Facts, Note } from "./basics.tsx";
 
@@ -8,7 +10,12 @@ export function Variables({ id }: { id: string }) {
   const [isShown, setShown] = useState(false);
   const entries = value?.[0]?.Spec.TaskTemplate.ContainerSpec.Env ?? [];
   if (entries.length === 0) return <Note>{error}</Note>;
-  const toggle = (
+  const isHidden = entries.every((entry) => entry.endsWith(`=${HIDDEN}`));
+  const toggle = isHidden ? (
+    <span class="muted">
+      {isShared ? "Values are not shown at this address" : "Values are hidden for your role"}
+    </span>
+  ) : (
     <button type="button" onClick={() => setShown(!isShown)}>
       {isShown ? "Hide values" : "Show values"}
     </button>

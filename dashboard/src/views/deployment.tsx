@@ -122,7 +122,11 @@ function Actions({ deployment, all }: { deployment: Deployment; all: Deployment[
   if (!mayChange(deployment)) return <ReadOnly />;
   const [running, previous] = all.filter(({ State }) => State === "completed");
   const isRelease = deployment === all[0] && deployment === running && !deployment.RollbackTo;
-  return isRelease && previous ? <RollBack to={previous} /> : <DeploymentActions deployment={deployment} all={all} />;
+  return isRelease && previous ? (
+    <RollBack to={previous} />
+  ) : (
+    <DeploymentActions deployment={deployment} all={all} />
+  );
 }
 
 function Failure({ deployment: { Error: error, Cancelled } }: { deployment: Deployment }) {

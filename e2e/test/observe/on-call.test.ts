@@ -30,7 +30,12 @@ describe("the dashboard on a phone", () => {
       encoding: "utf8",
     });
   function commit(subject: string, script: string): void {
-    const web = { image: "busybox", command: ["sh", "-c", script], stop_signal: "SIGKILL" };
+    const web = {
+      image: "busybox",
+      command: ["sh", "-c", script],
+      stop_signal: "SIGKILL",
+      environment: ["KEY=secret"],
+    };
     const db = { image: "whoami", volumes: ["data:/data"] };
     const report = {
       image: "busybox",
@@ -225,6 +230,8 @@ describe("the dashboard on a phone", () => {
         assert.equal(await theirs.locator(".heading button").count(), 0);
         await assertFits(`${role} ${address}`, theirs);
       }
+      await theirs.goto(`${served.origin}/#/services/${WEB}`);
+      await shows("Values are hidden for your role", theirs);
       await theirs.close();
     }
   });
