@@ -21,7 +21,7 @@ import {
   systemRandom,
   unless,
 } from "@creel/shared";
-import { connectEngine, Places, recoverVolumes, StackTags } from "@creel/worker";
+import { connectEngine, Places, recoverVolumes, StackTags, setProgramLauncher } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
 import { readAudit } from "./audit/nodes.ts";
 import { identifyAdmins } from "./audit/origins.ts";
@@ -89,6 +89,7 @@ export async function startDaemon(
     cleanups.push(writePidfile(config.pidfile));
     await adoptLeftovers(config.engineBinary, logger);
     const launcher = launcherOf(config.engineBinary);
+    setProgramLauncher(launcher);
     let holdsLease = (): boolean => false;
     const limitMs = (): number => hangLimitMs(holdsLease());
     const watching = new AbortController();

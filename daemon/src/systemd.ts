@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { type Logger, messageOf } from "@creel/shared";
 
 const TIMEOUT_MS = 60_000;
-/** Holds the processes that outlive creeld: the engine, the shims, the proxy and the lease renewer. */
+/** Holds the processes that outlive creeld: the engine, the shims, the proxy and the lease renewer. Backups run there too. */
 const CONTAINERS_UNIT = "creel-containers.service";
 
 /** Taken out of the environment, so that no other program can report for creeld. */
@@ -28,7 +28,7 @@ export async function notifyReady(logger: Logger, status = ""): Promise<void> {
   );
 }
 
-/** What precedes the command of a process that outlives creeld, so that it runs outside creeld's unit. Empty without systemd. */
+/** What precedes the command of a process, so that it runs outside creeld's unit. Empty without systemd. */
 export function launcherOf(engineBinary: string): string[] {
   return isSystemService() ? [resolve(engineBinary), "unit-exec", CONTAINERS_UNIT] : [];
 }

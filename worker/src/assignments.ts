@@ -28,7 +28,7 @@ export async function applyAssignments(
   { networks, attachments, secretsAndConfigs, tasks, reporter, proxy }: AssignmentTargets,
   assignments: Assignments,
 ): Promise<void> {
-  const routing = assignments.routing ?? (assignments.full ? NO_ROUTES : undefined);
+  const routing = routingOf(assignments);
   if (routing) proxy?.update(routing);
   for (const [i, task] of assignments.setTasks.entries()) {
     task.spec = assignments.specs[assignments.specOf[i]!]!;
@@ -39,7 +39,7 @@ export async function applyAssignments(
     reporter.forget(id);
   }
   if (assignments.full) {
-    tasks.retain(new Set(assignments.setTasks.map((task) => task.id)));
+    tasks.retain(new Set([...assignments.setTasks.map((task) => task.id), ...assignments.laterTasks]));
     await networks.retain(
       new Set(assignments.setNetworks.flatMap(({ network }) => (network ? [network.id] : []))),
     );
@@ -52,6 +52,11 @@ export async function applyAssignments(
   secretsAndConfigs.apply(assignments);
   for (const task of assignments.setTasks) if (!isStopping(task)) tasks.set(task);
   if (assignments.full) await tasks.endedTasksReported();
+}
+
+/** The change of the proxy's table; undefined if there is none. */
+export function routingOf({ routing, routingContinues, full }: Assignments): RoutingUpdate | undefined {
+  return routing ?? (full && !routingContinues ? NO_ROUTES : undefined);
 }
 
 function isStopping({ desiredState }: Task): boolean {

@@ -2,6 +2,7 @@ import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 import type { Assignments, Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ApplyRequest } from "@creel/shared/gen/engine/v1/network.ts";
+import { routingOf } from "./assignments.ts";
 import type { AssignedBalancers } from "./balancers.ts";
 import type { Engine, HttpProxy } from "./dependencies.ts";
 
@@ -37,8 +38,11 @@ export class Fence {
   }
 
   /** Call with every assignment message before applying it. */
-  assigned({ full, primaries, routing }: Assignments): void {
-    if (full) for (const each of [this.#routing, this.#fenced]) each.clear();
+  assigned(assignments: Assignments): void {
+    const { full, primaries } = assignments;
+    const routing = routingOf(assignments);
+    if (routing?.full) this.#routing.clear();
+    if (full || routing?.full) this.#fenced.clear();
     for (const key of routing?.remove ?? []) this.#routing.delete(key);
     for (const [key, entry] of Object.entries(routing?.set ?? {}))
       if (entry.kind?.$case === "backends") this.#routing.set(key, entry);

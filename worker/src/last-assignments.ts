@@ -12,6 +12,7 @@ import { type AnnouncementKeys, ApplyRequest, type Peer } from "@creel/shared/ge
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { policyOfTask } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
+import { routingOf } from "./assignments.ts";
 import type { AssignedBalancers } from "./balancers.ts";
 import { secretAndConfigKeys } from "./tasks/secret-files.ts";
 
@@ -50,7 +51,7 @@ export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: T
 /** Accumulates the leader's assignments, and saves the part that is safe to resume. Never saves specs, secrets or configs. */
 export class AssignmentRecorder {
   readonly #options: Options;
-  readonly #tasks = new Set<string>();
+  #tasks = new Set<string>();
   readonly #networks = new Map<string, AssignedNetwork>();
   readonly #peers = new Map<string, Map<string, Peer>>();
   readonly #announcementKeys = new Map<string, AnnouncementKeys>();
@@ -65,10 +66,13 @@ export class AssignmentRecorder {
   }
 
   record(assignments: Assignments, engineInstance: string): void {
-    const { full, routing, primaries, specs, specOf } = assignments;
+    const { full, primaries, specs, specOf } = assignments;
+    const routing = routingOf(assignments);
     this.#engineInstance = engineInstance;
-    if (full)
-      for (const each of [this.#tasks, this.#networks, this.#peers, this.#announcementKeys]) each.clear();
+    if (full) {
+      this.#tasks = this.#tasks.intersection(new Set(assignments.laterTasks));
+      for (const each of [this.#networks, this.#peers, this.#announcementKeys]) each.clear();
+    }
     if (full || primaries) this.#withPrimary = primaries?.services.map(({ serviceId }) => serviceId) ?? [];
     for (const id of assignments.removeTasks) this.#tasks.delete(id);
     for (const [i, task] of assignments.setTasks.entries()) {
@@ -87,7 +91,7 @@ export class AssignmentRecorder {
       if (request.announcementKeys)
         this.#announcementKeys.set(request.networkId, { ...request.announcementKeys, tickets: [] });
     }
-    if (routing?.full ?? full) this.#routing.clear();
+    if (routing?.full) this.#routing.clear();
     for (const key of routing?.remove ?? []) this.#routing.delete(key);
     for (const [key, entry] of Object.entries(routing?.set ?? {})) this.#routing.set(key, entry);
     this.#timer ??= this.#options.clock.after(SAVE_MS, () => void this.flush());

@@ -339,6 +339,19 @@ describe("tasks", () => {
     await second.reached(TaskState.TASK_STATE_FAILED);
   });
 
+  it("keeps the container of a task that is only announced, until the task is removed", async () => {
+    const first = setUp();
+    first.tasks.set(task());
+    const { containerId } = await first.reached(TaskState.TASK_STATE_RUNNING);
+    const second = setUp(first.engine);
+    await second.tasks.adoptContainers();
+    second.tasks.retain(new Set(["t1"]));
+    await new Promise(setImmediate);
+    assert.ok(first.engine.records.has(containerId));
+    second.tasks.remove("t1");
+    while (first.engine.records.has(containerId)) await new Promise(setImmediate);
+  });
+
   it("has reported containers that ended before the worker's start when assignments are acknowledged", async () => {
     const first = setUp();
     first.tasks.set(task());

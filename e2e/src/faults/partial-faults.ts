@@ -1,6 +1,7 @@
 // Faults that leave a lab's hosts running.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -34,6 +35,19 @@ export function limitBandwidth(lab: Lab, from: string, to: string, rate: string)
     echo 'table ip slow { ${chain}; }' | nft -f -`,
   );
   return () => shell(lab, from, "tc qdisc del dev eth0 root; nft delete table ip slow");
+}
+
+/** Puts the node behind a link with this round-trip time, and this bandwidth in each direction. */
+export async function slowLink(lab: Lab, node: string, roundTripMs: number, kbit: number): Promise<Repair> {
+  const [program = "", ...args] = lab.slowLinkCommand(node, roundTripMs, kbit);
+  const link = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
+  const exited = once(link, "exit");
+  await Promise.race([once(link.stdout, "data"), exited]);
+  assert.equal(link.exitCode, null, "the slow link could not be created");
+  return async () => {
+    link.stdin.end();
+    await exited;
+  };
 }
 
 export function cutOff(lab: Lab, node: string): Repair {

@@ -6,9 +6,9 @@ import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
-const JOBS = 40;
+const JOBS = 80;
 const VOLUMES = 75;
-/** 0.96 MB. The engine lists them twice for each container, so the list has 77 MB. */
+/** 0.96 MB. The node's assignments have 77 MB, and the engine's list of containers twice that. */
 const LABELS = Object.fromEntries(Array.from({ length: 15 }, (_, i) => [`label${i}`, "x".repeat(64_000)]));
 
 describe("a node whose lists are larger than a gRPC message", () => {

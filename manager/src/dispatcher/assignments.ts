@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type AssignedNetwork, Assignments, Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeAttachment, TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
@@ -8,6 +8,7 @@ import { isComposeService } from "../orchestration/loops/identity/policy.ts";
 import { dataVolumes, isNeeded, leasesOn } from "../state/locations/mod.ts";
 import { awaitsPorts, isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { encodedSize, PageSize } from "./page-size.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
 import { SecretTracker } from "./secrets.ts";
@@ -24,6 +25,9 @@ interface SentTask {
 }
 
 const NO_NETWORKS: TaskRecord["taskNetworks"] = [];
+/** A task without its spec and labels, roughly. */
+const TASK_BYTES = 300;
+const specBytes = encodedSize(TaskSpec);
 
 /** Tracks what was sent to one node and computes the next message. Only changed tasks are examined. */
 export class AssignmentTracker {
@@ -31,12 +35,17 @@ export class AssignmentTracker {
   readonly data = new SecretTracker();
   /** False for a node that is too old. It gets whole balancers, so that its sites stay up until it is upgraded. */
   takesBackendChanges = false;
+  /** False for a node that is too old. It gets all its tasks and routes in one message. */
+  takesPages = false;
+  readonly page = new PageSize();
   /** Whether to withhold the task's stop from the node while the task drains. */
   keepsRunning: (task: TaskRecord) => boolean = () => false;
   #full = true;
   #sequence = 0;
   readonly #changed = new Set<string>();
   readonly #tasks = new Map<string, SentTask>();
+  /** The desired state of each task whose last change is not sent yet. */
+  readonly #unsent = new Map<string, TaskState>();
   /** How many tasks need each network and spec. */
   readonly #needed = { networks: new Map<string, number>(), specs: new Map<TaskSpec, number>() };
   /** Network id -> the network's version and the node's address, as last sent. */
@@ -60,7 +69,8 @@ export class AssignmentTracker {
 
   /** The node has applied what was sent. */
   acknowledged(): void {
-    this.#applied = new Map(this.#endpoints);
+    // the proxy still has the old backends
+    if (!this.#routing.continues) this.#applied = new Map(this.#endpoints);
   }
 
   /** Whether the node has applied this version of a network's endpoint table, or does not have the network. */
@@ -89,12 +99,14 @@ export class AssignmentTracker {
   /** The changes for this node since the last call; undefined if there are none. */
   next(view: StoreView, endpoints: Endpoints, routing?: Routing): Assignments | undefined {
     const message = Assignments.fromPartial({ sequence: this.#sequence + 1, full: this.#full });
-    message.routing = routing && this.#routing.next(routing);
+    message.routing = routing && this.#routing.next(routing, this.takesPages ? this.page : undefined);
+    if (this.#routing.continues) message.routingContinues = true;
     if (this.#full)
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
     for (const id of this.#changed) this.#diffTask(view, id, message);
     this.#changed.clear();
-    Object.assign(message, this.data.next(this.#needed.specs.keys(), view));
+    this.#addTasks(view, message);
+    Object.assign(message, this.data.next(this.#needed.specs.keys(), view, this.page));
     const networks = networksFor(this.nodeId, this.#needed.networks.keys(), view);
     this.#diffNetworks(networks, message);
     this.#diffEndpoints(networks, endpoints, message);
@@ -117,6 +129,7 @@ export class AssignmentTracker {
       if (!sent) return;
       this.#adjustRefCounts(sent, -1);
       this.#tasks.delete(id);
+      this.#unsent.delete(id);
       message.removeTasks.push(id);
       return;
     }
@@ -132,7 +145,30 @@ export class AssignmentTracker {
     this.#tasks.set(id, current);
     // the leader may have marked it as running with outdated listeners, which the node then reports again
     const isReleased = sent?.awaitsPorts && !current.awaitsPorts;
-    if (sent?.desired !== current.desired || isReleased) addTask(message, task, current.desired, view);
+    if (sent?.desired !== current.desired || isReleased) this.#unsent.set(id, current.desired);
+  }
+
+  /** Adds the changed tasks that fit the message: the smallest, so that they do not wait for large ones. */
+  #addTasks(view: StoreView, message: Assignments): void {
+    const unsent = [...this.#unsent].flatMap(([id, desired]) => {
+      const task = view.record(id);
+      return task ? [{ task, desired, own: ownBytes(task), spec: specBytes(task.spec) }] : [];
+    });
+    const specs = new Set<TaskSpec>();
+    const fitting = this.page.take(
+      unsent.toSorted((a, b) => a.own + a.spec - b.own - b.spec),
+      ({ task, own, spec }) => {
+        const sent = specWithHostname(view, task);
+        const isShared = specs.has(sent);
+        specs.add(sent);
+        return own + (isShared ? 0 : spec);
+      },
+    );
+    for (const { task, desired } of this.takesPages && fitting.length < unsent.length ? fitting : unsent) {
+      this.#unsent.delete(task.id);
+      addTask(message, task, desired, view);
+    }
+    if (message.full) message.laterTasks = [...this.#unsent.keys()];
   }
 
   #adjustRefCounts({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {
@@ -172,6 +208,13 @@ export class AssignmentTracker {
       message.endpoints.push(delta);
     }
   }
+}
+
+/** The size of a task in a message, without its spec. */
+function ownBytes({ group: { serviceLabels } }: TaskRecord): number {
+  let bytes = TASK_BYTES;
+  for (const key in serviceLabels) bytes += key.length + (serviceLabels[key]?.length ?? 0);
+  return bytes;
 }
 
 /** Adds a task. Its spec is sent separately, once for all tasks that share it. */

@@ -1,5 +1,8 @@
-import type { RoutingEntry, RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { RoutingEntry, type RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { ChangeSet, StoreView } from "../state/store/mod.ts";
+import { encodedSize, type PageSize } from "./page-size.ts";
+
+const entryBytes = encodedSize(RoutingEntry);
 
 /** The table that all nodes get for their proxies. */
 export interface Routing {
@@ -13,21 +16,26 @@ export interface Routing {
 export class RoutingTracker {
   readonly #sent = new Map<string, RoutingEntry>();
   #version = -1;
+  #continues = false;
 
-  /** The changes since the last call; undefined if there are none. */
-  next({ entries, version }: Routing): RoutingUpdate | undefined {
+  /** Whether the last update was a page, and more follow. */
+  get continues(): boolean {
+    return this.#continues;
+  }
+
+  /** The changes since the last call, or with `page` the first of them; undefined if there are none. */
+  next({ entries, version }: Routing, page?: PageSize): RoutingUpdate | undefined {
     if (version === this.#version) return undefined;
-    const update: RoutingUpdate = { full: this.#version === -1, set: {}, remove: [] };
+    const changed = [...entries.entries().filter(([key, entry]) => this.#sent.get(key) !== entry)];
+    const set = page?.take(changed, ([, entry]) => entryBytes(entry)) ?? changed;
+    for (const [key, entry] of set) this.#sent.set(key, entry);
+    const update: RoutingUpdate = { full: this.#version === -1, set: Object.fromEntries(set), remove: [] };
+    const isStarted = this.#continues;
+    this.#continues = set.length < changed.length;
+    if (this.#continues) return update;
     this.#version = version;
-    let changed = 0;
-    for (const [key, entry] of entries) {
-      if (this.#sent.get(key) === entry) continue;
-      this.#sent.set(key, entry);
-      update.set[key] = entry;
-      changed++;
-    }
     update.remove = [...this.#sent.keys()].filter((key) => !entries.has(key));
     for (const key of update.remove) this.#sent.delete(key);
-    return changed + update.remove.length > 0 ? update : undefined;
+    return isStarted || set.length + update.remove.length > 0 ? update : undefined;
   }
 }

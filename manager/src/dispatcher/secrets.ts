@@ -1,5 +1,4 @@
 import { crc32 } from "node:zlib";
-import type { Millis } from "@creel/shared";
 import type {
   AssignedData,
   Assignments,
@@ -11,35 +10,20 @@ import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { sentParts } from "@creel/shared/stack";
 import { dataOf, SECRETS_AND_CONFIGS } from "../state/secrets-and-configs.ts";
 import type { StoreView } from "../state/store/mod.ts";
-
-/** The values in one message have a size limit between these. A larger value is sent alone. */
-const MIN_MESSAGE_BYTES = 256 << 10;
-const MAX_MESSAGE_BYTES = 4 << 20;
-/** Other assignments wait for a message's acknowledgement, so its size adapts to take about this long. */
-const TARGET_MS = 500;
+import type { PageSize } from "./page-size.ts";
 
 /** Tracks which values of secrets and configs were sent to one node. */
 export class SecretTracker {
   readonly #sent = new Map<string, DataKey>();
   #held: HeldData[] = [];
-  #messageBytes = MIN_MESSAGE_BYTES;
-  #lastBytes = 0;
 
   /** Sets what the node has from earlier sessions. */
   setHeld(held: HeldData[]): void {
     this.#held = held;
   }
 
-  /** The node has acknowledged the last message after `ms`. */
-  acknowledged(ms: Millis): void {
-    // the time for a small message says nothing about the link
-    if (this.#lastBytes < MIN_MESSAGE_BYTES / 2) return;
-    const fitting = (this.#lastBytes * TARGET_MS) / Math.max(ms, 1);
-    this.#messageBytes = Math.min(Math.max(fitting, MIN_MESSAGE_BYTES), MAX_MESSAGE_BYTES);
-  }
-
   /** Returns the next values that the specs need, up to the size limit, and those that the node no longer needs. */
-  next(specs: Iterable<TaskSpec>, view: StoreView): Pick<Assignments, "setData" | "removeData" | "keepData"> {
+  next(specs: Iterable<TaskSpec>, view: StoreView, page: PageSize): Pick<Assignments, "setData" | "removeData" | "keepData"> {
     const referenced = referencedKeys(specs);
     const keepData = this.#held.splice(0).flatMap(({ key, crc32: checksum }) => {
       const value = key && referenced.has(textOf(key)) ? assignedData(key, view) : undefined;
@@ -56,14 +40,8 @@ export class SecretTracker {
     const missing = [...referenced]
       .flatMap(([text, key]) => (this.#sent.has(text) ? [] : (assignedData(key, view) ?? [])))
       .sort((a, b) => a.data.length - b.data.length);
-    const setData: AssignedData[] = [];
-    this.#lastBytes = 0;
-    for (const value of missing) {
-      if (setData.length > 0 && this.#lastBytes + value.data.length > this.#messageBytes) break;
-      this.#sent.set(textOf(value.key!), value.key!);
-      setData.push(value);
-      this.#lastBytes += value.data.length;
-    }
+    const setData = page.take(missing, ({ data }) => data.length);
+    for (const { key } of setData) this.#sent.set(textOf(key!), key!);
     return { setData, removeData, keepData };
   }
 }

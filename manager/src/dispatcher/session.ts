@@ -167,6 +167,7 @@ export class Session {
     this.#refuseReplacedMachine(hello);
     this.#state = "joining";
     this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
+    this.tracker.takesPages = hello.takesPages ?? false;
     this.tracker.data.setHeld(hello.heldData);
     const running = new Set(hello.tasks?.running);
     // never revoke a stop that the node has already begun
@@ -210,7 +211,7 @@ export class Session {
     if (sequence !== this.#unacknowledged) return;
     this.#unacknowledged = 0;
     this.tracker.acknowledged();
-    this.tracker.data.acknowledged(elapsed(this.#context.clock) - this.#sentAt);
+    this.tracker.page.acknowledged(elapsed(this.#context.clock) - this.#sentAt);
     this.#context.presence.confirm(this.nodeId, this.addr).catch((error) => this.close(error));
     this.#context.onReady();
   }

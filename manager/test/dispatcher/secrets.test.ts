@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { PageSize } from "../../src/dispatcher/page-size.ts";
 import { SecretTracker } from "../../src/dispatcher/secrets.ts";
 import { isLive, Store } from "../../src/state/store/mod.ts";
 import {
@@ -20,6 +21,7 @@ const RUNNING = TaskState.TASK_STATE_RUNNING;
 
 class World {
   readonly store = new Store();
+  readonly page = new PageSize();
   #index = 0;
 
   apply(...actions: Action[]): void {
@@ -43,7 +45,7 @@ class World {
   next(tracker: SecretTracker, node: string) {
     const view = this.store.view();
     const live = view.recordsOnNode(node).filter(isLive);
-    const { setData, removeData } = tracker.next(new Set(live.map(({ spec }) => spec)), view);
+    const { setData, removeData } = tracker.next(new Set(live.map(({ spec }) => spec)), view, this.page);
     return {
       set: setData.map(({ key, data }) => `${key!.id}${key!.revision}=${data}`),
       remove: removeData.map(({ id, revision }) => `${id}${revision}`),
@@ -99,13 +101,13 @@ describe("secrets and configs sent to nodes", () => {
     for (const name of names) world.apply(putSecret(aSecret(name, name, "x".repeat(450_000))));
     world.service("s", names, "n1");
     const countAfter = (ms: number) => {
-      tracker.acknowledged(ms);
+      world.page.acknowledged(ms);
       return world.next(tracker, "n1").set.length;
     };
     assert.deepEqual([0, 900, 900].map(countAfter), [1, 1, 1]);
     world.service("t", ["a"], "n1");
-    assert.deepEqual(world.next(tracker, "n1").set, ["a1=value-a"]);
-    assert.deepEqual([900, 10, 10, 10].map(countAfter), [1, 9, 7, 0]);
+    assert.deepEqual(world.next(tracker, "n1").set[0], "a1=value-a");
+    assert.deepEqual([900, 10, 10, 10].map(countAfter), [1, 9, 6, 0]);
   });
 
   it("are not sent again in a new session, unless the node's value differs", () => {
@@ -117,6 +119,7 @@ describe("secrets and configs sent to nodes", () => {
     const { keepData, setData } = tracker.next(
       view.recordsOnNode("n1").map(({ spec }) => spec),
       view,
+      world.page,
     );
     assert.deepEqual([keepData.map(({ id }) => id), setData.map(({ key }) => key?.id)], [["a"], ["b"]]);
   });

@@ -10,6 +10,8 @@ use creel_runtime::dbus::{Body, Connection, SYSTEM_SOCKET};
 
 /// Processes may fork while they are moved.
 const MAX_ROUNDS: usize = 10;
+/// Where creeld runs up to 0.6.0.
+const EARLIER_CGROUP: &str = "/system.slice/creeld.service";
 
 /// `creel-engine unit-exec UNIT PROGRAM [ARGUMENT…]` runs a program in the unit. If systemd refuses that, the program runs where it is.
 pub fn exec(arguments: &[String]) -> io::Result<()> {
@@ -23,18 +25,18 @@ pub fn exec(arguments: &[String]) -> io::Result<()> {
     Err(Command::new(program).args(arguments).exec())
 }
 
-/// `creel-engine unit-adopt UNIT` moves to the unit what an earlier creeld has left in this process's cgroup. Those processes have
-/// sessions of their own.
+/// `creel-engine unit-adopt UNIT` moves to the unit what an earlier creeld has left in its cgroup. Those processes have sessions of
+/// their own.
 pub fn adopt(arguments: &[String]) -> io::Result<()> {
     let [unit] = arguments else {
         return Err(io::Error::other("usage: UNIT"));
     };
-    let own = own_cgroup()?;
+    let cgroups = [own_cgroup()?, Cgroup::new(EARLIER_CGROUP)];
     // SAFETY: a plain call. It returns -1 for a process that has exited.
     let session = |pid| unsafe { libc::getsid(pid) };
     let is_left = |pid: &i32| ![-1, session(0)].contains(&session(*pid));
     for _ in 0..MAX_ROUNDS {
-        let left: Vec<_> = own.pids().into_iter().filter(is_left).collect();
+        let left: Vec<_> = cgroups.iter().flat_map(Cgroup::pids).filter(is_left).collect();
         if left.is_empty() {
             return Ok(());
         }

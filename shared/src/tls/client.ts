@@ -86,7 +86,11 @@ export function connectForStream<C extends Client>(
     destroyWhenSilent(socket, PING_INTERVAL_MS + PING_TIMEOUT_MS);
     onSocket?.(socket);
   });
-  return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": DISABLED_PING_TIMEOUT_MS });
+  return openClient(ctor, addr, credentials, {
+    "grpc.keepalive_timeout_ms": DISABLED_PING_TIMEOUT_MS,
+    // a limit would cut the node off for good, and it trusts its managers with more than memory
+    "grpc.max_receive_message_length": -1,
+  });
 }
 
 /** Whether a long-lived client must be replaced. After a failure, it rejects calls for as long as its reconnect attempt hangs. */

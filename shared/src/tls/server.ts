@@ -47,10 +47,9 @@ export interface ClusterServerOptions {
   clock: Clock;
 }
 
-/** Message limits for both directions: the assignments of a full node and the chunks of a snapshot must fit. */
+/** Limits of clients and servers. For a received message, a deployment and the chunks of a snapshot must fit. */
 export const CHANNEL_OPTIONS = {
   "grpc.max_receive_message_length": 64 << 20,
-  "grpc.max_send_message_length": 64 << 20,
   "grpc.max_concurrent_streams": 20_000,
   "grpc-node.max_session_memory": 256,
 } as const;

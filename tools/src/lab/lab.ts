@@ -238,6 +238,12 @@ export class Lab {
     this.#native(["port", "heal", this.network, this.node(name).port, this.#state.bridge]);
   }
 
+  /** The command that gives a node's link this round-trip time and bandwidth, until its stdin ends. */
+  slowLinkCommand(name: string, roundTripMs: number, kbit: number): string[] {
+    const port = [this.network, this.node(name).port, this.#state.bridge];
+    return [native("creel-lab"), "port", "slow", ...port, String(roundTripMs), String(kbit)];
+  }
+
   /** Resolves when the node's daemon answers. */
   async ready(name: string, within = READY_MS): Promise<void> {
     const rest = this.rest(name);

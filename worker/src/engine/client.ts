@@ -55,7 +55,8 @@ export function connectEngine(socket: string): EngineClient {
     "grpc.primary_user_agent": "creeld",
     "grpc.initial_reconnect_backoff_ms": 50,
     "grpc.max_reconnect_backoff_ms": 200,
-    "grpc.max_receive_message_length": 64 << 20,
+    // an engine before 0.7.0 sends its lists whole
+    "grpc.max_receive_message_length": -1,
     "grpc.default_authority": "creel-engine",
     // channelz statistics are not used
     "grpc.enable_channelz": 0,

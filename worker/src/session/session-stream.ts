@@ -14,6 +14,7 @@ import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/obj
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { DispatcherStream } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
+import { RoutingPages } from "./routing-pages.ts";
 
 const STATUSES_PER_REPORT = 500;
 const DEFAULT_HEARTBEAT_MS = 5000;
@@ -73,6 +74,7 @@ export interface StreamEnd {
 export class SessionStream {
   readonly #stream: DispatcherStream;
   readonly #options: SessionStreamOptions;
+  readonly #routingPages = new RoutingPages();
   #established = false;
   #hasEnded = false;
   #heartbeatMs = DEFAULT_HEARTBEAT_MS;
@@ -160,6 +162,7 @@ export class SessionStream {
         this.#welcome(kind.value);
         break;
       case "assignments":
+        this.#routingPages.complete(kind.value);
         this.#assign(kind.value);
         break;
       case "managers":

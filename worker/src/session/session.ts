@@ -202,6 +202,7 @@ export class Session {
     const end = await stream.run({
       protocol: PROTOCOL,
       takesBackendChanges: true,
+      takesPages: true,
       description,
       dataPathAddr,
       engineInstance: instance,

@@ -94,6 +94,9 @@ export class Tasks {
 
   /** Stops and removes the task's container in the background. */
   remove(taskId: string): void {
+    const orphan = this.#adopted.get(taskId);
+    this.#adopted.delete(taskId);
+    if (orphan) void this.#removeOrphan(orphan);
     const runner = this.#runners.get(taskId);
     if (runner === undefined) return;
     this.#runners.delete(taskId);
@@ -106,12 +109,7 @@ export class Tasks {
 
   /** Removes all tasks except these, and containers of tasks that no longer exist. */
   retain(taskIds: ReadonlySet<string>): void {
-    for (const id of this.#runners.keys()) if (!taskIds.has(id)) this.remove(id);
-    for (const [id, container] of this.#adopted) {
-      if (taskIds.has(id)) continue;
-      this.#adopted.delete(id);
-      void this.#removeOrphan(container);
-    }
+    for (const id of [...this.#runners.keys(), ...this.#adopted.keys()]) if (!taskIds.has(id)) this.remove(id);
   }
 
   async #removeOrphan({ id, spec }: Container): Promise<void> {

@@ -18,6 +18,13 @@ const KILLED_FIRST = ["choom", "-n", String(BACKGROUND_RESOURCES.oomScoreAdj), "
 const LOW_PRIORITY = ["nice", "-n", "10", "ionice", "-c", "2", "-n", "7"];
 const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+let launcher: string[] = [];
+
+/** Sets what precedes each command, so that it runs without creeld's CPU priority. A relay keeps that too. */
+export function setProgramLauncher(command: string[]): void {
+  launcher = command;
+}
+
 export interface ProgramOptions {
   cwd?: string;
   /** The program gets none of creeld's variables but PATH. */
@@ -68,7 +75,7 @@ export function startProgram(
     [
       "--pdeathsig",
       "KILL",
-      ...(joinedTo ? [] : KILLED_FIRST),
+      ...(joinedTo ? [] : [...launcher, ...KILLED_FIRST]),
       ...(options.lowPriority ? LOW_PRIORITY : []),
       ...command,
     ],

@@ -242,6 +242,7 @@ export class Replica {
       dropOldest(this.#refusals, MAX_KEPT_REFUSALS);
     } else if (committed.kind === "snapshot") {
       changes = this.#store.restore(committed.data);
+      this.#log.info({ index, bytes: committed.data.length }, "loaded the state from a Raft snapshot");
       this.#snapshotAt = index;
       this.#snapshotBytes = committed.data.length;
       this.#bytesSinceSnapshot = 0;

@@ -32,38 +32,35 @@ struct Service<Part>(Arc<Part>);
 
 /// All services of the engine.
 pub fn services(engine: Arc<Engine>) -> Routes {
-    const LARGEST: usize = 64 << 20;
+    // Only creeld can open the socket, and tonic's default of 4 MiB would refuse a large cluster's endpoints or images.
+    macro_rules! unlimited {
+        ($server:ident::$name:ident, $service:expr) => {
+            proto::$server::$name::new($service).max_decoding_message_size(usize::MAX)
+        };
+    }
+    let images = images::ImageService(engine.images.clone(), engine.builds.clone());
+    let networks = networks::NetworkService(engine.networks.clone(), engine.containers.clone());
 
     Routes::default()
-        .add_service(proto::engine_server::EngineServer::new(Service(engine.clone())))
-        .add_service(
-            proto::builds_server::BuildsServer::new(Service(engine.builds.clone()))
-                .max_decoding_message_size(LARGEST)
-                .max_encoding_message_size(LARGEST),
-        )
-        .add_service(proto::images_server::ImagesServer::new(images::ImageService(
-            engine.images.clone(),
-            engine.builds.clone(),
-        )))
-        .add_service(
-            proto::containers_server::ContainersServer::new(Service(engine.containers.clone()))
-                .max_decoding_message_size(LARGEST)
-                .max_encoding_message_size(LARGEST),
-        )
-        .add_service(
-            proto::networks_server::NetworksServer::new(networks::NetworkService(
-                engine.networks.clone(),
-                engine.containers.clone(),
-            ))
-            .max_decoding_message_size(LARGEST),
-        )
-        .add_service(
-            proto::plugins_server::PluginsServer::new(Service(engine.plugins.clone()))
-                .max_decoding_message_size(LARGEST),
-        )
-        .add_service(proto::volumes_server::VolumesServer::new(Service(
-            engine.volumes.clone(),
-        )))
+        .add_service(unlimited!(engine_server::EngineServer, Service(engine.clone())))
+        .add_service(unlimited!(
+            builds_server::BuildsServer,
+            Service(engine.builds.clone())
+        ))
+        .add_service(unlimited!(images_server::ImagesServer, images))
+        .add_service(unlimited!(
+            containers_server::ContainersServer,
+            Service(engine.containers.clone())
+        ))
+        .add_service(unlimited!(networks_server::NetworksServer, networks))
+        .add_service(unlimited!(
+            plugins_server::PluginsServer,
+            Service(engine.plugins.clone())
+        ))
+        .add_service(unlimited!(
+            volumes_server::VolumesServer,
+            Service(engine.volumes.clone())
+        ))
 }
 
 fn empty() -> Reply<proto::Empty> {

@@ -5,6 +5,7 @@ mod exec;
 mod host;
 mod init;
 mod network;
+mod slow_link;
 mod sys;
 
 use std::process::ExitCode;
@@ -17,6 +18,8 @@ const USAGE: &str = "usage:
       deletes this machine's link to it
   creel-lab port cut NETWORK PORT
   creel-lab port heal NETWORK PORT BRIDGE
+  creel-lab port slow NETWORK PORT BRIDGE ROUND_TRIP_MS KBIT_PER_SECOND
+      delays and limits the port's traffic in both directions until stdin ends
   creel-lab port delete NETWORK PORT
   creel-lab host --name NAME --network NETWORK --bridge BRIDGE --port PORT --address ADDRESS/PREFIX --gateway ADDRESS
                  --log FILE -- COMMAND…
@@ -31,6 +34,7 @@ fn main() -> ExitCode {
         ["network", "delete", name] => network::delete(name),
         ["port", "cut", network, port] => network::set_bridge(network, port, None),
         ["port", "heal", network, port, bridge] => network::set_bridge(network, port, Some(bridge)),
+        ["port", "slow", network, port, bridge, ms, kbit] => slow_link::run(network, port, bridge, ms, kbit),
         ["port", "delete", network, port] => network::delete_port(network, port),
         ["host", options @ ..] => host::Options::parse(options).and_then(|options| host::make(&options)),
         ["exec", pid, "--", command @ ..] if !command.is_empty() => match exec::run(pid, command) {

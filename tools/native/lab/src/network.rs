@@ -11,15 +11,15 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
-const MTU: u32 = 1500;
+pub const MTU: u32 = 1500;
 /// The bridge's port to the machine.
 const UPLINK: &str = "uplink";
 
-fn message(error: creel_net::Error) -> String {
+pub fn message(error: creel_net::Error) -> String {
     error.to_string()
 }
 
-fn here() -> Result<Links> {
+pub fn here() -> Result<Links> {
     Links::open(&Netns::current().map_err(message)?).map_err(message)
 }
 
