@@ -18,7 +18,9 @@ const verdict = (more: Partial<ServiceVerdict> = {}): ServiceVerdict => ({
 
 /** The first verdict that ends the waiting. */
 async function outcome(client: object, query: VerdictQuery = {}): Promise<ServiceVerdict | undefined> {
-  for await (const { Services } of followVerdicts(client as Client, query, new AbortController().signal))
+  for await (const { Services } of followVerdicts(client as Client, query, new AbortController().signal, {
+    warn: assert.fail,
+  }))
     if (Services[0]?.State !== "converging") return Services[0];
   return undefined;
 }

@@ -8,16 +8,21 @@ describe("a routing update in pages", () => {
 
   it("changes the proxy's table only with its last page", () => {
     const pages = new RoutingPages();
-    const receive = (message) => {
+    const receive = (message: Parameters<typeof Assignments.fromPartial>[0]) => {
       const assignments = Assignments.fromPartial(message);
       pages.complete(assignments);
       const update = routingOf(assignments);
-      const hosts = Object.values(update?.set ?? {}).map(({ kind }) => kind?.$case === "route" && kind.value.host);
+      const hosts = Object.values(update?.set ?? {}).map(
+        ({ kind }) => kind?.$case === "route" && kind.value.host,
+      );
       return update && [update.full, hosts];
     };
     const set = { a: route("old"), b: route("removed") };
     assert.equal(receive({ full: true, routingContinues: true, routing: { full: true, set } }), undefined);
-    assert.equal(receive({ routingContinues: true, routing: { full: true, set: { a: route("new") } } }), undefined);
+    assert.equal(
+      receive({ routingContinues: true, routing: { full: true, set: { a: route("new") } } }),
+      undefined,
+    );
     assert.deepEqual(receive({ routing: { full: true, set: { c: route("last") }, remove: ["b"] } }), [
       true,
       ["new", "last"],

@@ -3,12 +3,11 @@
 import { type Clock, sleep } from "@creel/shared/clock";
 import { clientClock } from "../clock.ts";
 import type { Context } from "../context.ts";
-import { DaemonError, Exit, isRefusal } from "../error.ts";
+import { DaemonError, Exit } from "../error.ts";
+import { Outage, type OutageOptions } from "./outage.ts";
 
 const POLL_MS = 200;
 const INTERRUPTED = 130;
-/** How long the managers may be unreachable, such as during an election or a restart. */
-export const OUTAGE_MS = 60_000;
 
 /** A long-running operation, such as a deployment, backup, job run or node retirement. */
 export interface FollowedOperation<State> {
@@ -48,21 +47,24 @@ export async function until<State>(
 export interface PollOptions {
   signal?: AbortSignal;
   everyMs?: number;
-  outageMs?: number;
+  /** Without it, the first error is thrown. */
+  outage?: OutageOptions;
   clock?: Clock;
 }
 
-/** Polls `request` and yields each response. Errors are tolerated for `outageMs`, unless the daemon rejected the request. */
+/** Polls `request` and yields each response. */
 export async function* polled<State>(
   request: () => Promise<State>,
-  { signal, everyMs = POLL_MS, outageMs = 0, clock = clientClock }: PollOptions = {},
+  { signal, everyMs = POLL_MS, outage: options, clock = clientClock }: PollOptions = {},
 ): AsyncGenerator<State> {
-  for (let lastSuccessAt = clock.now(); ; signal?.throwIfAborted()) {
+  const outage = options && new Outage(clock, options);
+  for (; ; signal?.throwIfAborted()) {
     try {
       yield await request();
-      lastSuccessAt = clock.now();
+      outage?.end();
     } catch (error) {
-      if (outageMs === 0 || isRefusal(error) || clock.now() - lastSuccessAt > outageMs) throw error;
+      if (!outage) throw error;
+      outage.tolerate(error);
     }
     await sleep(clock, everyMs, signal);
   }

@@ -1,9 +1,10 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
 import { liveLines } from "@creel/shared/client/watch";
-import { DaemonError, isRefusal } from "../error.ts";
+import { clientClock } from "../clock.ts";
+import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
-import { OUTAGE_MS } from "./follow.ts";
+import { Outage, type OutageOptions } from "./outage.ts";
 
 const RETRY_MS = 500;
 
@@ -12,9 +13,10 @@ export async function* followVerdicts(
   client: Client,
   query: VerdictQuery,
   signal: AbortSignal,
+  options: OutageOptions,
 ): AsyncGenerator<Verdicts> {
   let since: number | undefined;
-  let failingSince: number | undefined;
+  const outage = new Outage(clientClock, options);
   for (;;) {
     try {
       const open = (connectionSignal: AbortSignal) =>
@@ -23,12 +25,13 @@ export async function* followVerdicts(
           signal: connectionSignal,
         });
       for await (const line of liveLines(open, signal)) {
-        [since, failingSince] = [line.Since, undefined];
+        since = line.Since;
+        outage.end();
         yield line;
       }
     } catch (error) {
-      failingSince ??= Date.now();
-      if (isRefusal(error) || Date.now() - failingSince > OUTAGE_MS) throw error;
+      signal.throwIfAborted();
+      outage.tolerate(error);
     }
     await delay(RETRY_MS, undefined, { signal });
   }

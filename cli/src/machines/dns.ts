@@ -2,7 +2,7 @@
 import type { DnsWithdrawal } from "@creel/shared/api/dns";
 import type { Command } from "commander";
 import { unlessOlderDaemon } from "../error.ts";
-import { OUTAGE_MS, polled, until } from "../live/follow.ts";
+import { polled, until } from "../live/follow.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { pauseRenewer } from "./balancers.ts";
@@ -47,7 +47,7 @@ export async function leaveDns(
     return state;
   }
   const { Waiting, Warning } = await until(
-    polled(renewPauseAndPoll, { everyMs: 1_000, outageMs: OUTAGE_MS, clock }),
+    polled(renewPauseAndPoll, { everyMs: 1_000, outage: { warn: report }, clock }),
     (state) => !state.Waiting || clock.now() >= deadline,
   );
   return { warning: Waiting ? `continuing although ${Waiting}` : Warning };

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
 import { shareProcessors, shrinkConntrack } from "../../../tools/src/lab/shares.ts";
-import { creel } from "../../src/clients/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { steadyTraffic } from "../../src/clients/steady-traffic.ts";
 import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults/faults.ts";
 import { useLab } from "../../src/lab/fixture.ts";
@@ -32,10 +32,10 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
 
   async function run(line: string): Promise<void> {
     const took = await timed(async () => {
-      const { code, stdout, stderr } = await creel(fixture.lab).run(line.split(" "), { timeout: LIMIT_MS });
-      assert.equal(code, 0, `creel ${line}: ${stdout}${stderr}`);
+      const { code, stdout, stderr } = await docker(fixture.lab, "node1").run(line.split(" "), { timeout: LIMIT_MS });
+      assert.equal(code, 0, `docker ${line}: ${stdout}${stderr}`);
     });
-    note(`creel ${line}: ${seconds(took)}`);
+    note(`docker ${line}: ${seconds(took)}`);
   }
 
   const status = () => fixture.lab.rest("node1").get<ClusterStatus>("/creel/status");

@@ -15,20 +15,25 @@ const MANAGER = "node3";
 const WORKER = "node4";
 const ROUND_TRIP_MS = 150;
 const KBIT = 4_000;
+/** The entries that the leader keeps before a snapshot. */
+const LOG_TAIL = 1_000;
 const PORT = 8080;
 const LIMIT_MS = 300_000;
 
 describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
   this.timeout(2 * LIMIT_MS);
-  const fixture = useLab({ nodes: 4, join: false });
   const repairs: Repair[] = [];
+  after(() => Promise.all(repairs.map((repair) => repair())));
+  const fixture = useLab({ nodes: 4, join: false });
   const log = (node: string) => readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8");
   const running = () => runningTasks(fixture.lab, "node1", "web");
 
   async function run(line: string, node = "node1"): Promise<string> {
     let output = "";
     const took = await timed(async () => {
-      const { code, stdout, stderr } = await docker(fixture.lab, node).run(line.split(" "), { timeout: LIMIT_MS });
+      const { code, stdout, stderr } = await docker(fixture.lab, node).run(line.split(" "), {
+        timeout: LIMIT_MS,
+      });
       assert.equal(code, 0, `docker ${line}: ${stdout}${stderr}`);
       output = stdout.trim();
     });
@@ -68,14 +73,14 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     await lab.rest("node1").post("/images/load", await whoamiImage());
     configs = await createConfigs("first");
   });
-  after(() => Promise.all(repairs.map((repair) => repair())));
 
   it("join a cluster whose state has large configs", async () => {
     await joinAs("manager", "node2");
     await joinAs("manager", MANAGER);
     await joinAs("worker", WORKER);
     const allReady = async () =>
-      [...(await nodesBy(fixture.lab, "node1")).values()].filter(({ Status }) => Status.State === "ready").length === 4;
+      [...(await nodesBy(fixture.lab, "node1")).values()].filter(({ Status }) => Status.State === "ready")
+        .length === 4;
     await until("four ready nodes", allReady, LIMIT_MS);
     assert.equal((await run("config ls -q", MANAGER)).split("\n").length, 5);
     await assertUndisturbed();
@@ -106,15 +111,15 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     const { lab } = fixture;
     const snapshots = () => log(MANAGER).split("loaded the state from a Raft snapshot").length - 1;
     const rest = lab.rest("node1");
-    const { Spec, Version } = await rest.get<{ Spec: { Raft: object }; Version: { Index: number } }>("/swarm");
-    const Raft = { ...Spec.Raft, SnapshotInterval: 20, LogEntriesForSlowFollowers: 1 };
-    await rest.post(`/swarm/update?version=${Version.Index}`, { ...Spec, Raft });
+    await run("swarm update --snapshot-interval 100");
     // only Raft's messages are lost, since the node opens its session itself
     const repair = dropPackets(lab, MANAGER, "tcp dport 2377");
-    for (let n = 0; n < 600; n++) await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
+    for (let n = 0; n < LOG_TAIL + 250; n++) await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
+    await rest.post("/configs/create", { Name: "last", Data: "eA==" });
     const before = snapshots();
     await repair();
-    const hasCaughtUp = async () => (await docker(lab, MANAGER).run(["config", "inspect", "small599"])).code === 0;
+    const hasCaughtUp = async () =>
+      (await docker(lab, MANAGER).run(["config", "inspect", "last"])).code === 0;
     note(`caught up after ${seconds(await timed(() => until("the last config", hasCaughtUp, LIMIT_MS)))}`);
     assert.ok(snapshots() > before, "it caught up from the log");
     await run("service scale web=12", MANAGER);

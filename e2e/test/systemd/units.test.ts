@@ -53,6 +53,7 @@ for (const [debian, tag] of [
         "creel-shim",
       ]);
       assert.deepEqual(programsIn(lab, "node1", "creeld"), []);
+      assert.deepEqual([property("Slice"), property("CPUWeight", "creeld.slice")], ["creeld.slice", "1000"]);
       const journal = await sh(`systemctl reset-failed; systemctl restart creeld; journalctl --sync
         journalctl --output cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID creeld)`);
       assert.match(journal, /creeld is ready/);

@@ -11,7 +11,7 @@ import { ensureInstalled, ensurePurged } from "./package.ts";
 import { powerChecks } from "./power.ts";
 import { leaveCheck, serviceChecks, withService } from "./service.ts";
 import { type Item, type Machine, type Selection, select } from "./suite.ts";
-import { rebootChecks, restartChecks } from "./systemd.ts";
+import { priorityCheck, rebootChecks, restartChecks } from "./systemd.ts";
 import { userChecks } from "./users.ts";
 import { validationChecks } from "./validation.ts";
 
@@ -33,6 +33,7 @@ const all: Item[] = [
       defaultSchedulerChecks,
       withBfq([bfqChecks, ociChecks]),
       ...validationChecks,
+      priorityCheck,
       userChecks,
       deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
+import { on } from "./cgroup.ts";
 import { answering, replicas } from "./service.ts";
 import type { Check, Group } from "./suite.ts";
-import { docker, inspect, ok, property, removeContainers, run, until } from "./tools.ts";
+import { docker, inspect, note, ok, property, removeContainers, run, until } from "./tools.ts";
 
 const pids = async (): Promise<string[]> =>
   Promise.all((await replicas()).map((name) => inspect(name, ".State.Pid")));
@@ -63,6 +66,36 @@ export const restartChecks: Check[] = [
     },
   },
 ];
+
+/** The CPU time of a process, in ticks. */
+function cpuTime(pid: number | string | undefined): number {
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ").slice(13, 15);
+  return Number(user) + Number(system);
+}
+
+export const priorityCheck: Check = {
+  name: "creeld gets CPU before a busy container",
+  v1: true,
+  async check() {
+    const spin = ["sh", "-c", "while :; do :; done"];
+    const cgroups = readFileSync(`/proc/${await property("MainPID")}/cgroup`, "utf8");
+    const [, cgroup] = on(/^0::(.*)$/m, /^\d+:cpu,cpuacct:(.*)$/m).exec(cgroups) ?? [];
+    await docker("run", "-d", "--name", "busy", "--cpuset-cpus", "0", "busybox", ...spin);
+    const beside = spawn("taskset", ["-c", "0", ...spin], { stdio: "ignore" });
+    try {
+      writeFileSync(`/sys/fs/cgroup${on("", "/cpu")}${cgroup}/cgroup.procs`, String(beside.pid));
+      const both = [beside.pid, await inspect("busy", ".State.Pid")];
+      const before = both.map(cpuTime);
+      await delay(5_000);
+      const [own = 0, container = 0] = both.map((pid, index) => cpuTime(pid) - before[index]!);
+      note(`${own} ticks in creeld's cgroup, and ${container} in the container`);
+      assert.ok(own > 4 * container);
+    } finally {
+      beside.kill("SIGKILL");
+      await docker("rm", "-f", "busy");
+    }
+  },
+};
 
 /** On SIGTERM, records in its volume whether the host still has its IP address. */
 const WITNESS =

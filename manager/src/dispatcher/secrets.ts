@@ -23,7 +23,11 @@ export class SecretTracker {
   }
 
   /** Returns the next values that the specs need, up to the size limit, and those that the node no longer needs. */
-  next(specs: Iterable<TaskSpec>, view: StoreView, page: PageSize): Pick<Assignments, "setData" | "removeData" | "keepData"> {
+  next(
+    specs: Iterable<TaskSpec>,
+    view: StoreView,
+    page: PageSize,
+  ): Pick<Assignments, "setData" | "removeData" | "keepData"> {
     const referenced = referencedKeys(specs);
     const keepData = this.#held.splice(0).flatMap(({ key, crc32: checksum }) => {
       const value = key && referenced.has(textOf(key)) ? assignedData(key, view) : undefined;

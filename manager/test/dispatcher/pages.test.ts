@@ -18,19 +18,27 @@ describe("assignments that are larger than a message", () => {
   let index = 0;
   const entries = new Map<string, RoutingEntry>();
   const routing = { entries, version: 0, apply: () => false };
-  const apply = (...actions) =>
-    assert.deepEqual(store.apply({ time: 0, actions }, ++index).refusals, []);
+  const apply = (...actions: Action[]) => assert.deepEqual(store.apply({ time: 0, actions }, ++index).refusals, []);
 
   /** Creates a service whose tasks are assigned to the node, and returns their ids. */
   function service(id: string, { labels = {}, serviceLabels = {}, replicas = 1 } = {}): string[] {
     const task = aTaskSpec({ container: { image: id, labels } });
     const ids = Array.from({ length: replicas }, (_, slot) => `${id}.${slot}`);
-    const tasks = ids.map((id, slot) => ({ id, slot, nodeId: "n1", desiredState: TaskState.TASK_STATE_RUNNING }));
+    const tasks = ids.map((id, slot) => ({
+      id,
+      slot,
+      nodeId: "n1",
+      desiredState: TaskState.TASK_STATE_RUNNING,
+    }));
     const assigned = ids.map((taskId) => ({ taskId, nodeId: "n1" }));
     apply(putService(aService(id, aServiceSpec(id, replicas, { task, labels: serviceLabels }))), {
       kind: { $case: "createTasks", value: { serviceId: id, tasks, cause: undefined } },
     });
-    apply(Action.fromPartial({ kind: { $case: "allocateTasks", value: { tasks: ids.map((taskId) => ({ taskId })) } } }));
+    apply(
+      Action.fromPartial({
+        kind: { $case: "allocateTasks", value: { tasks: ids.map((taskId) => ({ taskId })) } },
+      }),
+    );
     apply(Action.fromPartial({ kind: { $case: "assignTasks", value: { tasks: assigned } } }));
     for (const id of ids) tracker.touch(id);
     return ids;
@@ -44,7 +52,8 @@ describe("assignments that are larger than a message", () => {
   }
   const largest = (messages: Assignments[]) =>
     Math.max(...messages.map((each) => Assignments.encode(each).finish().length));
-  const sentIds = (messages: Assignments[]) => messages.flatMap(({ setTasks }) => setTasks.map(({ id }) => id));
+  const sentIds = (messages: Assignments[]) =>
+    messages.flatMap(({ setTasks }) => setTasks.map(({ id }) => id));
 
   beforeEach(() => {
     store = new Store();
@@ -86,12 +95,18 @@ describe("assignments that are larger than a message", () => {
     assert.deepEqual(next()!.laterTasks, taskIds);
     apply({ kind: { $case: "removeTasks", value: { taskIds } } });
     tracker.touch(taskIds[0]!);
-    assert.deepEqual(all().map(({ setTasks, removeTasks }) => [setTasks, removeTasks]), [[[], taskIds]]);
+    assert.deepEqual(
+      all().map(({ setTasks, removeTasks }) => [setTasks, removeTasks]),
+      [[[], taskIds]],
+    );
   });
 
   it("send 5,000 routes in pages, of which the last has the removals", () => {
     for (let i = 0; i < 5_000; i++)
-      entries.set(`${i}`, RoutingEntry.fromPartial({ kind: { $case: "route", value: { path: "x".repeat(2_000) } } }));
+      entries.set(
+        `${i}`,
+        RoutingEntry.fromPartial({ kind: { $case: "route", value: { path: "x".repeat(2_000) } } }),
+      );
     const first = next()!;
     entries.delete("0");
     routing.version++;

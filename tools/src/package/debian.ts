@@ -66,7 +66,13 @@ export function packDebian(tree: string, directory: string, level: number): stri
     // The originals stay, with creeld-setup: `creel cluster create` copies this installation to other machines.
     const unit = (name: string, to: string) =>
       cpSync(join(tree, "systemd", name), join(stage, "usr/lib", to), { recursive: true });
-    for (const name of ["creeld.service", "creeld.socket", "creeld.slice", "creel-containers.service", "creel-vpn.target"])
+    for (const name of [
+      "creeld.service",
+      "creeld.socket",
+      "creeld.slice",
+      "creel-containers.service",
+      "creel-vpn.target",
+    ])
       unit(name, `systemd/system/${name}`);
     unit("drop-ins", "systemd/system");
     unit("creel.sysusers", "sysusers.d/creel.conf");

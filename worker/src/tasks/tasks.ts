@@ -109,7 +109,8 @@ export class Tasks {
 
   /** Removes all tasks except these, and containers of tasks that no longer exist. */
   retain(taskIds: ReadonlySet<string>): void {
-    for (const id of [...this.#runners.keys(), ...this.#adopted.keys()]) if (!taskIds.has(id)) this.remove(id);
+    for (const id of [...this.#runners.keys(), ...this.#adopted.keys()])
+      if (!taskIds.has(id)) this.remove(id);
   }
 
   async #removeOrphan({ id, spec }: Container): Promise<void> {

@@ -6,7 +6,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 import { wholeSeconds } from "../../output/format.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataName } from "./names.ts";
@@ -141,7 +141,7 @@ export async function restoreLost(context: Context, o: Options, except: string[]
   let hasWarned = false;
   const volumes = await follow(context, {
     interruptMessage: "nothing was restored.",
-    states: (signal) => polled(() => candidates(context), { signal, outageMs: OUTAGE_MS }),
+    states: (signal) => polled(() => candidates(context), { signal, outage: context }),
     show(all) {
       const awaited = all.find(
         ({ State, isUnresponsive }) => State === "unknown" || (isUnresponsive && elapsed(clock) < deadline),

@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { logOutput } from "../../output/log-output.ts";
 
@@ -67,7 +67,7 @@ async function followRun(context: Context, id: string, name: string, iteration: 
   };
   const run = await follow(context, {
     interruptMessage: `the job continues: see creel job logs ${name}.`,
-    states: (signal) => polled(() => pollRun(signal), { signal, outageMs: OUTAGE_MS }),
+    states: (signal) => polled(() => pollRun(signal), { signal, outage: context }),
     show: ({ Result }) => Result !== "running",
   });
   if (run.Result === "succeeded") return;

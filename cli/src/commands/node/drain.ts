@@ -39,5 +39,5 @@ export async function drainNode(context: Context, node: Node, o: DrainOptions): 
   if (!started) return await drainByClient(context, node, o);
   // As with Docker's client, a plain drain prints only the node's name to stdout.
   const print = o.moveVolumes ? context.print : context.warn;
-  requireSuccess(await followProcedure({ ...context, print }, started));
+  requireSuccess(await followProcedure({ ...context, print }, started, { timeout: o.timeout }));
 }

@@ -84,7 +84,8 @@ async function executeRetirement(context: Context, plan: RetirementPlan, o: Reti
   // Add the successor immediately, so that the context has a manager even if this command is interrupted.
   if (successorTarget)
     changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(successorTarget)])]);
-  if (started) requireSuccess(await followProcedure(context, started, { other: otherManager }));
+  if (started)
+    requireSuccess(await followProcedure(context, started, { other: otherManager, timeout: o.timeout }));
   else await retireByClient(context, plan, o);
   if (retiringTarget)
     changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(retiringTarget)));

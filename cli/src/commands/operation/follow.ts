@@ -2,7 +2,7 @@ import type { VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 import { type JsonOptions, printReport } from "../../output/report.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 
@@ -41,8 +41,7 @@ export async function followOperations(
     let lastMessage = "";
     const operation = await follow(context, {
       interruptMessage: "the operation continues: see creel operation ls.",
-      states: (signal) =>
-        polled(fetchOperation, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
+      states: (signal) => polled(fetchOperation, { signal, outage: context, clock: context.client.clock }),
       show(current) {
         if (!current.EndedAt && process.stdout.isTTY && !o.json)
           lines.show(`${nameOf(current)}: ${current.Message}`, []);

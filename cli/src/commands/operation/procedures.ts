@@ -2,7 +2,7 @@
 import type { Procedure } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import type { Client } from "../../rest/client.ts";
 
@@ -15,13 +15,15 @@ interface FollowProcedureOptions {
   until?(procedure: Procedure): boolean;
   /** A manager to poll first, when the connected one is about to leave the cluster. */
   other?: Client | undefined;
+  /** The command's `--timeout`. */
+  timeout?: number | undefined;
 }
 
 /** Prints a procedure's progress, and returns its last state. */
 export async function followProcedure(
   context: Context,
   { ID: id }: Procedure,
-  { until, other, printed: before = 0 }: FollowProcedureOptions = {},
+  { until, other, timeout, printed: before = 0 }: FollowProcedureOptions = {},
 ): Promise<Procedure> {
   const { client, print, warn } = context;
   const read = (manager: Client) => manager.call("GET /creel/procedures/:id", { params: { id } });
@@ -31,7 +33,7 @@ export async function followProcedure(
   return await follow<Procedure>(context, {
     interruptMessage: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
     states: (signal) =>
-      polled(fetchProcedure, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),
+      polled(fetchProcedure, { signal, everyMs: POLL_MS, outage: { warn, timeout }, clock: client.clock }),
     show(procedure) {
       const { Subject, State, Notes, Message } = procedure;
       const isDone = State !== "running" || (until?.(procedure) ?? false);

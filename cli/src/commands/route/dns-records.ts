@@ -3,7 +3,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { OUTAGE_MS, polled, until } from "../../live/follow.ts";
+import { polled, until } from "../../live/follow.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 
@@ -62,13 +62,13 @@ export function publish(command: Command, bind: Bind): void {
   );
 }
 
-async function waitForFirstUpdate({ client }: Context, name: string): Promise<PublishedHost> {
+async function waitForFirstUpdate({ client, warn }: Context, name: string): Promise<PublishedHost> {
   const { clock } = client;
   const deadline = clock.now() + FIRST_UPDATE_TIMEOUT_MS;
   const fetchHost = async (): Promise<PublishedHost | undefined> =>
     (await client.call("GET /creel/routes/records")).find(({ Name }) => Name === name);
   const host = await until(
-    polled(fetchHost, { outageMs: OUTAGE_MS, clock }),
+    polled(fetchHost, { outage: { warn }, clock }),
     (each) => each?.State !== "updating" || clock.now() > deadline,
   );
   if (!host) throw invalid(`${name} was unpublished during the update`);

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 
 /** `creel route renew` */
 export function renew(command: Command, bind: Bind): void {
@@ -25,7 +25,7 @@ export function renew(command: Command, bind: Bind): void {
         };
         const [certificate] = await follow(context, {
           interruptMessage: `the renewal continues: see creel why route ${host}.`,
-          states: (signal) => polled(fetchCertificates, { signal, outageMs: OUTAGE_MS }),
+          states: (signal) => polled(fetchCertificates, { signal, outage: context }),
           // A newly added host may not have a certificate yet.
           show: ([first]) => first !== undefined && !first.Renewing,
         });

@@ -64,7 +64,7 @@ async function waitForRotation(
     interruptMessage: "the rotation continues.",
     async *states(signal) {
       yield started;
-      yield* polled(fetchRotation, { signal });
+      yield* polled(fetchRotation, { signal, outage: { warn: context.warn, timeout: o.timeout } });
     },
     show(rotation) {
       if (isComplete(rotation) || rotation.State === "undone" || Date.now() > deadline) return true;

@@ -89,7 +89,8 @@ async function followServices(context: Context, ids: string[], o: ConvergenceOpt
     else lines.showRows(waiting.map((each) => progressRow(each, isNamed)));
     return pending.size === 0;
   };
-  const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal);
+  const outage = { warn: context.warn, timeout: timeout * 1e6 };
+  const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal, outage);
   await follow(context, { interruptMessage: "the change continues: see creel service ps.", states, show });
   return causes;
 }

@@ -31,7 +31,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
   const cancel = onSameCluster(context, `creel stack cancel ${first.Stack} ${first.Number}`);
   const { deployment } = await follow(context, {
     interruptMessage: `the deployment continues.\nTo check it: ${check}\nTo cancel it: ${cancel}`,
-    states: (signal) => watchDeployment(context, first, signal),
+    states: (signal) => watchDeployment(context, first, signal, o),
     async show(snapshot) {
       const { deployment } = snapshot;
       outcome.deployment = deployment;
@@ -68,7 +68,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
 export async function followCancellation(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
   const { deployment } = await follow(context, {
     interruptMessage: `the cancellation continues: see creel why stack ${first.Stack}`,
-    states: (signal) => watchDeployment(context, first, signal),
+    states: (signal) => watchDeployment(context, first, signal, o),
     show: (state) => hasFinished(state.deployment),
   });
   context.print(`Deployment ${first.Number} of stack ${first.Stack} is cancelled`);
@@ -87,16 +87,17 @@ function hasStarted({ State, Behind, Steps }: Deployment): boolean {
 }
 
 async function* watchDeployment(
-  { client }: Context,
+  { client, warn }: Context,
   first: Deployment,
   signal: AbortSignal,
+  { timeout }: WaitOptions,
 ): AsyncGenerator<Snapshot> {
   const { Stack: stack, Number: deployment } = first;
   // the probation is announced once the manager's time is known
   yield { deployment: { ...first, ProbationUntil: undefined }, verdicts: [], now: client.clock.now() };
   let skew: number | undefined;
   try {
-    for await (const line of followVerdicts(client, { stack, deployment }, signal)) {
+    for await (const line of followVerdicts(client, { stack, deployment }, signal, { warn, timeout })) {
       if (!line.Deployment) throw new DaemonError(404, `stack ${stack} was removed during its deployment`);
       skew ??= line.Since > 0 ? line.Since - client.clock.now() : 0;
       yield { deployment: line.Deployment, verdicts: line.Services, now: client.clock.now() + skew };

@@ -6,7 +6,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { isAliasOf } from "../../environments/preview-names.ts";
 import { errorText, ignoreStatus } from "../../error.ts";
-import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { follow, polled } from "../../live/follow.ts";
 
 /** How long the nodes may take to remove a preview, before the command stops waiting. */
 const REMOVAL_TIMEOUT_MS = 10 * 60_000;
@@ -67,7 +67,7 @@ async function awaitRemoval(context: Context, name: string): Promise<boolean> {
   const isStuck = ({ Remains }: Preview) => Remains.length > 0 && Remains.every(({ Down }) => Down);
   const latest = await follow<Preview | undefined>(context, {
     interruptMessage: "the removal continues: see creel preview ls",
-    states: (signal) => polled(() => findPreview(context, name), { signal, outageMs: OUTAGE_MS }),
+    states: (signal) => polled(() => findPreview(context, name), { signal, outage: context }),
     show: (preview) => preview?.State !== "removing" || isStuck(preview) || Date.now() > deadline,
   });
   if (latest?.State !== "removing") return true;

@@ -212,7 +212,7 @@ function oneOffSpec(
  */
 async function waitForExit(context: Context, service: string, output: Promise<void>): Promise<Task> {
   const reading = new AbortController();
-  const polling = { signal: reading.signal, everyMs: READING_POLL_MS, outageMs: STATUS_TIMEOUT_MS };
+  const polling = { signal: reading.signal, everyMs: READING_POLL_MS, outage: context };
   // After an error, polling is retried below.
   const seen = waitForTask(context, service, TERMINAL_STATES, polling).catch(() => undefined);
   await output.finally(() => reading.abort());
