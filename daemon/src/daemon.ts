@@ -92,10 +92,8 @@ export async function startDaemon(
     setProgramLauncher(launcher);
     let holdsLease = (): boolean => false;
     const limitMs = (): number => hangLimitMs(holdsLease());
-    const watching = new AbortController();
-    cleanups.push(() => watching.abort());
     const pidfile = join(config.execRoot, "watchdog.pid");
-    void runWatchdog({ pidfile, env: process.env, limitMs, clock, logger, signal: watching.signal });
+    void runWatchdog({ pidfile, env: process.env, limitMs, clock, logger });
     await requireDataRoot(config, logger, signal);
     const facts = readFacts(config, random);
     const rootDisk = await recordDataRoot(config.dataRoot, facts.id, logger);

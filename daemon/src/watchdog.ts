@@ -14,6 +14,8 @@ export function hangLimitMs(holdsLease: boolean): number {
 /** The limit is counted in several waits, so that a pause of the whole machine uses up only one. */
 const WAITS = 6;
 const CHECK_MS = 1_000;
+/** Node.js can deadlock in `process.exit`, when a compiler thread waits for a garbage collection: nodejs/node#54918. */
+const EXIT_LIMIT_MS = 6_000;
 
 /** Each input line is a heartbeat that contains the length of one wait in seconds. EOF means that creeld has exited. */
 const SCRIPT = `
@@ -38,25 +40,24 @@ export interface WatchdogOptions {
   limitMs(): number;
   clock: Clock;
   logger: Logger;
-  signal: AbortSignal;
 }
 
 /**
- * Kills this process if its event loop is blocked for longer than the limit. A hung creeld may still recover, whereas a killed one
- * needs a service manager, so that has to enable the watchdog with CREEL_WATCHDOG=1.
+ * Kills this process if its event loop is blocked for longer than the limit, or if its exit hangs. A hung creeld may still recover,
+ * whereas a killed one needs a service manager, so that has to enable the watchdog with CREEL_WATCHDOG=1.
  */
 export async function runWatchdog(options: WatchdogOptions): Promise<void> {
-  const { env, clock, logger, signal } = options;
+  const { env, clock, logger } = options;
   if (env.CREEL_WATCHDOG !== "1") return;
-  while (!signal.aborted) {
+  for (;;) {
     await feedWatchdog(options).catch((error: unknown) =>
       logger.warn({ error: messageOf(error) }, "cannot start the watchdog; retrying"),
     );
-    await sleep(clock, hangLimitMs(true), signal);
+    await sleep(clock, hangLimitMs(true));
   }
 }
 
-async function feedWatchdog({ pidfile, limitMs, clock, signal }: WatchdogOptions): Promise<void> {
+async function feedWatchdog({ pidfile, limitMs, clock }: WatchdogOptions): Promise<void> {
   const child = spawn("sh", ["-c", SCRIPT, "creel-watchdog"], {
     stdio: ["pipe", "ignore", "inherit"],
     cwd: "/",
@@ -64,19 +65,22 @@ async function feedWatchdog({ pidfile, limitMs, clock, signal }: WatchdogOptions
   await once(child, "spawn");
   // the loop notices its exit
   child.stdin.on("error", () => {});
+  const onExit = (): void => void child.stdin.write(`${EXIT_LIMIT_MS / WAITS / 1000}\n`);
+  process.once("exit", onExit);
   try {
     mkdirSync(dirname(pidfile), { recursive: true });
     writeFileSync(pidfile, `${child.pid}\n`);
     let last = { at: -Infinity, waitMs: 0 };
-    while (!signal.aborted && child.stdin.writable) {
+    while (child.stdin.writable) {
       const waitMs = limitMs() / WAITS;
       if (waitMs !== last.waitMs || elapsed(clock) >= last.at + waitMs / 2) {
         child.stdin.write(`${waitMs / 1000}\n`);
         last = { at: elapsed(clock), waitMs };
       }
-      await sleep(clock, CHECK_MS, signal);
+      await sleep(clock, CHECK_MS);
     }
   } finally {
+    process.off("exit", onExit);
     child.stdin.end();
   }
 }

@@ -12,8 +12,7 @@ async function watched(
   const script = `
     import { createLogger, systemClock as clock } from "@creel/shared";
     import { runWatchdog } from "../src/watchdog.ts";
-    const { signal } = new AbortController();
-    runWatchdog({ pidfile: "/dev/null", env: ${JSON.stringify(env)}, limitMs: () => ${limitMs}, clock, logger: createLogger("fatal"), signal });
+    runWatchdog({ pidfile: "/dev/null", env: ${JSON.stringify(env)}, limitMs: () => ${limitMs}, clock, logger: createLogger("fatal") });
     setTimeout(() => { ${action} }, ${ms});`;
   const child = spawn(process.execPath, ["--input-type=module", "-e", script], { cwd: import.meta.dirname });
   // the watchdog shares its standard error, so this also waits for the watchdog's exit
@@ -26,6 +25,12 @@ describe("the watchdog of creeld", function () {
   it("kills a process whose event loop is blocked", async () => {
     const block = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000); process.exit(0)";
     assert.deepEqual(await watched(1_800, 200, block), [null, "SIGKILL"]);
+  });
+
+  it("kills a process whose exit hangs, long before its limit", async () => {
+    const block = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000)";
+    const exit = `process.on("exit", () => ${block}); process.exit(0)`;
+    assert.deepEqual(await watched(120_000, 2_000, exit), [null, "SIGKILL"]);
   });
 
   it("kills nothing unless a service manager has enabled it", async () => {
