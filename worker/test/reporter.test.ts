@@ -19,6 +19,19 @@ describe("reporter", () => {
     assert.equal(woken, 2);
   });
 
+  it("sends long errors in small reports, at the leader's pace", () => {
+    let isWoken = false;
+    const reporter = new Reporter(() => (isWoken = true));
+    for (let i = 0; i < 100; i++) reporter.report(`t${i}`, TaskStatus.fromPartial({ err: "x".repeat(1_000_000) }));
+    const sizes = () => Array.from({ length: 100 }, () => reporter.next(500)?.updates.length ?? []).flat();
+    assert.deepEqual(sizes(), Array(8).fill(1));
+    isWoken = false;
+    reporter.acknowledged(2);
+    assert.deepEqual([isWoken, sizes()], [true, [1, 1]]);
+    reporter.resend();
+    assert.equal(sizes().length, 8);
+  });
+
   it("sends again, in a new session, what was not acknowledged", () => {
     const reporter = new Reporter(() => {});
     for (const id of ["a", "b", "c"]) reporter.report(id, status(TaskState.TASK_STATE_RUNNING));
