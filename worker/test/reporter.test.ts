@@ -22,7 +22,8 @@ describe("reporter", () => {
   it("sends long errors in small reports, at the leader's pace", () => {
     let isWoken = false;
     const reporter = new Reporter(() => (isWoken = true));
-    for (let i = 0; i < 100; i++) reporter.report(`t${i}`, TaskStatus.fromPartial({ err: "x".repeat(1_000_000) }));
+    for (let i = 0; i < 100; i++)
+      reporter.report(`t${i}`, TaskStatus.fromPartial({ err: "x".repeat(1_000_000) }));
     const sizes = () => Array.from({ length: 100 }, () => reporter.next(500)?.updates.length ?? []).flat();
     assert.deepEqual(sizes(), Array(8).fill(1));
     isWoken = false;

@@ -32,7 +32,9 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
 
   async function run(line: string): Promise<void> {
     const took = await timed(async () => {
-      const { code, stdout, stderr } = await docker(fixture.lab, "node1").run(line.split(" "), { timeout: LIMIT_MS });
+      const { code, stdout, stderr } = await docker(fixture.lab, "node1").run(line.split(" "), {
+        timeout: LIMIT_MS,
+      });
       assert.equal(code, 0, `docker ${line}: ${stdout}${stderr}`);
     });
     note(`docker ${line}: ${seconds(took)}`);

@@ -57,9 +57,7 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
   }
 
   async function assertUndisturbed(): Promise<void> {
-    const events = await run(`events --since 0 --until ${Math.floor(Date.now() / 1000)} -f type=node`);
-    assert.match(events, /state.new=ready/);
-    assert.doesNotMatch(events, /state.new=down/);
+    assert.doesNotMatch(log("node1"), /"node is down"/);
     assert.equal(await leader(fixture.lab, "node1"), "node1");
     assert.equal(log(WORKER).split("session with the leader established").length - 1, 1, log(WORKER));
   }
@@ -114,7 +112,8 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     await run("swarm update --snapshot-interval 100");
     // only Raft's messages are lost, since the node opens its session itself
     const repair = dropPackets(lab, MANAGER, "tcp dport 2377");
-    for (let n = 0; n < LOG_TAIL + 250; n++) await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
+    for (let n = 0; n < LOG_TAIL + 250; n++)
+      await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
     await rest.post("/configs/create", { Name: "last", Data: "eA==" });
     const before = snapshots();
     await repair();

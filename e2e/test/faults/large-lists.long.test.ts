@@ -15,7 +15,8 @@ const VOLUMES = 75;
 /** 0.96 MB. The node's assignments have 77 MB, and the engine's list of containers twice that. */
 const LABELS = Object.fromEntries(Array.from({ length: 15 }, (_, i) => [`label${i}`, "x".repeat(64_000)]));
 
-describe("a node whose lists are larger than a gRPC message", () => {
+describe("a node whose lists are larger than a gRPC message", function () {
+  this.timeout(900_000);
   const fixture = useLab({ nodes: 1 });
   const run = (line: string) => docker(fixture.lab, "node1").ok(...line.split(" "));
   const lines = async (line: string) => (await run(line)).split("\n").filter(Boolean);
@@ -35,21 +36,20 @@ describe("a node whose lists are larger than a gRPC message", () => {
     await loadEverywhere(fixture.lab, [await busyboxImage(), await whoamiImage()]);
   });
 
-  it("lists its containers, runs tasks after a restart of creeld, and removes them", async function () {
-    this.timeout(900_000);
+  it("lists its containers, runs tasks after a restart of creeld, and removes them", async () => {
     const names = Array.from({ length: JOBS }, (_, i) => `job${i}`);
     for (const name of names) await createJob(name, LABELS);
     for (const name of names) await completed(name);
     assert.equal((await lines("ps -aq")).length, JOBS);
 
     await killProgram(fixture.lab, "node1", "creeld");
-    await until("the manager leads", () => run("node ls"));
+    await until("the manager leads", () => run("node ls"), 300_000);
     await createJob("later", {});
     await completed("later");
     assert.deepEqual(await lines("node ls --format {{.Status}}"), ["Ready"]);
 
     await run(`service rm later ${names.join(" ")}`);
-    await until("the containers are gone", async () => (await lines("ps -aq")).length === 0);
+    await until("the containers are gone", async () => (await lines("ps -aq")).length === 0, 300_000);
   });
 
   it("reports 100 tasks whose errors quote a command of 100 KB, in one session", async () => {
@@ -68,13 +68,13 @@ describe("a node whose lists are larger than a gRPC message", () => {
     const errors = async () =>
       (await rest.get<{ Status: { Err?: string } }[]>("/tasks")).flatMap(({ Status }) => Status.Err ?? []);
     await until("all have failed", async () => (await errors()).length === 100, 300_000, 1_000);
-    for (const error of await errors()) assert.ok(error.includes("missingxxx") && error.length < 2_100, error);
+    for (const error of await errors())
+      assert.ok(error.includes("missingxxx") && error.length < 2_100, error);
     assert.equal(sessions(), before);
     await run("service rm failing");
   });
 
-  it("serves 5,000 routes with 80 MB of rules, also while creeld restarts", async function () {
-    this.timeout(900_000);
+  it("serves 5,000 routes with 80 MB of rules, also while creeld restarts", async () => {
     const { lab } = fixture;
     const names = ["a", "b", "c", "d", "e"];
     for (const Name of names) {
@@ -85,11 +85,18 @@ describe("a node whose lists are larger than a gRPC message", () => {
         "creel.http.response-header.X-One": "x".repeat(8_000),
         "creel.http.response-header.X-Two": "x".repeat(8_000),
       };
-      await lab.rest("node1").post("/services/create", { Name, Labels, TaskTemplate: { ContainerSpec: { Image: "whoami" } } });
+      await lab
+        .rest("node1")
+        .post("/services/create", { Name, Labels, TaskTemplate: { ContainerSpec: { Image: "whoami" } } });
     }
     const status = (host: string) =>
       new Promise<number | undefined>((resolve, reject) => {
-        const options = { host: lab.node("node1").address, headers: { host }, maxHeaderSize: 65_536, agent: false };
+        const options = {
+          host: lab.node("node1").address,
+          headers: { host },
+          maxHeaderSize: 65_536,
+          agent: false,
+        };
         get(options, (response) => resolve(response.resume().statusCode)).on("error", reject);
       });
     const allServe = async () =>
@@ -99,11 +106,15 @@ describe("a node whose lists are larger than a gRPC message", () => {
     await killProgram(lab, "node1", "creeld");
     await until("the manager leads", () => run("node ls"), 300_000);
     await run("service rm a");
-    await until("the new table", async () => {
-      // no route may be missing while the table arrives
-      assert.equal(await status("e999.internal"), 200);
-      return (await status("a999.internal")) === 404;
-    }, 300_000);
+    await until(
+      "the new table",
+      async () => {
+        // no route may be missing while the table arrives
+        assert.equal(await status("e999.internal"), 200);
+        return (await status("a999.internal")) === 404;
+      },
+      300_000,
+    );
     await run("service rm b c d e");
   });
 

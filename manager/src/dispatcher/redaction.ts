@@ -16,7 +16,10 @@ export function withRedactedErrors(view: StoreView, updates: Updates): Updates {
   return updates.map((update) => {
     if (!update.status?.err) return update;
     const stack = stackOf(view.service(view.task(update.taskId)?.serviceId ?? ""));
-    const redact = stack === undefined ? undefined : byStack.getOrInsertComputed(stack, () => createRedactor(valuesInUse(view, stack)));
+    const redact =
+      stack === undefined
+        ? undefined
+        : byStack.getOrInsertComputed(stack, () => createRedactor(valuesInUse(view, stack)));
     const { err } = update.status;
     return { ...update, status: { ...update.status, err: shortened(redact?.(err) ?? err) } };
   });
@@ -25,5 +28,7 @@ export function withRedactedErrors(view: StoreView, updates: Updates): Updates {
 /** Keeps the start, which says what has failed, and the end, which says why. */
 function shortened(text: string): string {
   const half = MAX_ERROR_LENGTH / 2;
-  return text.length <= MAX_ERROR_LENGTH ? text : `${text.slice(0, half)} … ${text.slice(-half)}`.toWellFormed();
+  return text.length <= MAX_ERROR_LENGTH
+    ? text
+    : `${text.slice(0, half)} … ${text.slice(-half)}`.toWellFormed();
 }

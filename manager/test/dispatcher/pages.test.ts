@@ -18,7 +18,8 @@ describe("assignments that are larger than a message", () => {
   let index = 0;
   const entries = new Map<string, RoutingEntry>();
   const routing = { entries, version: 0, apply: () => false };
-  const apply = (...actions: Action[]) => assert.deepEqual(store.apply({ time: 0, actions }, ++index).refusals, []);
+  const apply = (...actions: Action[]) =>
+    assert.deepEqual(store.apply({ time: 0, actions }, ++index).refusals, []);
 
   /** Creates a service whose tasks are assigned to the node, and returns their ids. */
   function service(id: string, { labels = {}, serviceLabels = {}, replicas = 1 } = {}): string[] {

@@ -43,7 +43,8 @@ export class Reporter {
 
   /** The next report, with at most `max` statuses; undefined if all are sent, or if the leader has to catch up. */
   next(max: number): Omit<StatusReport, "assignmentsAck"> | undefined {
-    if (this.#unsent.size === 0 || this.#sequence - this.#acknowledged >= MAX_UNACKNOWLEDGED) return undefined;
+    if (this.#unsent.size === 0 || this.#sequence - this.#acknowledged >= MAX_UNACKNOWLEDGED)
+      return undefined;
     const sequence = ++this.#sequence;
     const updates: TaskStatusUpdate[] = [];
     let errorText = 0;
