@@ -2,7 +2,7 @@
 // It and src/setup are JavaScript with JSDoc types, because they run on the user's Node before anything is installed.
 import { spawn } from "node:child_process";
 import { join } from "node:path";
-import { bundleClient, bundleDaemon } from "./src/setup/bundles.mjs";
+import { bundleClient, bundleDaemon, bundleDashboard } from "./src/setup/bundles.mjs";
 import { currentCommit, root, SetupError } from "./src/setup/checkout.mjs";
 import { whyNoContainers } from "./src/setup/containers.mjs";
 import { installDependencies } from "./src/setup/dependencies.mjs";
@@ -34,6 +34,7 @@ async function installTestPackages(selection) {
 async function buildWithNode(plan) {
   await installDependencies();
   await generateCode();
+  await bundleDashboard();
   await Promise.all([
     bundleClient(),
     plan.server && bundleDaemon(),

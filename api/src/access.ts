@@ -53,7 +53,7 @@ export interface Caller {
   /** The stacks of a deployer. */
   stacks: readonly string[];
   /** `task`: a manager forwards the connection for one of its users, who has no access to this node itself. */
-  via: "local" | "tcp" | "task";
+  via: "local" | "tcp" | "task" | "dashboard";
   /** The id of the container that a forwarded connection is for. */
   container?: string;
   /** The client's certificate (PEM), if that is what identifies the caller. */

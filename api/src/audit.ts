@@ -27,6 +27,10 @@ const ACTIONS: Record<string, string> = {
   "POST /creel/volumes/:name/connect": "volume cp",
   "POST /creel/routes/records": "route dns publish",
   "DELETE /creel/routes/records/:name": "route dns unpublish",
+  "POST /creel/dashboard": "dashboard publish",
+  "DELETE /creel/dashboard": "dashboard unpublish",
+  "POST /creel/dashboard/logins": "dashboard invite",
+  "DELETE /creel/dashboard/logins/:id": "dashboard revoke",
   "POST /creel/users": "user add",
   "POST /creel/users/:name/grants": "user grant",
   "PUT /containers/:id/archive": "container cp",
@@ -115,7 +119,15 @@ function actionOf({ key, method, path, kind }: RestRoute): string {
 
 function subjectOf({ route, params, query, body }: Call, view: ClusterView | undefined): Subject {
   const [id] = Object.values(params);
-  const given = [id, field(body, "Name"), query.name, query.t, query.fromImage, query.repo].flat();
+  const given = [
+    id,
+    field(body, "Name"),
+    field(body, "Host"),
+    query.name,
+    query.t,
+    query.fromImage,
+    query.repo,
+  ].flat();
   const name = given.find((value) => typeof value === "string" && value !== "") as string | undefined;
   const known = view && id !== undefined ? nameOf(view, route.kind, id) : undefined;
   const service = view?.services().find(({ spec }) => spec?.name === known);

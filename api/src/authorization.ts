@@ -77,6 +77,7 @@ function requestOf({ caller, route, url, headers, body }: Call): object {
       UserAuthNMethod: "TLS",
       RequestPeerCertificates: [Buffer.from(certificate).toString("base64")],
     }),
+    ...(caller.via === "dashboard" && { User: caller.name, UserAuthNMethod: "passkey" }),
     RequestMethod: route.method,
     RequestUri: url,
     RequestHeaders: Object.fromEntries(shown),

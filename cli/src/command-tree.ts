@@ -96,6 +96,7 @@ const containerTop = lazy(() => import("./commands/container/top.ts"));
 const containerUpdate = lazy(() => import("./commands/container/update.ts"));
 const contexts = lazy(() => import("./commands/context/contexts.ts"));
 const contextFiles = lazy(() => import("./commands/context/transfer.ts"));
+const sharedDashboard = lazy(() => import("./commands/dashboard/shared.ts"));
 const dashboard = lazy(() => import("./commands/dashboard/dashboard.ts"));
 const doctor = lazy(() => import("./commands/doctor/doctor.ts"));
 const imageArchive = lazy(() => import("./commands/image/archive.ts"));
@@ -250,7 +251,6 @@ export const topLevelCommands: CommandEntry[] = [
   info,
   events,
   command("audit", "show the audit log", userAudit.audit),
-  command("dashboard", "open the web dashboard", dashboard.dashboard),
   command("status", "show the cluster's health and current problems", status.status),
   command("login", "log in to a registry", login.login),
   command("logout", "log out of a registry", login.logout),
@@ -661,6 +661,25 @@ export const groups: CommandGroup[] = [
         systemDialStdio.dialStdio,
       ),
       command("df", "show disk usage", systemDf.df),
+    ],
+  },
+  {
+    name: "dashboard",
+    summary: "open the web dashboard, or publish it for your team",
+    commands: [
+      {
+        ...command("open", "open the dashboard on this computer (default)", dashboard.dashboard),
+        isDefault: true,
+      },
+      command("publish", "serve the dashboard on a hostname, with passkey login", sharedDashboard.publish),
+      command("unpublish", "remove the dashboard's hostname and all logins", sharedDashboard.unpublish),
+      command(
+        "invite",
+        "print a one-time link with which a user registers a passkey",
+        sharedDashboard.invite,
+      ),
+      command("logins", "list passkeys and unused links", sharedDashboard.logins),
+      command("revoke", "remove passkeys or links, and end their sessions", sharedDashboard.revoke),
     ],
   },
   {

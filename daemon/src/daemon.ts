@@ -34,6 +34,7 @@ import { volumeFolders } from "./cluster/volume-steps.ts";
 import { type DaemonConfig, RELOADABLE } from "./config.ts";
 import { sizeConntrackTable } from "./conntrack.ts";
 import { useDefaults } from "./container-defaults.ts";
+import { followDashboard } from "./dashboard/follow.ts";
 import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
 import { dataRootChanged, recordDataRoot, requireDataRoot } from "./data-root-disk.ts";
@@ -136,6 +137,7 @@ export async function startDaemon(
     cleanups.push(() => auditLog.close());
     const stackTags = new StackTags(engine, join(config.dataRoot, "stack-tags.json"), logger);
     const userPort = new UserPort();
+    let stopDashboard: (() => void) | undefined;
     let bus: Bus | undefined;
     const dependencies: NodeDependencies = {
       processId: newId(random),
@@ -145,7 +147,12 @@ export async function startDaemon(
       auditLog,
       stackTags,
       places,
-      onManager: (member) => userPort.follow(context, member),
+      onManager(member) {
+        userPort.follow(context, member);
+        stopDashboard?.();
+        stopDashboard =
+          member && followDashboard(context, member.manager, (port) => proxy.setDashboardPort(port));
+      },
       engineSupervisor,
       plugins: new ManagedPlugins(engine, registry, (...event) => events.publishLocal("plugin", ...event)),
       facts,

@@ -8,6 +8,8 @@ export interface Backend {
   client: RestClient;
   /** Recorded with a deployment if the managers cannot identify the caller. */
   author: string;
+  /** Whether specs are withheld even from users who may read them, since they often hold passwords. */
+  hidesValues?: boolean;
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
   /** For managers that are too old to run a drain: waits for the load balancer, and calls `drain`. */
   drainByClient?(node: Node, drain: () => Promise<unknown>): Promise<void>;

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { files } from "@creel/dashboard";
 import { DaemonError } from "@creel/shared/client/errors";
-import { isOutOfSequence } from "@creel/shared/errors";
+import { CreelError, isOutOfSequence } from "@creel/shared/errors";
 import type { Backend } from "./backend.ts";
 import { handlePageRequest } from "./routes.ts";
 
@@ -69,19 +69,19 @@ export class HttpError extends Error {
   }
 }
 
-/** Maps an error to an HTTP status. 401 is reserved for an invalid dashboard token, and 412 for an outdated plan. */
+/** Maps an error to an HTTP status. 401 is reserved for an invalid token or session, and 412 for an outdated plan. */
 function statusOf(error: Error): number {
   if (error instanceof HttpError) return error.status;
   if (isOutOfSequence(error)) return 412;
-  if (!(error instanceof DaemonError)) return 400;
+  if (!(error instanceof DaemonError || error instanceof CreelError)) return 400;
   return error.status === 0 || error.status === 401 ? 502 : error.status;
 }
 
-export async function readJson(request: IncomingMessage): Promise<unknown> {
+export async function readJson(request: IncomingMessage, maxLength = MAX_BODY): Promise<unknown> {
   let text = "";
   for await (const chunk of request.setEncoding("utf8").iterator({ destroyOnReturn: false })) {
     text += chunk;
-    if (text.length > MAX_BODY) throw new HttpError(413, "the request is too large");
+    if (text.length > maxLength) throw new HttpError(413, "the request is too large");
   }
   return JSON.parse(text);
 }

@@ -1,4 +1,5 @@
 import { READ_CALLS } from "@creel/shared/api/dashboard";
+import type { Service } from "@creel/shared/api/services";
 import { followLog } from "@creel/shared/client/follow-log";
 import { readAll } from "@creel/shared/streams";
 import { applyAction, parseAction, planAction } from "./actions.ts";
@@ -36,5 +37,12 @@ export async function handlePageRequest(
   const key = READ_CALLS.find((each) => each.replace(" ", " /api") === route);
   if (!key) return undefined;
   const response = await client.open(key, { query: Object.fromEntries(query), signal } as never);
-  return { json: JSON.parse((await readAll(response)).toString()) };
+  const json = JSON.parse((await readAll(response)).toString());
+  return { json: key === "GET /services" && backend.hidesValues ? json.map(variableNames) : json };
+}
+
+/** Of a spec, the page needs only the variables. */
+function variableNames({ ID, Spec }: Service): object {
+  const Env = Spec.TaskTemplate.ContainerSpec?.Env?.map((entry) => `${entry.split("=", 1)[0]}=<hidden>`);
+  return { ID, Spec: { Name: Spec.Name, TaskTemplate: { ContainerSpec: { Env } } } };
 }

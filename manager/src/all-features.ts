@@ -5,6 +5,7 @@ import { backups } from "./features/backups/feature.ts";
 import { checklist } from "./features/checklist/feature.ts";
 import { clones } from "./features/clones/feature.ts";
 import { paths } from "./features/connectivity/feature.ts";
+import { dashboard } from "./features/dashboard/feature.ts";
 import { dns } from "./features/dns/feature.ts";
 import { docker } from "./features/docker/feature.ts";
 import { drains } from "./features/drains/feature.ts";
@@ -44,6 +45,7 @@ const BY_NAME = {
   users,
   sites,
   dns,
+  dashboard,
   scaling,
   sleep,
   members,

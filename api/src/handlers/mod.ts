@@ -14,6 +14,7 @@ import { containerFileHandlers } from "./container-files.ts";
 import { containerLifecycleHandlers } from "./container-lifecycle.ts";
 import { containerStatsHandlers } from "./container-stats.ts";
 import { containerHandlers } from "./containers.ts";
+import { dashboardHandlers } from "./dashboard.ts";
 import { debugHandlers } from "./debug.ts";
 import { diskUsageHandlers } from "./disk-usage.ts";
 import { dnsHandlers } from "./dns.ts";
@@ -71,6 +72,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   clusterVolumeHandlers(rest, context);
   swarmHandlers(rest, context);
   userHandlers(rest, context);
+  dashboardHandlers(rest, context);
   backupHandlers(rest, context);
   nodeHandlers(rest, context);
   serviceHandlers(rest, context, lookups);

@@ -1,5 +1,6 @@
 import { invalid, messageOf } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { dashboardOf } from "@creel/shared/kinds/dashboard";
 import { directoryOf } from "@creel/shared/kinds/users";
 import {
   ANY_HOST,
@@ -75,7 +76,8 @@ export function checkOwnsRoutes(scope: Scope, ids: string[]): void {
       scope.checkOwns("change a route of the service", spec);
 }
 
-/** Whether another stack has a host name, whose requests come to the ports 80 and 443. */
+/** Whether the dashboard or another stack has a host name, whose requests come to the ports 80 and 443. */
 export function hasRoutesOfOthers(scope: Scope): boolean {
+  if (dashboardOf(scope.view)) return true;
   return scope.view.services().some(({ spec }) => policyOf(spec).routes.length > 0 && !scope.owns(spec));
 }

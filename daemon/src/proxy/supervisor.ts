@@ -12,6 +12,7 @@ import type {
   RoutingEntry,
   RoutingUpdate,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { DASHBOARD_ID } from "@creel/shared/kinds/dashboard";
 import { proxyPort } from "@creel/shared/kinds/routes";
 import type { EngineClient, HttpProxy, ProbeFailure } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
@@ -83,6 +84,7 @@ export class ProxySupervisor implements HttpProxy {
   readonly #draining = new Set<string>();
   #adopted: Promise<void> = Promise.resolve();
   #key: string | undefined;
+  #dashboardPort: number | undefined;
 
   constructor(roots: Roots, engine: EngineClient, clock: Clock, logger: Logger) {
     this.#paths = pathsOf(roots);
@@ -138,6 +140,11 @@ export class ProxySupervisor implements HttpProxy {
       for (const key of gone) this.#delete(key);
       for (const [key, { kind }] of Object.entries(set)) if (kind) this.#set(key, kind);
     });
+  }
+
+  /** Sets the loopback port on which this creeld serves the dashboard. */
+  setDashboardPort(port: number | undefined): void {
+    void this.#change(() => (this.#dashboardPort = port));
   }
 
   async drain(taskId: string, ms: number): Promise<void> {
@@ -266,11 +273,20 @@ export class ProxySupervisor implements HttpProxy {
     for (const ids of [this.#lookedUp, this.#draining])
       for (const id of ids) if (!this.#localBackends.has(id)) ids.delete(id);
     for (const { id } of this.#entriesOfKind("task")) if (!this.#isServing(id)) this.#delete(`task/${id}`);
-    for (const id of this.#localBackends.keys())
-      if (!this.#entries.has(`task/${id}`) && !this.#lookedUp.has(id)) void this.#lookUpTask(id);
+    for (const [id, serviceId] of this.#localBackends)
+      if (serviceId === DASHBOARD_ID) this.#setDashboardTask(id);
+      else if (!this.#entries.has(`task/${id}`) && !this.#lookedUp.has(id)) void this.#lookUpTask(id);
     this.#processes.sync(
       settings && identity && { http: settings.httpPort, https: settings.httpsPort, peers: identity.port },
     );
+  }
+
+  /** With creeld's pid, the proxy does not connect to another program that takes the port after a crash. */
+  #setDashboardTask(id: string): void {
+    const port = this.#dashboardPort;
+    const own = { id, address: "127.0.0.1", hasHostNetwork: true, pid: process.pid };
+    if (port === undefined) this.#delete(`task/${id}`);
+    else this.#set(`task/${id}`, { $case: "task", value: { ...own, port, exposed: [port] } });
   }
 
   #isServing(taskId: string): boolean {

@@ -34,7 +34,7 @@ export class UserListener {
   readonly #guests: Guests;
   readonly #failures: FailedHandshakes;
   /** By the fingerprint of the user's certificate. */
-  readonly #sessions = new Map<string, UserSession>();
+  readonly #sessions = new Map<string, UserSession<TLSSocket>>();
   /** When a former user's attempt from an address was last recorded. */
   readonly #recorded = new Map<string, number>();
   #directory: UserDirectory | undefined;
@@ -154,9 +154,14 @@ export class UserListener {
     socket.allowHalfOpen = true;
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     const { fingerprint } = user;
+    const identify = (connection: TLSSocket) => ({
+      via: "tcp" as const,
+      certificate: () => connection.getPeerX509Certificate()?.toString(),
+      origin: async () => ({ user: user.name, via: "tls", from: connection.remoteAddress }),
+    });
     const session =
       this.#sessions.get(fingerprint) ??
-      new UserSession(user, this.#context, () => this.#sessions.delete(fingerprint));
+      new UserSession(user, this.#context, identify, () => this.#sessions.delete(fingerprint));
     this.#sessions.set(fingerprint, session);
     session.add(socket).catch((error: unknown) => {
       this.#context.logger.error({ user: user.name, error: messageOf(error) }, "cannot serve a user");

@@ -17,6 +17,7 @@ import type { PreviewApi } from "./previews.ts";
 import type { ProcedureApi } from "./procedures.ts";
 import type { SecretApi } from "./secrets.ts";
 import type { ServiceApi } from "./services.ts";
+import type { SharedDashboardApi } from "./shared-dashboard.ts";
 import type { StackEnvApi } from "./stack-env.ts";
 import type { StackApi } from "./stacks.ts";
 import type { StatusApi } from "./status.ts";
@@ -56,6 +57,7 @@ export interface RestApi
     ProcedureApi,
     SecretApi,
     ServiceApi,
+    SharedDashboardApi,
     StatusApi,
     StackApi,
     StackEnvApi,

@@ -84,7 +84,7 @@ export interface AuditEntry {
   Time: string;
   /** A user of the cluster, the common name of another certificate, or an account of the node. */
   User: string;
-  /** `tls`: a user of the cluster. `socket`, `ssh`: an account of the node. `tcp`: an address of creeld's `--host`. */
+  /** `tls`, `dashboard`: a user of the cluster. `socket`, `ssh`: an account of the node. `tcp`: an address of creeld's `--host`. */
   Via: string;
   /** The client's address, where it has one. */
   From?: string;

@@ -262,6 +262,12 @@ export const ERRORS = {
     text: "the manager {node} refuses the connection: {reason}",
     hint: "ask an admin for a new context file, from creel user add",
   },
+  dashboard_not_published: {
+    ...NOT_FOUND,
+    text: "the dashboard is not published",
+    hint: "see creel dashboard publish",
+  },
+  no_such_login: { ...NOT_FOUND, text: "no such login: {id}", hint: "see creel dashboard logins" },
   no_such_user: { ...NOT_FOUND, text: "no such user: {name}", hint: "see creel user ls" },
   user_name_taken: {
     ...EXISTS,
@@ -460,6 +466,11 @@ export const ERRORS = {
     ...INVALID,
     text: "port {port} is in use by the cluster's routes, such as {route}",
     hint: "give the service a route with the label creel.http.hosts, or publish another port",
+  },
+  host_of_dashboard: {
+    ...EXISTS,
+    text: "the host {host} belongs to the dashboard, with all of its paths",
+    hint: "choose another host",
   },
   route_taken: {
     ...EXISTS,

@@ -17,7 +17,7 @@ export {
   withAcceptedRisks,
 } from "./policy.ts";
 export { ONE_OFF_MS, type Role } from "./role.ts";
-export { addressesOf, type LabelledRoute, type RouteOptions, secretsOfRoute } from "./routes.ts";
+export { addressesOf, type LabelledRoute, type RouteOptions, routeLabels, secretsOfRoute } from "./routes.ts";
 export {
   clampToRule,
   DEFAULT_REQUESTS,

@@ -180,3 +180,9 @@ export function addressesOf(all: LabelledRoute[]): string[] {
     first ? `${first.https === "off" ? "http" : "https"}://${host}${first.path.replace(/^\/$/, "")}` : [],
   );
 }
+
+/** The labels of an unnamed route with these options. Empty ones are left out. */
+export function routeLabels(options: Record<string, string>): Record<string, string> {
+  const given = Object.entries(options).filter(([, value]) => value !== "");
+  return Object.fromEntries(given.map(([name, value]) => [ROUTE_LABEL + name, value]));
+}

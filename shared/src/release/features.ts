@@ -75,6 +75,9 @@ export const CLONE_REPORTS: Feature = { what: "reporting a clone of a node", lev
 /** The history of metrics in steps of ten minutes. Only the node that is asked needs it. */
 export const WEEK_OF_METRICS: Feature = { what: "keeping a week of metrics", level: 6, everywhere: true };
 
+/** The dashboard's route and logins. An older leader would let services claim its host. */
+export const SHARED_DASHBOARD: Feature = { what: "publishing the dashboard", level: 6 };
+
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 

@@ -65,7 +65,7 @@ export async function bundleDaemon() {
     "daemon",
   ]);
   const http = "tools/src/setup/node-http.cjs";
-  await bundle("creeld", [...inputs, http], "build/creeld/main.mjs", {
+  await bundle("creeld", [...inputs, "dashboard/server", "dashboard/dist", http], "build/creeld/main.mjs", {
     entryPoints: [
       "daemon/src/main.ts",
       "builder/src/solve/planner-thread.ts",
@@ -89,8 +89,8 @@ export async function bundleDaemon() {
   if (!lstatSync(addon, { throwIfNoEntry: false })) symlinkSync("../../node-raft-server/raft.node", addon);
 }
 
-/** Bundles the client and its dashboard into one file, which Node starts faster than many, and its launcher into another. */
-export async function bundleClient() {
+/** Bundles the dashboard's pages, which both programs contain. */
+export async function bundleDashboard() {
   await runStep({
     title: "bundling the dashboard",
     stamp: "build/stamps/dashboard",
@@ -98,6 +98,10 @@ export async function bundleClient() {
     outputs: ["dashboard/dist/files.js"],
     run: (exec) => exec(pinnedNode().path, ["dashboard/build.ts"]),
   });
+}
+
+/** Bundles the client into one file, which Node starts faster than many, and its launcher into another. */
+export async function bundleClient() {
   const inputs = [...sourcesOf(["shared", "bus", "dashboard", "cli"]), "dashboard/server", "dashboard/dist"];
   await bundle("creel", inputs, "build/creel/main.cjs", {
     entryPoints: { main: "cli/src/launcher/main.ts", program: "cli/src/main.ts" },

@@ -10,7 +10,7 @@ const TABLE: Record<string, string[]> = {
   builder: ["shared"],
   bus: ["shared"],
   api: ["shared", "builder", "manager"],
-  daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus"],
+  daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus", "dashboard"],
   dashboard: ["shared"],
   cli: ["shared", "bus", "dashboard"],
   sim: ["shared", "manager", "worker", "node-raft-server", "api", "cli"],

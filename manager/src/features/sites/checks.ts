@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { dashboardOf } from "@creel/shared/kinds/dashboard";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@creel/shared/policy";
 import { dataOf } from "../../state/secrets-and-configs.ts";
@@ -42,6 +43,8 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   if (served.size - policyOf(existing?.spec).routes.length + routes.length > MAX_ROUTES)
     throw invalid(`a cluster has at most ${MAX_ROUTES} routes`);
   for (const route of routes) {
+    if (route.host === dashboardOf(view)?.host)
+      throw new CreelError("host_of_dashboard", { host: route.host });
     const owner = served.get(route.id)?.service;
     if (owner && owner.id !== id)
       throw new CreelError("route_taken", { route: route.id, service: owner.spec.name });

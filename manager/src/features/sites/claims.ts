@@ -1,12 +1,15 @@
-// Determines which service owns each host and path. If several claim the same route, the oldest service wins.
+// Determines which service owns each host and path. If several claim the same route, the oldest service wins. The dashboard
+// owns its whole host.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Plan } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { DASHBOARDS, dashboardOf } from "@creel/shared/kinds/dashboard";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf } from "@creel/shared/policy";
-import { type ChangeSet, perView, type StoreView } from "../../state/store/mod.ts";
+import { type ChangeSet, hasChangesOf, perView, type StoreView } from "../../state/store/mod.ts";
+import { dashboardService, isDashboard } from "./dashboard-route.ts";
 
 export const HTTP_PORT = 80;
 export const HTTPS_PORT = 443;
@@ -32,9 +35,13 @@ export const claimsOf = perView((view): Claims => {
   const shadowed: Claim[] = [];
   const services = view.services().filter((service) => policyOf(service.spec).routes.length > 0);
   const age = ({ meta }: Service) => meta?.createdAt ?? 0;
-  for (const service of services.sort((a, b) => age(a) - age(b) || (a.id < b.id ? -1 : 1))) {
+  services.sort((a, b) => age(a) - age(b) || (a.id < b.id ? -1 : 1));
+  const dashboard = dashboardOf(view);
+  if (dashboard) services.unshift(dashboardService(dashboard));
+  for (const service of services) {
     for (const route of policyOf(service.spec).routes) {
-      if (served.has(route.id)) shadowed.push({ route, service });
+      const isReserved = route.host === dashboard?.host && !isDashboard(service);
+      if (isReserved || served.has(route.id)) shadowed.push({ route, service });
       else served.set(route.id, { route, service });
     }
   }
@@ -50,9 +57,10 @@ export function maintenanceOf(view: StoreView, { route, service }: Claim): Maint
   return record?.serviceId === service.id ? record : undefined;
 }
 
-/** Whether any service that has or had routes has a changed spec. */
-export function routesChanged({ services }: ChangeSet): boolean {
-  for (const { before, after } of services.values()) {
+/** Whether the dashboard's address has changed, or the spec of a service that has or had routes. */
+export function routesChanged(changes: ChangeSet): boolean {
+  if (hasChangesOf(changes, DASHBOARDS)) return true;
+  for (const { before, after } of changes.services.values()) {
     const hasRoutes = policyOf(before?.spec).routes.length + policyOf(after?.spec).routes.length > 0;
     if (hasRoutes && before?.spec !== after?.spec) return true;
   }

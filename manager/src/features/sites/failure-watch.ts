@@ -19,6 +19,7 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { type Claim, maintenanceOf, servedClaims } from "./claims.ts";
+import { isDashboard } from "./dashboard-route.ts";
 import { ErrorStreak } from "./error-streak.ts";
 import { type Interval, Traffic } from "./traffic.ts";
 
@@ -106,6 +107,7 @@ const watchedClaims = (view: StoreView): Claim[] =>
   servedClaims(view).filter(
     (claim) =>
       !claim.route.redirect &&
+      !isDashboard(claim.service) &&
       !maintenanceOf(view, claim) &&
       isAwake(view, claim.service) &&
       !claim.service.stopped,

@@ -7,6 +7,7 @@ import { backendTasks, nodeCondition } from "../../orchestration/loops/lost-task
 import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
 import { calleeOf } from "./callees.ts";
 import { type Claim, maintenanceOf } from "./claims.ts";
+import { isDashboard } from "./dashboard-route.ts";
 import { currentFailure } from "./failure-watch.ts";
 
 /** Why the visitors of a route get errors. */
@@ -28,7 +29,7 @@ export interface RouteFailure {
 export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteFailure | undefined {
   const { route, service } = claim;
   const name = service.spec?.name ?? service.id;
-  if (route.redirect || maintenanceOf(view, claim)) return undefined;
+  if (route.redirect || isDashboard(service) || maintenanceOf(view, claim)) return undefined;
   const auth = route.rules?.forwardAuth && calleeOf(view, service.spec, route.rules.forwardAuth);
   if (auth && auth.state !== "found") {
     const since = service.meta?.updatedAt ?? now;

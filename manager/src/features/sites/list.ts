@@ -16,6 +16,7 @@ import {
 import { calleeProblems } from "./callees.ts";
 import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
 import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, maintenanceOf, publisherOf } from "./claims.ts";
+import { dashboardServers, isDashboard } from "./dashboard-route.ts";
 import { currentFailure } from "./failure-watch.ts";
 import { hostMaintenancesOf } from "./maintenance.ts";
 import { describePortConflict } from "./port-holders.ts";
@@ -39,7 +40,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
     (route.https !== "off" && https) ||
     http!;
   const ownerText = ({ route }: Claim) =>
-    `service ${served.get(route.id)!.service.spec.name} has this host and path too, and gets the requests`;
+    `service ${(served.get(route.id) ?? served.get(`${route.host}/`))!.service.spec.name} has this host and path too, and gets the requests`;
   return [
     ...[...served.values()].map((claim) => toRoute(view, claim, errorOf(claim))),
     ...shadowed.map((claim) => toRoute(view, claim, ownerText(claim))),
@@ -69,22 +70,29 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
       Allow: maintenance.allow,
     },
     HostsInMaintenance: hosts.length > 0 ? hosts : undefined,
-    Tasks: {
-      // during an update, two tasks of a replica may serve
-      Serving:
-        fault === SiteFailureKind.SITE_FAILURE_UNREACHABLE || lacksAddress(view, service)
-          ? 0
-          : new Set(tasks.filter(isServing).map(slotOf)).size,
-      Desired:
-        mode?.$case === "replicated"
-          ? expectedReplicas(view, service)
-          : new Set(tasks.filter(isWanted).map(slotOf)).size,
-    },
+    Tasks: isDashboard(service)
+      ? managerCounts(view)
+      : {
+          // during an update, two tasks of a replica may serve
+          Serving:
+            fault === SiteFailureKind.SITE_FAILURE_UNREACHABLE || lacksAddress(view, service)
+              ? 0
+              : new Set(tasks.filter(isServing).map(slotOf)).size,
+          Desired:
+            mode?.$case === "replicated"
+              ? expectedReplicas(view, service)
+              : new Set(tasks.filter(isWanted).map(slotOf)).size,
+        },
     Asleep: isStablyAsleep(view, service) || undefined,
     Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
     Error: error || undefined,
     Failure: fault === undefined ? undefined : FAILURES[fault],
   };
+}
+
+function managerCounts(view: StoreView): HttpRoute["Tasks"] {
+  const { all, up } = dashboardServers(view);
+  return { Serving: up.length, Desired: all.length };
 }
 
 function toCertificate(view: StoreView, host: string): HostCertificate | undefined {

@@ -1,5 +1,6 @@
 // Maintenance mode for routes and for single hosts of a wildcard. It is stored apart from the service, so that it survives
 // deployments and rollbacks.
+
 import { CreelError, invalid } from "@creel/shared";
 import type { Maintenance, SetMaintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
@@ -7,6 +8,7 @@ import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { type Claim, claimsOf } from "./claims.ts";
+import { isDashboard } from "./dashboard-route.ts";
 import { checkSubnets } from "./writes.ts";
 
 const MAX_HOSTS_OF_ROUTE = 100;
@@ -21,6 +23,8 @@ export function setMaintenance(
   const writes = routes.map((routeId) => {
     const claim = served.get(routeId);
     if (!claim) throw new CreelError("no_such_route", { host: routeId, more: "" });
+    if (isDashboard(claim.service))
+      throw invalid("the dashboard has no maintenance mode: see creel dashboard unpublish");
     const record = { id: routeId, meta: undefined, serviceId: claim.service.id, allow };
     if (host === undefined || host === claim.route.host)
       return on ? MAINTENANCES.put(record) : MAINTENANCES.remove(routeId);

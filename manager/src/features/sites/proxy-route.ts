@@ -1,4 +1,5 @@
 // Converts a route to the format that the proxies receive.
+
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ProxyCall,
@@ -10,6 +11,7 @@ import type { ServiceUrl } from "@creel/shared/route-rules";
 import type { StoreView } from "../../state/store/mod.ts";
 import { calleeOf } from "./callees.ts";
 import { type Claim, maintenanceOf } from "./claims.ts";
+import { dashboardRules, isDashboard } from "./dashboard-route.ts";
 import { hostMaintenancesOf } from "./maintenance.ts";
 
 /** No client has this address. */
@@ -18,6 +20,7 @@ const NOBODY = ["255.255.255.255/32"];
 /** Undefined for a route that only forwards requests. */
 export function rulesOf(view: StoreView, claim: Claim): ProxyRules | undefined {
   const { route, service } = claim;
+  if (isDashboard(service)) return dashboardRules(view, route.allow);
   const maintenance = maintenanceOf(view, claim);
   const hostMaintenances = hostMaintenancesOf(view, claim);
   if (!route.rules && !maintenance && Object.keys(hostMaintenances).length === 0) return undefined;

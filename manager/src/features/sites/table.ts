@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { nodesWithout, STANDBY } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import {
   ACME_CERTIFICATES,
   CLUSTER_CERTIFICATES,
@@ -31,6 +32,7 @@ import {
 } from "../../state/store/mod.ts";
 import { certificateOf } from "./certificates.ts";
 import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
+import { dashboardBackends, isDashboard } from "./dashboard-route.ts";
 import { probeOf } from "./name-check.ts";
 import { routeOf, rulesOf } from "./proxy-route.ts";
 import { secretsOf } from "./secrets.ts";
@@ -84,8 +86,11 @@ export class RoutingTable {
       const callees = [rules?.forwardAuth, rules?.errorPage].flatMap(
         (call) => (call && view.service(call.serviceId)) ?? [],
       );
-      for (const each of [service, ...callees])
-        put(`backends/${each.id}`, [each], () => ({ $case: "backends", value: backendsOf(each, view) }));
+      if (isDashboard(service))
+        put(`backends/${service.id}`, [], () => ({ $case: "backends", value: dashboardBackends(view) }));
+      else
+        for (const each of [service, ...callees])
+          put(`backends/${each.id}`, [each], () => ({ $case: "backends", value: backendsOf(each, view) }));
     }
     for (const host of new Set([...byHost.keys(), ANY_HOST])) {
       const { chain, key } = certificateOf(view, host)?.signed ?? {};
@@ -131,6 +136,7 @@ function concernsRoutes(changes: ChangeSet): boolean {
     ACME_CERTIFICATES,
     MAINTENANCES,
     NODE_PAUSES,
+    DASHBOARDS,
   );
 }
 

@@ -2,6 +2,7 @@ import type { Millis, Why, WhyCause } from "@creel/shared";
 import { CreelError } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
+import { DASHBOARD_ID } from "@creel/shared/kinds/dashboard";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { ANY_HOST, hostName } from "@creel/shared/policy";
 import { nearest } from "@creel/shared/text";
@@ -111,6 +112,7 @@ function taskCauses(
 ): WhyCause[] {
   const hasAllTasks = Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired;
   if (Redirect || Asleep || Failure === "unreachable" || hasAllTasks) return [];
+  if (ServiceID === DASHBOARD_ID) return [newCause("no-task", 0, "a manager is down: see creel node ls")];
   const { causes } = diagnostics.whyService(ServiceID);
   const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";
   return [

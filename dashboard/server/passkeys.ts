@@ -1,0 +1,153 @@
+// Registers passkeys and logs in with them. Nothing is stored until a link or a signature has been verified.
+import { createHash } from "node:crypto";
+import { isOutOfSequence } from "@creel/shared/errors";
+import type { SharedDashboard } from "@creel/shared/gen/cluster/v1/dashboard.ts";
+import { DASHBOARD_LOGINS, userOfLogin } from "@creel/shared/kinds/dashboard";
+import {
+  type AuthenticationResponseJSON,
+  generateAuthenticationOptions,
+  generateRegistrationOptions,
+  type RegistrationResponseJSON,
+  verifyAuthenticationResponse,
+  verifyRegistrationResponse,
+} from "@simplewebauthn/server";
+import { COSEALG, decodeAttestationObject, isoBase64URL } from "@simplewebauthn/server/helpers";
+import { CHALLENGE_MS, isFreshChallenge, newChallenge } from "./challenges.ts";
+import type { Cluster, View } from "./cluster.ts";
+import { HttpError } from "./http.ts";
+import { type Holder, holderOf, startSession } from "./sessions.ts";
+
+const ALGORITHMS = [COSEALG.EdDSA, COSEALG.ES256, COSEALG.RS256];
+const INVALID_LINK = "this link has expired or was used already: ask an admin for a new one";
+const UNKNOWN_PASSKEY = "this passkey is unknown or was revoked: ask an admin for a new link";
+const NOT_VERIFIED = "the passkey could not be verified: try again";
+
+/** A request of the login page. The body is a stranger's, and is not validated yet. */
+interface Attempt {
+  cluster: Cluster;
+  /** The latest state. */
+  view: View;
+  dashboard: SharedDashboard;
+  from: string;
+  body: { Link?: unknown; Response?: unknown };
+}
+
+/** The requests that need no login. */
+export const LOGIN_ROUTES = new Map<
+  string,
+  (attempt: Attempt) => Promise<{ json?: object; cookie?: string }>
+>([
+  ["POST /api/register/options", registrationOptions],
+  ["POST /api/register", register],
+  ["POST /api/login/options", loginOptions],
+  ["POST /api/login", logIn],
+]);
+
+async function registrationOptions(attempt: Attempt) {
+  const { user } = invited(attempt);
+  const json = await generateRegistrationOptions({
+    ...challengeFor(attempt),
+    rpName: "Creel",
+    userName: user.name,
+    userDisplayName: user.name,
+    // the same for all links of a user, so that a device replaces its earlier passkey
+    userID: new Uint8Array(createHash("sha256").update(user.name).digest()),
+    authenticatorSelection: { residentKey: "required", userVerification: "required" },
+    supportedAlgorithmIDs: ALGORITHMS,
+  });
+  return { json };
+}
+
+async function register(attempt: Attempt) {
+  const { cluster, from } = attempt;
+  const { login } = invited(attempt);
+  const response = attempt.body.Response as RegistrationResponseJSON;
+  const { credential } = await verified(async () => {
+    if (hasCertificates(response)) return undefined;
+    const options = { ...expectations(attempt, login), response, supportedAlgorithmIDs: ALGORITHMS };
+    return (await verifyRegistrationResponse(options)).registrationInfo;
+  });
+  const { id: credentialId, publicKey, counter } = credential;
+  const passkey = { credentialId, publicKey: Buffer.from(publicKey), counter };
+  const registered = { ...login, link: undefined, passkey };
+  const cookie = await startSession(cluster, registered, from).catch(lostRace(INVALID_LINK));
+  cluster.audit("register", login, from);
+  return { cookie };
+}
+
+async function loginOptions(attempt: Attempt) {
+  return {
+    json: await generateAuthenticationOptions({ ...challengeFor(attempt), userVerification: "required" }),
+  };
+}
+
+async function logIn(attempt: Attempt) {
+  const { cluster, view, from } = attempt;
+  const response: AuthenticationResponseJSON = Object(attempt.body.Response);
+  const logins = view.of(DASHBOARD_LOGINS).list();
+  const login = logins.find(({ passkey }) => passkey && passkey.credentialId === response.id);
+  if (!login?.passkey || !userOfLogin(view, login, cluster.clock.now()))
+    throw new HttpError(403, UNKNOWN_PASSKEY);
+  const { passkey } = login;
+  const credential = {
+    id: response.id,
+    publicKey: new Uint8Array(passkey.publicKey),
+    counter: passkey.counter,
+  };
+  const { newCounter: counter } = await verified(async () => {
+    const result = await verifyAuthenticationResponse({
+      ...expectations(attempt, login),
+      response,
+      credential,
+    });
+    return result.verified ? result.authenticationInfo : undefined;
+  });
+  const used = { ...login, passkey: { ...passkey, counter } };
+  const cookie = await startSession(cluster, used, from).catch(lostRace(NOT_VERIFIED));
+  cluster.audit("login", login, from);
+  return { cookie };
+}
+
+function invited({ cluster, view, body: { Link } }: Attempt): Holder {
+  const holder = typeof Link === "string" && holderOf(view, "link", Link, cluster.clock.now());
+  if (!holder) throw new HttpError(403, INVALID_LINK);
+  return holder;
+}
+
+function challengeFor({ cluster, view, dashboard }: Attempt) {
+  const challenge = newChallenge(dashboard.challengeKey, view.index, cluster.clock.now());
+  return { challenge, rpID: dashboard.host, timeout: CHALLENGE_MS };
+}
+
+function expectations({ cluster, dashboard }: Attempt, { meta }: Holder["login"]) {
+  return {
+    expectedChallenge: (challenge: string) =>
+      isFreshChallenge(dashboard.challengeKey, challenge, meta.version, cluster.clock.now()),
+    expectedOrigin: `https://${dashboard.host}`,
+    expectedRPID: dashboard.host,
+    requireUserVerification: true,
+  };
+}
+
+/** No attestation is requested. To verify one, the library would fetch revocation lists from URLs that the client chooses. */
+function hasCertificates({ response }: RegistrationResponseJSON): boolean {
+  const attestation = decodeAttestationObject(isoBase64URL.toBuffer(response.attestationObject));
+  const format = attestation.get("fmt");
+  return format !== "none" && (format !== "packed" || attestation.get("attStmt").get("x5c") !== undefined);
+}
+
+/** The library throws for a malformed response, and for most invalid ones. */
+async function verified<T>(verify: () => Promise<T | undefined>): Promise<T> {
+  const result = await verify().catch((error: Error) => {
+    throw new HttpError(403, `${NOT_VERIFIED} (${error.message.slice(0, 100)})`);
+  });
+  if (!result) throw new HttpError(403, NOT_VERIFIED);
+  return result;
+}
+
+/** Of concurrent requests with the same link or response, the leader stores only the first. */
+function lostRace(message: string): (error: unknown) => never {
+  return (error) => {
+    throw isOutOfSequence(error) ? new HttpError(403, message) : error;
+  };
+}
