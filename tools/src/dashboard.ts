@@ -5,11 +5,24 @@ import { createInterface } from "node:readline";
 import { type Browser, chromium } from "playwright-core";
 import { root } from "./root.ts";
 
-/** Debian's Chromium without a screen. It can resolve no name, so it reaches only addresses that it is given. */
-export function startBrowser(): Promise<Browser> {
+/** Host names that the browser resolves to `address`, and the public keys that it trusts for them (SHA-256, base64). */
+export interface BrowserSites {
+  pattern: string;
+  address: string;
+  trustedKeys: string[];
+}
+
+/** Debian's Chromium without a screen. It can resolve no other name, so it reaches only addresses that it is given. */
+export function startBrowser(sites?: BrowserSites): Promise<Browser> {
+  const mapped = sites ? `MAP ${sites.pattern} ${sites.address}, ` : "";
   return chromium.launch({
     executablePath: "/usr/bin/chromium",
-    args: ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server", "--disable-gpu"],
+    args: [
+      `--host-resolver-rules=${mapped}MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
+      ...(sites ? [`--ignore-certificate-errors-spki-list=${sites.trustedKeys}`] : []),
+      "--no-proxy-server",
+      "--disable-gpu",
+    ],
     timeout: 120_000,
   });
 }
