@@ -18,10 +18,10 @@ const NO_REPORT = [
     update, upgrade, use, wait, cluster up, cluster down, failover promote, lab up, lab down`),
   // they print a container's output, a file or a credential
   ...list(
-    `attach, exec, run, logs, export, save, ca, join-token, unlock-key, completion, dial-stdio, route convert, cluster backup`,
+    `attach, exec, run, logs, export, save, ca, invite, join-token, unlock-key, completion, dial-stdio, route convert, cluster backup`,
   ),
   // interactive commands, help and hints
-  ...list("dashboard, port-forward, help, __complete, deploy, rollback"),
+  ...list("dashboard open, port-forward, help, __complete, deploy, rollback"),
   ...[...EQUIVALENTS.keys()].map((verb) => `compose ${verb}`),
 ];
 

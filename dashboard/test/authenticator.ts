@@ -25,12 +25,17 @@ export class Authenticator {
 
   create(challenge: string, flaws: Flaws = {}): object {
     const { x = "", y = "" } = this.#keys.publicKey.export({ format: "jwk" });
-    const [bytesOfX, bytesOfY, id] = [x, y, this.id].map((text) => new Uint8Array(Buffer.from(text, "base64url")));
+    const [bytesOfX, bytesOfY, id] = [x, y, this.id].map(
+      (text) => new Uint8Array(Buffer.from(text, "base64url")),
+    );
     const key = new Map<number, Cbor>().set(1, 2).set(3, -7).set(-1, 1).set(-2, bytesOfX).set(-3, bytesOfY);
     const parts = [authenticatorData(HAS_CREDENTIAL, flaws), Buffer.alloc(16), Buffer.of(0, id!.length), id!];
     const data = new Uint8Array(Buffer.concat([...parts, isoCBOR.encode(key)]));
     const [format, statement] = flaws.attestation ?? ["none", new Map()];
-    const attestation = new Map<string, Cbor>().set("fmt", format).set("attStmt", statement).set("authData", data);
+    const attestation = new Map<string, Cbor>()
+      .set("fmt", format)
+      .set("attStmt", statement)
+      .set("authData", data);
     return this.#credential({
       clientDataJSON: base64(clientData("webauthn.create", challenge, flaws)),
       attestationObject: base64(isoCBOR.encode(attestation)),
@@ -52,7 +57,10 @@ export class Authenticator {
 }
 
 function authenticatorData(flags: number, { isUnverified }: Flaws): Buffer {
-  return Buffer.concat([sha256(HOST), Buffer.of(flags | USER_PRESENT | (isUnverified ? 0 : USER_VERIFIED), 0, 0, 0, 0)]);
+  return Buffer.concat([
+    sha256(HOST),
+    Buffer.of(flags | USER_PRESENT | (isUnverified ? 0 : USER_VERIFIED), 0, 0, 0, 0),
+  ]);
 }
 
 function clientData(type: string, challenge: string, { origin = `https://${HOST}` }: Flaws): Buffer {

@@ -52,23 +52,42 @@ describe("the dashboard's shared address", () => {
   let managers: SharedAddress[];
   let passkey: Authenticator;
   /** Stands for the REST API: its stream of changes never ends. */
-  const api = createServer(({ url }, response) => (url?.includes("watch") ? response.write("{}\n") : response.end("[]")));
+  const api = createServer(({ url }, response) =>
+    url?.includes("watch") ? response.write("{}\n") : response.end("[]"),
+  );
 
   function setUser(fields: Partial<User>): void {
-    const user = User.fromPartial({ name: "ana", role: "viewer", fingerprint: "1", expiresAt: 1e12, ...fields });
+    const user = User.fromPartial({
+      name: "ana",
+      role: "viewer",
+      fingerprint: "1",
+      expiresAt: 1e12,
+      ...fields,
+    });
     state.put(USERS, UserDirectory.fromPartial({ id: "users", users: [user] }));
     for (const manager of managers) manager.recheck();
   }
 
-  function send(path: string, body?: unknown, headers: Record<string, string> = {}, manager = 0): Promise<Response> {
+  function send(
+    path: string,
+    body?: unknown,
+    headers: Record<string, string> = {},
+    manager = 0,
+  ): Promise<Response> {
     const { port } = managers[manager]!.server.address() as AddressInfo;
     return fetch(`http://127.0.0.1:${port}${path}`, {
       ...(body !== undefined && { method: "POST", body: JSON.stringify(body) }),
-      headers: { [PROXY_KEY_HEADER]: "proxy", "x-real-ip": "10.0.0.1", origin: `https://${HOST}`, ...headers },
+      headers: {
+        [PROXY_KEY_HEADER]: "proxy",
+        "x-real-ip": "10.0.0.1",
+        origin: `https://${HOST}`,
+        ...headers,
+      },
     });
   }
   const status = async (...request: Parameters<typeof send>) => (await send(...request)).status;
-  const challenge = async () => ((await (await send("/api/login/options", {})).json()) as { challenge: string }).challenge;
+  const challenge = async () =>
+    ((await (await send("/api/login/options", {})).json()) as { challenge: string }).challenge;
   const register = async (flaws?: Flaws, by = passkey) =>
     await send("/api/register", { Link: LINK, Response: by.create(await challenge(), flaws) }, {}, 1);
   const logIn = (Response: object) => send("/api/login", { Response }, {}, 1);
@@ -105,9 +124,15 @@ describe("the dashboard's shared address", () => {
     managers = [new SharedAddress(cluster), new SharedAddress(cluster)];
     for (const { server } of managers) await once(server.listen(0, "127.0.0.1"), "listening");
     setUser({});
-    state.put(DASHBOARDS, SharedDashboard.fromPartial({ id: "dashboard", host: HOST, proxyKey: "proxy", challengeKey: "key" }));
+    state.put(
+      DASHBOARDS,
+      SharedDashboard.fromPartial({ id: "dashboard", host: HOST, proxyKey: "proxy", challengeKey: "key" }),
+    );
     const link = { hash: tokenHash(LINK), expiresAt: state.now + 15 * MINUTE };
-    state.put(DASHBOARD_LOGINS, DashboardLogin.fromPartial({ id: "abc", user: "ana", fingerprint: "1", link }));
+    state.put(
+      DASHBOARD_LOGINS,
+      DashboardLogin.fromPartial({ id: "abc", user: "ana", fingerprint: "1", link }),
+    );
   });
   afterEach(() => {
     for (const { server } of managers) server.close().closeAllConnections();
@@ -168,7 +193,8 @@ describe("the dashboard's shared address", () => {
     assert.equal(state.view, invited);
     await register();
     const registered = state.view;
-    for (const flaws of flawed) assert.equal((await logIn(passkey.get(await challenge(), flaws))).status, 403);
+    for (const flaws of flawed)
+      assert.equal((await logIn(passkey.get(await challenge(), flaws))).status, 403);
     const other = Object.assign(new Authenticator(), { id: passkey.id });
     assert.equal((await logIn(other.get(await challenge()))).status, 403);
     assert.equal(state.view, registered);
@@ -176,7 +202,12 @@ describe("the dashboard's shared address", () => {
 
   it("refuses requests from other origins, and those that bypass the proxy", async () => {
     const session = sessionOf(await register());
-    const wrong: Record<string, string>[] = [{ origin: `https://app.${HOST}` }, { origin: "null" }, { "sec-fetch-site": "same-site" }, { [PROXY_KEY_HEADER]: "" }];
+    const wrong: Record<string, string>[] = [
+      { origin: `https://app.${HOST}` },
+      { origin: "null" },
+      { "sec-fetch-site": "same-site" },
+      { [PROXY_KEY_HEADER]: "" },
+    ];
     for (const headers of wrong) {
       assert.equal(await status("/api/creel/jobs", undefined, { ...session, ...headers }), 403);
       assert.equal(await status("/api/logout", {}, { ...session, ...headers }), 403);
@@ -187,9 +218,13 @@ describe("the dashboard's shared address", () => {
 
   it("limits the requests without a login, for each client and in total", async () => {
     const session = sessionOf(await register());
-    const from = (address: string, headers = {}) => status("/icon.svg", undefined, { "x-real-ip": address, ...headers });
+    const from = (address: string, headers = {}) =>
+      status("/icon.svg", undefined, { "x-real-ip": address, ...headers });
     for (let i = 0; i < 40; i++) assert.equal(await from(`2001:db8::${i}`), 200);
-    assert.deepEqual([await from("2001:db8::ff"), await from("2001:db8::ff", session), await from("2001:db8:1::")], [429, 200, 200]);
+    assert.deepEqual(
+      [await from("2001:db8::ff"), await from("2001:db8::ff", session), await from("2001:db8:1::")],
+      [429, 200, 200],
+    );
     state.advance(10_000);
     for (let i = 0; i < 1_000; i++) assert.equal(await from(`10.1.0.${i % 100}`), 200);
     assert.deepEqual([await from("10.2.0.1"), await from("10.2.0.1", session)], [429, 200]);

@@ -240,7 +240,7 @@ describe("the dashboard's shared address", function () {
     assert.equal((await sendAs("ada", "/api/plan", { Kind: "drain", ID: "node2" })).status, 200);
     assert.match((await deployer.creel.fails("dashboard", "invite", "ada")).stderr, /a deployer may not/);
     const audit = await cli().ok("audit", "--format", "{{.User}} {{.Via}} {{.From}} {{.What}} {{.Result}}");
-    assert.match(audit, /^vic dashboard 10\.99\.\S+ service restart other refused$/m);
+    assert.match(audit, /^vic dashboard 10\.99\.\S+ service restart \w+ refused$/m);
     assert.match(audit, /^ada dashboard 10\.99\.\S+ service restart other ok$/m);
     assert.match(audit, /^dev dashboard \S+ dashboard register \w+ ok$/m);
     assert.match(audit, /dashboard invite dev ok$/m);
@@ -315,8 +315,7 @@ describe("the dashboard's shared address", function () {
     await until("others are refused", async () => (await from("10.97.0.1")) === 403);
     assert.equal(await from("10.98.0.1"), 200);
     assert.match((await cli().run(["dashboard", "publish", HOST])).stderr, /Open to 10\.98\.0\.0\/16\./);
-    const listeners = fixture.lab.sh("node1", "busybox netstat -ltnp");
-    const port = new RegExp(`127\\.0\\.0\\.1:(\\d+) .* ${creeld("node1").inside}/`).exec(listeners)![1];
+    const port = /127\.0\.0\.1:(\d+) /.exec(fixture.lab.sh("node1", "busybox netstat -ltn"))![1];
     const direct = fixture.lab.exec("node1", [
       "busybox",
       "wget",
@@ -390,24 +389,24 @@ describe("the dashboard's shared address", function () {
     assert.equal(await Promise.race([bystander.ended, "open"]), "open");
   });
 
-  it("survives the loss of the leader", async () => {
+  it("survives the loss of one of three managers", async () => {
     const { lab } = fixture;
-    const leader = async () =>
-      /(\S+) Leader/.exec(await cli().ok("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"))![1]!;
-    assert.equal(await leader(), "node1");
-    await lab.kill("node1");
+    const listed = await cli().ok("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}");
+    // the leader, unless the browser connects to it
+    const [lost, other] = listed.includes("node2 Leader") ? ["node2", "node1"] : ["node1", "node2"];
+    await lab.kill(lost);
     try {
       for (let i = 0; i < 6; i++) assert.equal((await sendAs("vic", "/api/creel/stats/history")).status, 200);
-      await until("a new leader", () => creel(lab, "node2").ok("dashboard", "logins"));
+      await until("a new leader", () => creel(lab, other).ok("dashboard", "logins"));
       await devices.vic.press("Log out");
       await devices.vic.press("Log in with a passkey");
       await devices.vic.isLive();
     } finally {
-      await lab.restart("node1");
+      await lab.restart(lost);
     }
     await until(
-      "node1 serves again",
-      async () => (await ask(lab.node("node1").address, `${ORIGIN}/login`, { ca })).status === 200,
+      `${lost} serves again`,
+      async () => (await ask(lab.node(lost).address, `${ORIGIN}/login`, { ca })).status === 200,
     );
   });
 

@@ -12,7 +12,7 @@ export const READING =
 
 /** They are about the client, images, nodes or the cluster's settings. An environment only selects their cluster. */
 export const UNSCOPED =
-  `build, dashboard, import, init, load, login, logout, pull, push, rmi, tag, alert add, alert rm, alert test,
+  `build, dashboard *, import, init, load, login, logout, pull, push, rmi, tag, alert add, alert rm, alert test,
   backup init, backup password, backup prune, backup update, builder *, cluster *, context *, image *, node *, plugin *,
   lab *, preview settings, preview update, failover *, route dns *, swarm *, system dial-stdio, user *`.split(
     /,\s+/,

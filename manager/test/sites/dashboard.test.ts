@@ -20,7 +20,11 @@ const address = (fields: Partial<SharedDashboard> = {}) =>
 
 class Published extends Cluster {
   request(request: Parameters<typeof proposalFor>[0]): void {
-    const context = { view: this.view, clock: { now: () => this.now }, random: this.random } as RequestContext;
+    const context = {
+      view: this.view,
+      clock: { now: () => this.now },
+      random: this.random,
+    } as RequestContext;
     this.apply(...proposalFor(request, context).actions);
   }
 
@@ -30,7 +34,12 @@ class Published extends Cluster {
 
   create(fields: Parameters<typeof ServiceSpec.fromPartial>[0]): void {
     const mode = { $case: "replicated", value: { replicas: 0 } } as const;
-    const spec = ServiceSpec.fromPartial({ name: "web", mode, task: { container: { image: "web" } }, ...fields });
+    const spec = ServiceSpec.fromPartial({
+      name: "web",
+      mode,
+      task: { container: { image: "web" } },
+      ...fields,
+    });
     this.request({ kind: { $case: "createService", value: { spec } } } as never);
   }
 
@@ -52,10 +61,15 @@ describe("the dashboard's route", () => {
     assert.deepEqual(cluster.problems(), []);
     const { status } = cluster.view.node("m2")!;
     cluster.setNode("m2", { ...status, state: NodeState.NODE_STATE_DOWN });
-    const [route, backends] = [`route/${HOST}/`, "backends/dashboard"].map((key) => cluster.table().get(key)?.kind);
+    const [route, backends] = [`route/${HOST}/`, "backends/dashboard"].map(
+      (key) => cluster.table().get(key)?.kind,
+    );
     assert.ok(route?.$case === "route" && backends?.$case === "backends");
     assert.deepEqual(route.value.rules?.allow, ["10.0.0.1/32"]);
-    assert.deepEqual(backends.value.tasks.map(({ nodeId }) => nodeId), ["m1", "m3"]);
+    assert.deepEqual(
+      backends.value.tasks.map(({ nodeId }) => nodeId),
+      ["m1", "m3"],
+    );
   });
 
   it("is not published over a service's route or port, or with invalid settings", () => {
@@ -71,7 +85,7 @@ describe("the dashboard's route", () => {
   it("keeps its host and its ports", () => {
     cluster.put(address());
     assert.throws(() => cluster.create(below), /belongs to the dashboard/);
-    
+
     assert.throws(() => cluster.create({ endpoint: { ports } }), /port 443 is in use/);
     assert.throws(() => cluster.put(address({ host: "other.example" })), /unpublish first/);
     cluster.create({ labels: { "creel.http.hosts": `app.${HOST}` } });
@@ -80,7 +94,10 @@ describe("the dashboard's route", () => {
   it("gets the requests of a path that a service regains without a check, as by a rollback", () => {
     cluster.create(below);
     cluster.apply(write([address()]));
-    assert.deepEqual([...cluster.table().keys()].filter((key) => key.startsWith("route/")), [`route/${HOST}/`]);
+    assert.deepEqual(
+      [...cluster.table().keys()].filter((key) => key.startsWith("route/")),
+      [`route/${HOST}/`],
+    );
     assert.match(listRoutes(cluster.view)[1]!.Error!, /\(dashboard\) has this host/);
   });
 
@@ -92,14 +109,19 @@ describe("the dashboard's route", () => {
     assert.throws(() => cluster.put(address()), /publishing the dashboard.*m3/s);
     setLevel("m3", 6);
     cluster.put(address());
-    assert.throws(() => requireLevelOfManager(cluster.view.node("w")!, 5, cluster.view), /publishing the dashboard/);
+    assert.throws(
+      () => requireLevelOfManager(cluster.view.node("w")!, 5, cluster.view),
+      /publishing the dashboard/,
+    );
   });
 
   it("has at most 10 logins of a user, and each passkey once", () => {
     const user = User.fromPartial({ name: "ana", fingerprint: "1", expiresAt: cluster.now + 1e9 });
     cluster.apply(write([USERS.put(UserDirectory.fromPartial({ id: "users", users: [user] }))]));
     const login = (id: string, credentialId = id) =>
-      DASHBOARD_LOGINS.put(DashboardLogin.fromPartial({ id, user: "ana", fingerprint: "1", passkey: { credentialId } }));
+      DASHBOARD_LOGINS.put(
+        DashboardLogin.fromPartial({ id, user: "ana", fingerprint: "1", passkey: { credentialId } }),
+      );
     assert.throws(() => cluster.put(login("0")), /not published/);
     cluster.put(address());
     for (let i = 0; i < 10; i++) cluster.put(login(`${i}`));

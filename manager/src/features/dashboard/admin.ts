@@ -16,7 +16,7 @@ import { directoryOf } from "@creel/shared/kinds/users";
 import { hostName } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { certificateWarnings } from "./warnings.ts";
+import { loginWarnings } from "./warnings.ts";
 
 const LINK_MS = 15 * 60_000;
 
@@ -58,7 +58,7 @@ export function dashboardAdmin({ replica, control, clock, random }: ManagerConte
         await control(write([DASHBOARDS.put(next, stored?.meta.version ?? ABSENT), ...leftovers]));
         return next;
       });
-      const Warnings = certificateWarnings(await replica.linearizableView(), host, clock.now());
+      const Warnings = loginWarnings(await replica.linearizableView(), host, clock.now());
       return { URL: `https://${host}`, Allow: dashboard.allow, Certificate: dashboard.certificate, Warnings };
     },
 
@@ -86,7 +86,7 @@ export function dashboardAdmin({ replica, control, clock, random }: ManagerConte
         // browsers send no fragment to servers, so the token is in no access log
         URL: `https://${host}/login#link=${token}`,
         ExpiresAt: timeText(link.expiresAt),
-        Warnings: certificateWarnings(view, host, now),
+        Warnings: loginWarnings(view, host, now),
       };
     },
 

@@ -4,11 +4,16 @@ import type { Millis } from "@creel/shared";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import type { StoreView } from "../../state/store/mod.ts";
 import { certificateOf, wantsAcme } from "../sites/certificates.ts";
+import { HTTPS_PORT } from "../sites/claims.ts";
+import { describePortConflict } from "../sites/port-holders.ts";
 
-/** Says why browsers would not trust the host's certificate, and so would refuse passkeys. */
-export function certificateWarnings(view: StoreView, host: string, now: Millis): string[] {
+/** Says why nobody could log in: the port is taken, or browsers would not trust the certificate. */
+export function loginWarnings(view: StoreView, host: string, now: Millis): string[] {
   const problem = certificateProblem(view, host, now);
-  return problem ? [`passkeys need a certificate that the browser trusts, but ${problem}`] : [];
+  return [
+    describePortConflict(view, HTTPS_PORT, undefined),
+    problem ? `passkeys need a certificate that the browser trusts, but ${problem}` : "",
+  ].filter(Boolean);
 }
 
 function certificateProblem(view: StoreView, host: string, now: Millis): string | undefined {

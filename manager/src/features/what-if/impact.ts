@@ -17,6 +17,7 @@ import { followedHost } from "../dns/hosts.ts";
 import { failoverGroups, leaseOf } from "../failover/policy.ts";
 import { type Blocker, bestSource, missingCopyAdvice, quorumAdvice } from "../failover/readiness.ts";
 import { type Claim, claimsOf } from "../sites/claims.ts";
+import { isDashboard } from "../sites/dashboard-route.ts";
 import { standbyGroupOf } from "../standby/groups.ts";
 import { type FailureSimulation, NEEDS_CAPACITY } from "./simulation.ts";
 
@@ -48,6 +49,7 @@ export function impactOf(view: StoreView, node: Node, after: FailureSimulation, 
   }
   const Services = [...impacts.values()].sort(bySeverity);
   const Sites = [...claimsOf(view).served]
+    .filter(([, { service }]) => !isDashboard(service))
     .map(([id, claim]) => siteImpact(view, id, claim, impacts))
     .sort(bySeverity);
   return {
