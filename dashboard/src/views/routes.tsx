@@ -31,7 +31,9 @@ const COLUMNS: Column<HttpRoute>[] = [
   stateColumn(stateOf),
   {
     title: "Service",
-    cell: ({ ServiceName }) => <ServiceLink name={ServiceName} />,
+    // the dashboard's own route has no service
+    cell: ({ ServiceID, ServiceName }) =>
+      ServiceID === "dashboard" ? ServiceName : <ServiceLink name={ServiceName} />,
     by: ({ ServiceName }) => ServiceName,
   },
   {

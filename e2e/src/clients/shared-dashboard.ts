@@ -65,13 +65,20 @@ export class Device {
     const link = (await creel(lab).ok("dashboard", "invite", user)).trim();
     await this.page.goto(link);
     await this.shows(`It will log you in as ${user}.`);
-    await this.press("Create a passkey");
-    await this.isLive();
+    await this.#enter("Create a passkey");
     return link;
   }
 
-  isLive(): Promise<void> {
-    return this.page.getByText("Live", { exact: true }).waitFor({ state: "attached" });
+  logIn(): Promise<void> {
+    return this.#enter("Log in with a passkey");
+  }
+
+  /** Fails with the login page's error. */
+  async #enter(button: string): Promise<void> {
+    await this.press(button);
+    const outcome = this.page.locator(".session .good, p[role=alert]:not(:empty)").first();
+    await outcome.waitFor({ state: "attached" });
+    assert.equal(await outcome.textContent(), "Live");
   }
 
   /** The header `Cookie` of its session. */

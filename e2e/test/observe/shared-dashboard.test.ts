@@ -173,13 +173,14 @@ describe("the dashboard's shared address", function () {
         [cookie!.domain, cookie!.httpOnly, cookie!.secure, cookie!.sameSite],
         [HOST, true, true, "Strict"],
       );
+      if (name === "dev") await device.press("Menu");
       await device.press("Log out");
       await device.shows("Log in to Creel");
       await eventually("the session has ended", async () =>
         assert.equal((await send("/api/creel/jobs", { headers: { cookie: earlier } })).status, 401),
       );
       await device.page.goto(`${ORIGIN}/#/services/shop_web/logs`);
-      await device.press("Log in with a passkey");
+      await device.logIn();
       await device.shows(MARKUP);
       assert.equal(await device.page.locator(".who").textContent(), `${name} · ${ROLES[name as Name]}`);
     }
@@ -339,10 +340,10 @@ describe("the dashboard's shared address", function () {
       const phone = devices.dev;
       await phone.page.context().clearCookies();
       await phone.page.goto("about:blank");
-      await phone.page.goto(/https:\/\/creel\.team[^\s"\\]+/.exec(body)?.[0] ?? assert.fail(body));
-      await phone.press("Log in with a passkey");
+      await phone.page.goto(JSON.parse(body).Alerts[0].URL);
+      await phone.logIn();
       await phone.page.getByRole("heading", { name: "shop_web", level: 1 }).waitFor();
-      await phone.page.getByRole("link", { name: "Logs", exact: true }).click();
+      await phone.page.getByRole("link", { name: "Logs", exact: true }).first().click();
       await phone.shows("version 2 starts");
       const button = phone.page.getByRole("button", { name: "Roll back shop_web" });
       const { x, width } = (await button.boundingBox())!;
@@ -399,8 +400,7 @@ describe("the dashboard's shared address", function () {
       for (let i = 0; i < 6; i++) assert.equal((await sendAs("vic", "/api/creel/stats/history")).status, 200);
       await until("a new leader", () => creel(lab, other).ok("dashboard", "logins"));
       await devices.vic.press("Log out");
-      await devices.vic.press("Log in with a passkey");
-      await devices.vic.isLive();
+      await devices.vic.logIn();
     } finally {
       await lab.restart(lost);
     }
