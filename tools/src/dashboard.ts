@@ -19,7 +19,8 @@ export function startBrowser(sites?: BrowserSites): Promise<Browser> {
     executablePath: "/usr/bin/chromium",
     args: [
       `--host-resolver-rules=${mapped}MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
-      ...(sites ? [`--ignore-certificate-errors-spki-list=${sites.trustedKeys}`] : []),
+      // Chromium aborts HTTP/2 requests whenever another lab adds an address to this machine.
+      ...(sites ? [`--ignore-certificate-errors-spki-list=${sites.trustedKeys}`, "--disable-http2"] : []),
       "--no-proxy-server",
       "--disable-gpu",
     ],
