@@ -43,7 +43,7 @@ class State {
       get: (id: string) => objects.get(`${name}/${id}`),
       list: () => [...objects].flatMap(([key, object]) => (key.startsWith(`${name}/`) ? [object] : [])),
     });
-    return { index, of } as View;
+    return { index, of } as unknown as View;
   }
 }
 

@@ -218,7 +218,11 @@ describe("the dashboard's shared address", function () {
           if (!isRefused) served.push(`${method} ${url}`);
         }
       }
-      assert.deepEqual(served.sort(), name ? READS.map((path) => `GET /api${path}`).sort() : [], name);
+      assert.deepEqual(
+        served.sort(),
+        name ? READS.map((path) => `GET /api${path}`).sort() : [],
+        name ?? "no login",
+      );
     }
     agent.destroy();
     assert.equal(await cli().ok("service", "inspect", "shop_web"), before);

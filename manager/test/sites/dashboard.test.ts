@@ -60,7 +60,7 @@ describe("the dashboard's route", () => {
     cluster.put(address({ allow: ["10.0.0.1"] }));
     assert.deepEqual(cluster.problems(), []);
     const { status } = cluster.view.node("m2")!;
-    cluster.setNode("m2", { ...status, state: NodeState.NODE_STATE_DOWN });
+    cluster.setNode("m2", { ...status!, state: NodeState.NODE_STATE_DOWN });
     const [route, backends] = [`route/${HOST}/`, "backends/dashboard"].map(
       (key) => cluster.table().get(key)?.kind,
     );
