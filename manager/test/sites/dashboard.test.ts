@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { DashboardLogin, SharedDashboard } from "@creel/shared/gen/cluster/v1/dashboard.ts";
-import { NodeState, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeState, SecretSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { write } from "@creel/shared/kind";
 import { DASHBOARD_LOGINS, DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import { USERS } from "@creel/shared/kinds/users";
+import { selfSignedCa, serialNumber, signLeaf } from "../../src/cluster/ca/certificates.ts";
+import { exportKey, newKeys, x509 } from "../../src/cluster/ca/signing-keys.ts";
 import { requireLevelOfManager } from "../../src/cluster/membership/feature-level.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
+import { loginWarnings } from "../../src/features/dashboard/warnings.ts";
 import { listRoutes } from "../../src/features/sites/list.ts";
 import { RoutingTable } from "../../src/features/sites/table.ts";
 import { proposalFor } from "../../src/requests.ts";
@@ -80,6 +83,34 @@ describe("the dashboard's route", () => {
     cluster = new Published();
     cluster.create({ endpoint: { ports } });
     assert.throws(() => cluster.put(address()), /service web publishes it/);
+  });
+
+  it("warns until it has a certificate, and serves one from a secret", async () => {
+    const { now, random } = cluster;
+    const warnings = (at = now) => loginWarnings(cluster.view, HOST, at).join();
+    cluster.put(address());
+    assert.match(warnings(), /none is ordered until .*--acme-email/);
+    const ca = await selfSignedCa(
+      { serial: serialNumber(random), name: "CN=Office", lifetime: 1e9, pathLength: 0 },
+      now,
+    );
+    const { publicKey, privateKey } = await newKeys();
+    const extensions = [new x509.SubjectAlternativeNameExtension([{ type: "dns", value: HOST }])];
+    const leaf = await signLeaf(
+      ca,
+      { subject: "O=Office", publicKey, extensions, notAfter: new Date(now + 1e8) },
+      now,
+      random,
+    );
+    const data = Buffer.from([leaf, ca.certificate, await exportKey(privateKey)].join("\n"));
+    const spec = SecretSpec.fromPartial({ name: "tls" });
+    cluster.request({ kind: { $case: "createSecret", value: { spec, data } } } as never);
+    cluster.put(address({ certificate: ["tls"] }));
+    assert.equal(listRoutes(cluster.view)[0]!.Certificate?.Source, "secret");
+    assert.match(warnings(), /is from Office, which is no public CA/);
+    assert.match(warnings(now + 2e8), /has expired/);
+    const value = cluster.view.secretByName("tls")!.id;
+    assert.throws(() => cluster.request({ kind: { $case: "removeSecret", value } }), /\(dashboard\)/);
   });
 
   it("keeps its host and its ports", () => {
