@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
@@ -109,12 +109,20 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     const { lab } = fixture;
     const snapshots = () => log(MANAGER).split("loaded the state from a Raft snapshot").length - 1;
     const rest = lab.rest("node1");
-    await run("swarm update --snapshot-interval 100");
     // only Raft's messages are lost, since the node opens its session itself
     const repair = dropPackets(lab, MANAGER, "tcp dport 2377");
-    for (let n = 0; n < LOG_TAIL + 250; n++)
+    for (let n = 0; n < LOG_TAIL + 50; n++)
       await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
     await rest.post("/configs/create", { Name: "last", Data: "eA==" });
+    const files = () =>
+      readdirSync(join(lab.dir, "node1/data/swarm/manager/raft")).filter((name) =>
+        name.endsWith(".snapshot"),
+      );
+    const earlier = files();
+    await run(`swarm update --snapshot-interval ${LOG_TAIL}`);
+    await until("the leader's snapshot", async () => files().some((name) => !earlier.includes(name)));
+    // committed after the log is compacted
+    await run("swarm update --task-history-limit 4");
     const before = snapshots();
     await repair();
     const hasCaughtUp = async () =>
