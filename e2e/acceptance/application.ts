@@ -74,7 +74,13 @@ export interface Application {
   startJob?(site: Site, seconds: number): Promise<() => Promise<boolean>>;
 
   /** The servers that must never run twice on one volume. `process` matches the command line of a process in the container. */
-  databases: { service: string; volume: string; process: RegExp; hasContinuousBackup?: boolean }[];
+  databases: {
+    service: string;
+    volume: string;
+    process: RegExp;
+    hasContinuousBackup?: boolean;
+    servesSite?: boolean;
+  }[];
   /**
    * A secret of the compose file that can take any new value, and a service that has it in /run/secrets. If it signs sessions,
    * `loggedOut` matches the errors that visitors get when it changes. `use` rejects unless the site accepts the value.

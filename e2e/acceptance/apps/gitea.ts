@@ -129,7 +129,7 @@ export const gitea: Application = {
     };
   },
 
-  databases: [{ service: "gitea", volume: "data", process: /^\/app\/gitea\/gitea web/ }],
+  databases: [{ service: "gitea", volume: "data", process: /^\/app\/gitea\/gitea web/, servesSite: true }],
   secret: {
     name: "metrics_token",
     service: "gitea",

@@ -137,6 +137,8 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
       run: stopDatabase,
       disruption: { reason: "the operator stops it" },
       weight: 0.5,
+      // a site that is scaled to 0 is stopped on purpose, which is not a problem
+      applies: !app.databases.some(({ servesSite }) => servesSite),
     },
     { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },
     { name: "drain", run: drain, disruption: STOPPED, applies: several },
