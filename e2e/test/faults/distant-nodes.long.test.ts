@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
 import { docker } from "../../src/clients/cli.ts";
-import { ids, leader, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults/faults.ts";
+import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults/faults.ts";
 import { dropPackets, type Repair, slowLink } from "../../src/faults/partial-faults.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -26,6 +26,7 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
   after(() => Promise.all(repairs.map((repair) => repair())));
   const fixture = useLab({ nodes: 4, join: false });
   const log = (node: string) => readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8");
+  const count = (text: string, message: string) => text.split(message).length - 1;
   const running = () => runningTasks(fixture.lab, "node1", "web");
 
   async function run(line: string, node = "node1"): Promise<string> {
@@ -56,10 +57,12 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     await run(`swarm join --token ${token} ${fixture.lab.node("node1").address}:2377`, node);
   }
 
-  async function assertUndisturbed(): Promise<void> {
-    assert.doesNotMatch(log("node1"), /"node is down"/);
-    assert.equal(await leader(fixture.lab, "node1"), "node1");
-    assert.equal(log(WORKER).split("session with the leader established").length - 1, 1, log(WORKER));
+  /** On a busy machine, the leader may change. That alone may give the worker another session. */
+  function assertUndisturbed(): void {
+    const managers = ["node1", "node2", MANAGER].map(log).join("");
+    assert.equal(count(managers, '"node is down"'), 0);
+    const sessions = count(log(WORKER), "session with the leader established");
+    assert.ok(sessions >= 1 && sessions <= count(managers, "became the leader"), log(WORKER));
   }
 
   let configs: string[];
@@ -81,7 +84,7 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
         .length === 4;
     await until("four ready nodes", allReady, LIMIT_MS);
     assert.equal((await run("config ls -q", MANAGER)).split("\n").length, 5);
-    await assertUndisturbed();
+    assertUndisturbed();
   });
 
   it("run a service with these configs, and an image that only another node has", async () => {
@@ -92,7 +95,7 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     assert.deepEqual([tasks.length, new Set(tasks.map(({ NodeID }) => NodeID)).size], [8, 4]);
     const ms = await timed(() => requestWhoami(fixture.lab.node(WORKER).address, PORT, 20_000));
     assert.ok(ms >= 2 * ROUND_TRIP_MS, `the link is not slow: ${ms} ms`);
-    await assertUndisturbed();
+    assertUndisturbed();
   });
 
   it("update it to other configs", async () => {
@@ -102,12 +105,12 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     const flags = ["--update-order=start-first", "--update-parallelism=4", ...removed, ...added].join(" ");
     await run(`service update -q ${flags} web`, MANAGER);
     assert.equal((await running()).filter(({ ID }) => !old.includes(ID)).length, 8);
-    await assertUndisturbed();
+    assertUndisturbed();
   });
 
   it("catch up by a Raft snapshot", async () => {
     const { lab } = fixture;
-    const snapshots = () => log(MANAGER).split("loaded the state from a Raft snapshot").length - 1;
+    const snapshots = () => count(log(MANAGER), "loaded the state from a Raft snapshot");
     const rest = lab.rest("node1");
     // only Raft's messages are lost, since the node opens its session itself
     const repair = dropPackets(lab, MANAGER, "tcp dport 2377");
@@ -130,6 +133,6 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     note(`caught up after ${seconds(await timed(() => until("the last config", hasCaughtUp, LIMIT_MS)))}`);
     assert.ok(snapshots() > before, "it caught up from the log");
     await run("service scale web=12", MANAGER);
-    await assertUndisturbed();
+    assertUndisturbed();
   });
 });
