@@ -57,6 +57,7 @@ interface Pull {
 export class ImageFetcher {
   readonly #options: ImageFetcherOptions;
   readonly #pulls = new Map<string, Pull>();
+  readonly #checks = new Map<string, Promise<boolean>>();
   #socketCount = 0;
 
   constructor(options: ImageFetcherOptions) {
@@ -74,8 +75,7 @@ export class ImageFetcher {
     signal: AbortSignal,
     onProgress?: (progress: PullProgress) => void,
   ): Promise<boolean> {
-    if (!request.cacheKey && (await this.#isPresent(request.ref)) && !(await this.#isOutdated(request)))
-      return true;
+    if (!request.cacheKey && (await this.#isCurrent(request))) return true;
     const pull = this.#joinOrStartPull(request);
     const timer = onProgress && setInterval(() => onProgress(sumOf(pull.layers.values())), 500);
     try {
@@ -88,20 +88,24 @@ export class ImageFetcher {
     }
   }
 
-  /** Whether this node has the image with that digest, or with that name if the reference has no digest. */
-  async #isPresent(ref: string): Promise<boolean> {
-    const { images } = this.#options.client;
-    return (await images.inspect({ ref }).catch(unless("no_such_image"))) !== undefined;
+  /** Whether this node has the image, and its tag is up to date. Replicas that start together share one check. */
+  #isCurrent(request: ImageRequest): Promise<boolean> {
+    const key = JSON.stringify(request);
+    const check = async (): Promise<boolean> => {
+      const { images } = this.#options.client;
+      const image = await images.inspect({ ref: request.ref }).catch(unless("no_such_image"));
+      return image !== undefined && !(await this.#isOutdated(request, image.repoDigests));
+    };
+    return this.#checks.getOrInsertComputed(key, () => check().finally(() => this.#checks.delete(key)));
   }
 
   /**
    * Whether the tag points to a different image at the registry. Local builds without a registry in their name are not checked,
    * and an unreachable registry does not keep a task from starting.
    */
-  async #isOutdated({ ref, auth }: ImageRequest): Promise<boolean> {
+  async #isOutdated({ ref, auth }: ImageRequest, repoDigests: string[]): Promise<boolean> {
     if (digestOf(ref) !== undefined || isImageId(ref)) return false;
     const { client, registry, logger } = this.#options;
-    const { repoDigests } = await client.images.inspect({ ref });
     const pulledAs = repoDigests.filter((name) => repositoryOf(name) === repositoryOf(ref));
     if (pulledAs.length === 0 && !hasRegistry(ref)) return false;
     try {

@@ -16,6 +16,39 @@ describe("the image fetcher", () => {
   });
   after(() => removeTreeSync(socketDir));
 
+  const fetcherOf = (images: object) =>
+    new ImageFetcher({
+      client: { images } as unknown as EngineClient,
+      nodes: { list: async () => [] },
+      transfers: new TransferTracker(systemClock),
+      socketDir,
+      registry: () => undefined,
+      clock: systemClock,
+      random: systemRandom,
+      logger: createLogger("fatal"),
+    });
+
+  it("asks the engine and the registry once for replicas that start together, and again for a later one", async () => {
+    const calls: string[] = [];
+    const digest = `sha256:${"1".repeat(64)}`;
+    const fetcher = fetcherOf({
+      async inspect() {
+        calls.push("inspect");
+        return { repoDigests: [`registry.internal/app@${digest}`] };
+      },
+      async resolve() {
+        calls.push("resolve");
+        return { digest };
+      },
+    });
+    const request = { ref: "registry.internal/app:1", auth: undefined, onlyNodes: false };
+    const ensure = () => fetcher.ensure(request, new AbortController().signal);
+    assert.deepEqual(await Promise.all([ensure(), ensure(), ensure()]), [true, true, true]);
+    assert.deepEqual(calls, ["inspect", "resolve"]);
+    await ensure();
+    assert.equal(calls.length, 4);
+  });
+
   it("starts a new pull instead of joining a cancelled one", async () => {
     const started = Promise.withResolvers<void>();
     let pulls = 0;
@@ -27,16 +60,7 @@ describe("the image fetcher", () => {
         yield {};
       },
     };
-    const fetcher = new ImageFetcher({
-      client: { images } as unknown as EngineClient,
-      nodes: { list: async () => [] },
-      transfers: new TransferTracker(systemClock),
-      socketDir,
-      registry: () => undefined,
-      clock: systemClock,
-      random: systemRandom,
-      logger: createLogger("fatal"),
-    });
+    const fetcher = fetcherOf(images);
     const request = { ref: "app:1", auth: undefined, onlyNodes: false };
     const abort = new AbortController();
     const first = fetcher.ensure(request, abort.signal);

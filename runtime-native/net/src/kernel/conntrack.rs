@@ -4,6 +4,7 @@
 
 use crate::kernel::netlink::{Attributes, Message, Socket};
 use crate::kernel::netns::Netns;
+use crate::kernel::nft::{Nft, TABLE};
 use crate::kernel::sock_diag::abort_connections;
 use crate::types::address::Family;
 use crate::types::error::{Context, Result};
@@ -14,6 +15,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+/// The set of the virtual addresses that a sandbox has translated itself. Most sandboxes never call one.
+pub(crate) const TRANSLATED: &str = "translated";
 pub(crate) const GET: u16 = (1 << 8) | 1;
 pub(crate) const DELETE: u16 = (1 << 8) | 2;
 const GET_STATISTICS: u16 = (1 << 8) | 5;
@@ -275,12 +278,14 @@ fn flush(
     translated: &mut HashSet<(SocketAddr, SocketAddr)>,
 ) -> Result<bool> {
     let what = || "read the tracked connections".into();
-    let mut socket = netns
-        .run(|| Socket::open(libc::NETLINK_NETFILTER))?
-        .context(what)?;
-    if entry_count(&mut socket).context(what)? == Some(0) {
+    let mut nft = netns.run(Nft::open_here)??;
+    if entry_count(nft.socket()).context(what)? == Some(0) {
         return Ok(false);
     }
+    if obsolete.are_all_translated() && has_never_translated(&mut nft) {
+        return Ok(true);
+    }
+    let socket = nft.socket();
     let mut entries = Vec::new();
     socket
         .query_each(dump, true, |_, payload| {
@@ -318,6 +323,17 @@ fn flush(
     Ok(true)
 }
 
+/// Spares reading the kernel's whole table. False for other namespaces than sandboxes, and for the table of an earlier release.
+fn has_never_translated(nft: &mut Nft) -> bool {
+    Family::ALL
+        .into_iter()
+        .all(|family| match nft.members(family.number(), TABLE, TRANSLATED) {
+            Ok(Some(addresses)) => addresses.is_empty(),
+            Ok(None) => family == Family::V6,
+            Err(_) => false,
+        })
+}
+
 /// The number of conntrack entries in the socket's namespace; none if the kernel does not report it.
 pub(crate) fn entry_count(socket: &mut Socket) -> std::io::Result<Option<u32>> {
     let mut count = None;
@@ -339,8 +355,11 @@ impl Obsolete {
         self.removed.is_empty()
             && self.silent.is_empty()
             && self.withdrawn.is_empty()
-            && self.ports.is_empty()
-            && self.addresses.is_empty()
+            && self.are_all_translated()
+    }
+
+    fn are_all_translated(&self) -> bool {
+        self.ports.is_empty() && self.addresses.is_empty()
     }
 
     /// The entry if it is obsolete.

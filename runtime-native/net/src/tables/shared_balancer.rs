@@ -8,7 +8,7 @@ use crate::kernel::link::Links;
 use crate::kernel::netns::Netns;
 use crate::kernel::nft::{BRIDGE, Batch, Element, Expr, Field, Hook, Map, Nft, Verdict, meta, rules};
 use crate::kernel::sysctl;
-use crate::tables::vip_rules::{self, Vip, VipRules};
+use crate::tables::vip_rules::{self, Place, Vip, VipRules};
 use crate::types::address::{Family, Mac, octets};
 use crate::types::error::Result;
 use crate::types::model::OverlaySpec;
@@ -42,7 +42,7 @@ impl SharedBalancer {
         };
         for family in families(spec) {
             batch.select(family).restart();
-            vip_rules::chains(&mut batch, Hook::PREROUTING, Hook::FORWARD);
+            vip_rules::chains(&mut batch, Place::Network);
         }
         made.commit(nft, batch, vips)?;
         if is_upgrade {

@@ -1,5 +1,6 @@
 //! The rules that translate virtual addresses to their backends.
 
+use crate::kernel::conntrack::TRANSLATED;
 use crate::kernel::nft::{Batch, Element, Expr, Field, Hook, Map, Verdict, ct, rules};
 use crate::tables::host_rules::address_and_port_key;
 use crate::tables::nft_balancer::{NftBalancer, Plan};
@@ -86,8 +87,19 @@ fn plan(vip: IpAddr, targets: &VipTargets<IpAddr>) -> Plan {
     plan
 }
 
-/// The sets and chains of the selected table. Packets are translated at one hook, and refused at another.
-pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
+/// Where the virtual addresses are translated.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Place {
+    Network,
+    Sandbox,
+}
+
+/// The sets and chains of the selected table.
+pub(crate) fn chains(batch: &mut Batch, place: Place) {
+    let (translate, refuse) = match place {
+        Place::Network => (Hook::PREROUTING, Hook::FORWARD),
+        Place::Sandbox => (Hook::OUTPUT, Hook::OUTPUT),
+    };
     let family = batch.ip_family();
     let address = Field::Address(family);
     batch.set(BY_PORT, &[address, Field::Protocol, Field::Port], Map::Verdicts);
@@ -101,6 +113,15 @@ pub(crate) fn chains(batch: &mut Batch, translate: u32, refuse: u32) {
             priority: -100,
         }),
     );
+    if place == Place::Sandbox {
+        batch.set(TRANSLATED, &[address], Map::Dynamic(None));
+        let remember = Expr::AddTo {
+            set: TRANSLATED,
+            key: 0,
+        };
+        let called = || rules::destination(family, 0);
+        batch.rule("translate", [called(), rules::is_in(KNOWN), called(), remember]);
+    }
     for (key, set) in [
         (&rules::destination_and_port(family)[..], BY_PORT),
         (&[rules::destination(family, 0)], BY_ADDRESS),

@@ -4,7 +4,7 @@ use crate::common::*;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
 use creel_net::{ConntrackTable, IngressPort, Protocol, Update};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::time::Duration;
@@ -29,6 +29,56 @@ fn a_virtual_address_keeps_new_connections_from_the_ports_of_flushed_ones() {
     let attached = endpoint("client", "ingress", "eth0", ingress(9));
     node.host().connect(attached).unwrap();
     assert_new_connections_survive(&node, &client, VIP, 80);
+}
+
+#[test]
+fn a_task_that_calls_its_own_service_is_flushed_even_after_its_table_was_written_anew() {
+    for is_rewritten in [false, true] {
+        let world = World::new();
+        let node = world.node(1);
+        let at = |n| Ipv4Addr::new(10, 20, 0, n);
+        node.host().create_overlay(overlay("user", 4097)).unwrap();
+        let [caller, callee] = [10, 11].map(|n| {
+            let id = format!("t{n}");
+            let netns = node.sandbox(&id);
+            node.host().connect(endpoint(&id, "user", "eth0", at(n))).unwrap();
+            serve_tcp(&netns, 80, &id);
+            netns
+        });
+        let both = Update {
+            set: vec![balancer(Some(at(100)), &[at(10), at(11)], vec![])],
+            set_peers: [10, 11].map(|n| peer(at(n), node.address, false)).to_vec(),
+            ..Update::default()
+        };
+        node.host().apply("user", both).unwrap();
+        let mut open = loop {
+            let mut stream = connect(&caller, at(100), 80).unwrap();
+            if ask_on(&mut stream).unwrap().starts_with("t11") {
+                break stream;
+            }
+        };
+        let translated = |netns| shell(netns, "nft list set ip creel translated");
+        assert!(translated(&caller).contains("10.20.0.100"));
+        assert!(!translated(&callee).contains("elements"));
+        if is_rewritten {
+            node.host().create_bridge(bridge("more", 7)).unwrap();
+            let address = Ipv4Addr::new(172, 30, 7, 2);
+            node.host()
+                .connect(endpoint("t10", "more", "eth1", address))
+                .unwrap();
+        }
+        let without_callee = Update {
+            set: vec![balancer(Some(at(100)), &[at(10)], vec![])],
+            remove_peers: vec![at(11)],
+            ..Update::default()
+        };
+        node.host().apply("user", without_callee).unwrap();
+        open.set_read_timeout(Some(WAIT)).unwrap();
+        assert_eq!(
+            open.read(&mut [0]).unwrap_err().kind(),
+            ErrorKind::ConnectionAborted
+        );
+    }
 }
 
 /// The client uses its ports again, for the next backend, while the entries of its ended connections are flushed.

@@ -80,6 +80,11 @@ impl Nft {
         })?))
     }
 
+    /// For the other subsystems of netfilter.
+    pub(crate) fn socket(&mut self) -> &mut Socket {
+        &mut self.0
+    }
+
     /// Commits a batch atomically.
     pub(crate) fn commit(&mut self, mut batch: Batch, what: &str) -> Result<()> {
         if batch.sequence == 1 {
