@@ -162,7 +162,14 @@ describe("a new version that is live", () => {
     }
   });
 
-  it("ends --until-live only if all services are ready and none has failed", () => {
+  it("ends --until-live before a worker is updated, unless nothing else has changed", () => {
+    assert.ok(isLive(deployment([web, jobs]), ["jobs"]));
+    assert.ok(!isLive(deployment([web, jobs, step("running", { Service: "api" })]), ["jobs"]));
+    assert.ok(!isLive(deployment([step("done", { Changes: false }), jobs]), ["jobs"]));
+    assert.ok(!isLive(deployment([web, { ...jobs, State: "failed" }]), ["jobs"]));
+  });
+
+  it("ends --until-live only if all other services are ready and none has failed", () => {
     assert.ok(isLive(deployment(allReady, watching)));
     assert.ok(!isLive(deployment([web, jobs])));
     assert.ok(!isLive(deployment([web, { ...jobs, State: "failed" }], watching)));

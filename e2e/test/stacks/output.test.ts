@@ -83,6 +83,24 @@ describe("the output of creel up", () => {
     await project.ok("down");
   });
 
+  it("does not wait with --until-live for a worker that finishes its job, and says so", async () => {
+    const project = new Project(fixture.lab, "mail");
+    const release = (version: number) =>
+      project.write({
+        "compose.yaml": `services:
+  web: {image: busybox, init: true, command: busybox httpd -f -h /tmp, ports: ["8099:80"], environment: [V=${version}]}
+  jobs: {image: busybox, command: sleep 10000${version}, stop_grace_period: ${version === 1 ? "1h" : "0s"}}`,
+      });
+    await release(1).ok("up", "--probation=0s");
+    const old = (await project.ok("ps", "-q", "--filter", "name=mail_jobs")).trim();
+    const { stdout, stderr } = await release(2).run(["up", "--until-live", "--json", "--probation=0s"]);
+    assert.partialDeepStrictEqual(JSON.parse(stdout), { Result: "on-probation", Pending: ["mail_jobs"] });
+    assert.match(stderr, /mail_web: ready, and live on port 8099\n.*Not updated yet: mail_jobs\n/s);
+    await project.ok("kill", old);
+    assert.equal(JSON.parse(await project.ok("up", "--json", "--probation=0s")).Result, "deployed");
+    await project.ok("down");
+  });
+
   it("says once what it has cost to kill containers that ignore SIGTERM", async () => {
     const project = new Project(fixture.lab, "deaf");
     const up = async (version: number, init: boolean): Promise<string> => {

@@ -19,7 +19,7 @@ const hasFinished = ({ State }: Deployment) => State === "completed" || State ==
 
 /**
  * Shows a deployment's progress until it finishes or, with `detach`, until the services without dependencies have their new
- * specs. With `untilLive`, it stops when the probation begins. On failure, prints the cause and exits with code 1. Ctrl-C stops
+ * specs. With `untilLive`, it stops once the new version serves. On failure, prints the cause and exits with code 1. Ctrl-C stops
  * the waiting but not the deployment.
  */
 export async function followDeployment(context: Context, first: Deployment, o: ReportOptions): Promise<void> {
@@ -35,7 +35,7 @@ export async function followDeployment(context: Context, first: Deployment, o: R
     async show(snapshot) {
       const { deployment } = snapshot;
       outcome.deployment = deployment;
-      outcome.isOnProbation = Boolean(o.untilLive) && isLive(deployment);
+      outcome.isOnProbation = Boolean(o.untilLive) && isLive(deployment, outcome.workers);
       // the final report takes the place of the probation's line
       await printer.show(
         outcome.isOnProbation

@@ -1,13 +1,26 @@
 // Tells when and where a deployment's new version is live, which is long before the deployment completes.
-import type { Deployment } from "@creel/shared/api/stacks";
+import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { Client } from "../../../rest/client.ts";
 import { portsOf, readStackState, type StackState, sitesOf } from "./sites.ts";
 
-/** Whether all services run their new version, none has failed, and the probation is under way. */
-export function isLive({ State, ProbationUntil, Steps, Cancelled }: Deployment): boolean {
+/**
+ * Whether the new version serves, no service has failed, and the deployment goes on. Visitors do not wait for `workers`, whose
+ * old tasks may take long to finish their jobs.
+ */
+export function isLive(
+  { State, ProbationUntil, Steps, Cancelled }: Deployment,
+  workers: string[] = [],
+): boolean {
   const hasFailure = Steps.some((step) => step.Error || ["failed", "skipped", "undone"].includes(step.State));
-  return State === "running" && ProbationUntil !== undefined && !Cancelled && !hasFailure;
+  if (State !== "running" || Cancelled || hasFailure) return false;
+  const others = Steps.filter(({ Changes, Service }) => Changes && !workers.includes(Service));
+  const serves = others.some(({ Ready }) => Ready) && !others.some(isPending);
+  return serves || ProbationUntil !== undefined;
 }
+
+/** Whether the service has yet to run its new version. */
+export const isPending = ({ Changes, Ready, State }: DeploymentStep): boolean =>
+  Changes && !Ready && State !== "done";
 
 /** Finds the addresses of the services that have gone live. Each service's are returned once. */
 export class LiveAddresses {

@@ -13,7 +13,9 @@ export interface Outcome {
   isUnchanged?: boolean;
   /** The services that have a route or a published port. */
   exposed?: string[];
-  /** The command has stopped waiting during the probation. */
+  /** The services to which nothing connects. */
+  workers?: string[];
+  /** The command has stopped waiting, although the probation has not ended. */
   isOnProbation?: boolean;
   /** A failed task has written to its log. */
   hasLogs?: boolean;

@@ -9,6 +9,7 @@ import { Exit, errorText } from "../../../error.ts";
 import { elapsedText, ProgressLog } from "../../../live/progress-log.ts";
 import { ineffectiveLines } from "../../../output/policy.ts";
 import { exposureLines } from "./exposure.ts";
+import { isPending } from "./live.ts";
 import { nextCommand, onSameCluster } from "./next-command.ts";
 import type { Outcome, ReportOptions } from "./outcome.ts";
 import { type RunningService, readStateAfterFailure, runningLines, runningServices } from "./running.ts";
@@ -21,7 +22,8 @@ export interface DeployResult {
   Stack?: string | undefined;
   /** `started`: with `--detach`. `on-probation`: with `--until-live`. After either, the deployment may still fail. */
   Result: "deployed" | "started" | "on-probation" | "failed";
-  /** With `on-probation`: its planned end. */
+  /** With `on-probation`: the workers that do not run their new version yet, or else the probation's planned end. */
+  Pending?: string[] | undefined;
   ProbationUntil?: string | undefined;
   Deployment?: number | undefined;
   Changes?: StackChange[] | undefined;
@@ -96,6 +98,8 @@ export async function withReport<O extends Options>(
     const { stack, deployment, isUnchanged, isOnProbation } = outcome;
     const name = deployment ? `Deployment ${deployment.Number}` : "Deployment";
     const took = elapsedText(clock.now() - start);
+    const pending = (deployment?.Steps ?? []).filter(isPending).map(({ Service }) => Service);
+    if (isOnProbation && pending.length > 0) progress.warn(`Not updated yet: ${pending.join(", ")}`);
     if (isOnProbation)
       progress.warn(
         `${name} of stack ${stack} is live (${took}), but still on probation: a rollback may follow. For the result: ${onSameCluster(context, `creel stack history ${stack}`)}`,
@@ -106,7 +110,11 @@ export async function withReport<O extends Options>(
     if (outcome.unusedValues?.length) context.warn(unusedValuesLine(outcome.unusedValues));
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     const result: DeployResult = isOnProbation
-      ? { Result: "on-probation", ProbationUntil: deployment?.ProbationUntil }
+      ? {
+          Result: "on-probation",
+          Pending: pending.length > 0 ? pending : undefined,
+          ProbationUntil: deployment?.ProbationUntil,
+        }
       : { Result: isDetached ? "started" : "deployed" };
     printResult({ ...result, ...(state && endpointsOf(state)) });
   } catch (error) {

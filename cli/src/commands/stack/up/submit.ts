@@ -1,6 +1,7 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
+import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import { HOST_PATH_NOTE } from "../../../compose/paths/resolve.ts";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
@@ -12,6 +13,7 @@ import { changeLine, plannedLine } from "../changes.ts";
 import { confirmIgnoringDockerData } from "../docker/migrate.ts";
 import { followDeployment } from "../follow.ts";
 import type { PreparedDeployment } from "../prepared.ts";
+import type { Outcome } from "../report/outcome.ts";
 import { readStackState } from "../report/sites.ts";
 import { confirmSummary, summaryLines } from "../summary.ts";
 import type { Inspection } from "./inspect.ts";
@@ -92,10 +94,11 @@ async function deploy(
 
   const { outcome = {} } = o;
   const isUnchanged = !New && Deployment.State === "completed";
-  const exposed = prepared.services
-    .filter(({ Spec }) => policyOfSpec(Spec).servesVisitors)
-    .map(({ Spec }) => Spec.Name);
-  Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective, exposed });
+  Object.assign(
+    outcome,
+    { deployment: Deployment, isUnchanged, ineffective: Ineffective },
+    rolesOf(prepared),
+  );
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   const checkServices = async (): Promise<void> => {
     const state = earlyState ?? (await readStackState(client, name));
@@ -111,6 +114,20 @@ async function deploy(
     isUnchanged && checkServices(),
   ]);
   for (const problem of problems) warn(`WARNING: ${problem}`);
+}
+
+function rolesOf({ services }: PreparedDeployment): Pick<Outcome, "exposed" | "workers"> {
+  const awaited = new Set(services.flatMap(({ DependsOn }) => DependsOn ?? []).map(({ Service }) => Service));
+  const names = (matches: (spec: DeployedService["Spec"]) => boolean): string[] =>
+    services.filter(({ Spec }) => matches(Spec)).map(({ Spec }) => Spec.Name);
+  return {
+    exposed: names((spec) => policyOfSpec(spec).servesVisitors),
+    workers: names((spec) => {
+      const { role, servesVisitors } = policyOfSpec(spec);
+      const isJob = spec.Mode?.ReplicatedJob || spec.Mode?.GlobalJob;
+      return role.kind === "worker" && !servesVisitors && !isJob && !awaited.has(spec.Name);
+    }),
+  };
 }
 
 /** Prints where the images and bind mounts of the changed services come from. */
