@@ -17,7 +17,7 @@ use crate::networks::spec::Spec;
 use crate::sandboxes::netns_pool::NetnsPool;
 use crate::sandboxes::sandbox::PreparedNetns;
 use crate::types::address::Family;
-use crate::types::error::Result;
+use crate::types::error::{Context, Result};
 use crate::types::model::{
     BridgeSpec, DnsConfig, Endpoint, ExternalSpec, HostConfig, MacvlanSpec, OverlaySpec,
 };
@@ -161,11 +161,22 @@ impl Host {
     pub fn delete_sandboxes(&self, ids: &[String]) -> Result<()> {
         let (links, namespaces) = self.controller().early_deletions(ids);
         let mut undoing = lock(&self.undoing);
-        undoing.delete_all(&links)?;
         namespaces.iter().try_for_each(|path| netns::remove(path))?;
-        drop(undoing);
-        let removed = self.controller().delete_sandboxes(ids)?;
-        drop(removed);
+        let removed = if self.controller().has_overlay_links(ids) {
+            // The kernel waits for its readers once in each namespace, so the host's links and the overlays' go at the same time.
+            let host_links = &mut *undoing;
+            std::thread::scope(|scope| {
+                let deleting = std::thread::Builder::new()
+                    .spawn_scoped(scope, || host_links.delete_all(&links))
+                    .context(|| "start a thread".into())?;
+                let join = || deleting.join().expect("deleting links does not panic");
+                self.controller().delete_sandboxes(ids, join)
+            })?
+        } else {
+            undoing.delete_all(&links)?;
+            self.controller().delete_sandboxes(ids, || Ok(()))?
+        };
+        drop((undoing, removed));
         Ok(())
     }
 

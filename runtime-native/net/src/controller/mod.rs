@@ -313,7 +313,7 @@ impl Controller {
     }
 
     pub(crate) fn purge(&mut self) -> Result<()> {
-        self.delete_sandboxes(&self.sandbox_ids())?;
+        self.delete_sandboxes(&self.sandbox_ids(), || Ok(()))?;
         for id in self.network_ids() {
             self.remove_network(&id)?;
         }

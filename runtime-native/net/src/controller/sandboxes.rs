@@ -24,7 +24,7 @@ impl Controller {
         let sandbox = Sandbox::create(&path, id, dns, prepared)?;
         self.sandboxes.insert(id.to_string(), sandbox);
         self.save_sandbox(id).inspect_err(|_| {
-            self.delete_sandboxes(&[id.to_string()])
+            self.delete_sandboxes(&[id.to_string()], || Ok(()))
                 .or_warn("delete an unfinished sandbox")
         })?;
         Ok(path)
@@ -44,8 +44,20 @@ impl Controller {
         (links, namespaces.collect())
     }
 
+    pub(crate) fn has_overlay_links(&self, ids: &[String]) -> bool {
+        let known = ids.iter().filter_map(|id| self.sandboxes.get(id));
+        known
+            .flat_map(|sandbox| &sandbox.record.endpoints)
+            .any(|e| self.networks.get(&e.network_id).is_some_and(Network::is_overlay))
+    }
+
     /// Returns the removed sandboxes. Dropping them takes the kernel a while, so the caller does it without the lock.
-    pub(crate) fn delete_sandboxes(&mut self, ids: &[String]) -> Result<Vec<Sandbox>> {
+    /// `await_early` returns when the early deletions are done.
+    pub(crate) fn delete_sandboxes(
+        &mut self,
+        ids: &[String],
+        await_early: impl FnOnce() -> Result<()>,
+    ) -> Result<Vec<Sandbox>> {
         let mut links_by_network: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let mut endpoints = Vec::new();
         for sandbox in ids.iter().filter_map(|id| self.sandboxes.get(id)) {
@@ -69,6 +81,7 @@ impl Controller {
                 _ => on_host.extend(links),
             }
         }
+        await_early()?;
         self.links.delete_all(&on_host)?;
         self.dns.stop(ids);
         let mut removed = Vec::new();

@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 
 /// The set of the virtual addresses that a sandbox has translated itself. Most sandboxes never call one.
 pub(crate) const TRANSLATED: &str = "translated";
+/// The same for UDP flows, also in an overlay's namespace.
+pub(crate) const TRANSLATED_UDP: &str = "translated_udp";
 pub(crate) const GET: u16 = (1 << 8) | 1;
 pub(crate) const DELETE: u16 = (1 << 8) | 2;
 const GET_STATISTICS: u16 = (1 << 8) | 5;
@@ -282,7 +284,7 @@ fn flush(
     if entry_count(nft.socket()).context(what)? == Some(0) {
         return Ok(false);
     }
-    if obsolete.are_all_translated() && has_never_translated(&mut nft) {
+    if obsolete.record().is_some_and(|set| is_unused(&mut nft, set)) {
         return Ok(true);
     }
     let socket = nft.socket();
@@ -323,11 +325,11 @@ fn flush(
     Ok(true)
 }
 
-/// Spares reading the kernel's whole table. False for other namespaces than sandboxes, and for the table of an earlier release.
-fn has_never_translated(nft: &mut Nft) -> bool {
+/// Spares reading the kernel's whole table. False if the set is missing, as on the host and in the table of an earlier release.
+fn is_unused(nft: &mut Nft, set: &str) -> bool {
     Family::ALL
         .into_iter()
-        .all(|family| match nft.members(family.number(), TABLE, TRANSLATED) {
+        .all(|family| match nft.members(family.number(), TABLE, set) {
             Ok(Some(addresses)) => addresses.is_empty(),
             Ok(None) => family == Family::V6,
             Err(_) => false,
@@ -355,11 +357,15 @@ impl Obsolete {
         self.removed.is_empty()
             && self.silent.is_empty()
             && self.withdrawn.is_empty()
-            && self.are_all_translated()
+            && self.ports.is_empty()
+            && self.addresses.is_empty()
     }
 
-    fn are_all_translated(&self) -> bool {
-        self.ports.is_empty() && self.addresses.is_empty()
+    /// The set that is empty in a namespace without such entries.
+    fn record(&self) -> Option<&'static str> {
+        let is_only_udp = self.removed.is_empty() && self.silent.is_empty();
+        let are_translated = self.ports.is_empty() && self.addresses.is_empty();
+        are_translated.then_some(if is_only_udp { TRANSLATED_UDP } else { TRANSLATED })
     }
 
     /// The entry if it is obsolete.

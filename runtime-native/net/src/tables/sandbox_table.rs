@@ -1,7 +1,6 @@
 //! The nf_tables of a sandbox: the virtual addresses that lead to itself, and return routes to the ingress nodes.
 
-use crate::kernel::conntrack::{TRANSLATED, entry_count};
-use crate::kernel::nft::{Batch, Element, Expr, Hook, Nft, PacketBytes, TABLE, ct, meta, rules};
+use crate::kernel::nft::{Batch, Expr, Hook, Nft, PacketBytes, TABLE, ct, meta, rules};
 use crate::tables::ingress_guard::IngressGuard;
 use crate::tables::vip_rules::{self, Place, Vip, VipRules};
 use crate::types::address::{Family, Prefix, octets};
@@ -63,11 +62,7 @@ impl SandboxTable {
             batch.select(*family).restart();
             vip_rules::chains(&mut batch, Place::Sandbox);
         }
-        // The earlier tables may have translated connections that are still tracked.
-        if !matches!(entry_count(self.nft.socket()), Ok(Some(0))) {
-            let unknown = Element::member(Ipv4Addr::UNSPECIFIED.octets().to_vec());
-            batch.select(Family::V4).add(TRANSLATED, &[unknown]);
-        }
+        vip_rules::record_earlier_connections(&mut batch, Place::Sandbox, &mut self.nft);
         for endpoint in ingress {
             ingress_chains(batch.select(Family::of(endpoint.address)), endpoint);
         }

@@ -44,6 +44,7 @@ impl SharedBalancer {
             batch.select(family).restart();
             vip_rules::chains(&mut batch, Place::Network);
         }
+        vip_rules::record_earlier_connections(&mut batch, Place::Network, nft);
         made.commit(nft, batch, vips)?;
         if is_upgrade {
             // Again, for the ends that the old rules collected until they were replaced.

@@ -1,7 +1,7 @@
 //! The rules that translate virtual addresses to their backends.
 
-use crate::kernel::conntrack::TRANSLATED;
-use crate::kernel::nft::{Batch, Element, Expr, Field, Hook, Map, Verdict, ct, rules};
+use crate::kernel::conntrack::{TRANSLATED, TRANSLATED_UDP, entry_count};
+use crate::kernel::nft::{Batch, Element, Expr, Field, Hook, Map, Nft, Verdict, ct, rules};
 use crate::tables::host_rules::address_and_port_key;
 use crate::tables::nft_balancer::{NftBalancer, Plan};
 use crate::tables::targets::Targets;
@@ -88,10 +88,30 @@ fn plan(vip: IpAddr, targets: &VipTargets<IpAddr>) -> Plan {
 }
 
 /// Where the virtual addresses are translated.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 pub(crate) enum Place {
     Network,
     Sandbox,
+}
+
+impl Place {
+    /// The sets that record which addresses were translated.
+    fn records(self) -> &'static [&'static str] {
+        match self {
+            Self::Network => &[TRANSLATED_UDP],
+            Self::Sandbox => &[TRANSLATED, TRANSLATED_UDP],
+        }
+    }
+}
+
+/// Call after [`chains`]. The tables that the batch replaces may have translated connections that are still tracked.
+pub(crate) fn record_earlier_connections(batch: &mut Batch, place: Place, nft: &mut Nft) {
+    if !matches!(entry_count(nft.socket()), Ok(Some(0))) {
+        for set in place.records() {
+            let unknown = Element::member(Ipv4Addr::UNSPECIFIED.octets().to_vec());
+            batch.select(Family::V4).add(set, &[unknown]);
+        }
+    }
 }
 
 /// The sets and chains of the selected table.
@@ -113,14 +133,20 @@ pub(crate) fn chains(batch: &mut Batch, place: Place) {
             priority: -100,
         }),
     );
-    if place == Place::Sandbox {
-        batch.set(TRANSLATED, &[address], Map::Dynamic(None));
-        let remember = Expr::AddTo {
-            set: TRANSLATED,
-            key: 0,
-        };
+    for set in place.records() {
+        batch.set(set, &[address], Map::Dynamic(None));
         let called = || rules::destination(family, 0);
-        batch.rule("translate", [called(), rules::is_in(KNOWN), called(), remember]);
+        let udp = rules::protocol_is(libc::IPPROTO_UDP as u8).into_iter();
+        let remember = [
+            called(),
+            rules::is_in(KNOWN),
+            called(),
+            Expr::AddTo { set, key: 0 },
+        ];
+        batch.rule(
+            "translate",
+            udp.filter(|_| *set == TRANSLATED_UDP).chain(remember),
+        );
     }
     for (key, set) in [
         (&rules::destination_and_port(family)[..], BY_PORT),

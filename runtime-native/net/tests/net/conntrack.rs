@@ -60,6 +60,7 @@ fn a_task_that_calls_its_own_service_is_flushed_even_after_its_table_was_written
         let translated = |netns| shell(netns, "nft list set ip creel translated");
         assert!(translated(&caller).contains("10.20.0.100"));
         assert!(!translated(&callee).contains("elements"));
+        assert!(!shell(&caller, "nft list set ip creel translated_udp").contains("elements"));
         if is_rewritten {
             node.host().create_bridge(bridge("more", 7)).unwrap();
             let address = Ipv4Addr::new(172, 30, 7, 2);
