@@ -97,7 +97,8 @@ describe("the output of creel up", () => {
     assert.partialDeepStrictEqual(JSON.parse(stdout), { Result: "on-probation", Pending: ["mail_jobs"] });
     assert.match(stderr, /mail_web: ready, and live on port 8099\n.*Not updated yet: mail_jobs\n/s);
     await project.ok("kill", old);
-    assert.equal(JSON.parse(await project.ok("up", "--json", "--probation=0s")).Result, "deployed");
+    const result = await project.run(["up", "--json", "--probation=0s"]);
+    assert.equal(JSON.parse(result.stdout).Result, "deployed");
     await project.ok("down");
   });
 

@@ -124,7 +124,7 @@ function rolesOf({ services }: PreparedDeployment): Pick<Outcome, "exposed" | "w
     exposed: names((spec) => policyOfSpec(spec).servesVisitors),
     workers: names((spec) => {
       const { role, servesVisitors } = policyOfSpec(spec);
-      const isJob = spec.Mode?.ReplicatedJob || spec.Mode?.GlobalJob;
+      const isJob = "ReplicatedJob" in spec.Mode || "GlobalJob" in spec.Mode;
       return role.kind === "worker" && !servesVisitors && !isJob && !awaited.has(spec.Name);
     }),
   };
