@@ -4,6 +4,7 @@ import { Assignments, type DispatcherMessage } from "@creel/shared/gen/cluster/v
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DispatcherStream } from "../src/dependencies.ts";
 import { Reporter } from "../src/reporter/reporter.ts";
+import { sessionError } from "../src/session/connector.ts";
 import { Session } from "../src/session/session.ts";
 import { steppedClock } from "./stepped-clock.ts";
 
@@ -105,6 +106,14 @@ describe("a worker that loses its session while it applies assignments", () => {
 });
 
 describe("a worker's session", () => {
+  it("does not call a manager outdated that is still starting", () => {
+    const unimplemented = Object.assign(new Error("no such method"), { code: 12, details: "no such method" });
+    assert.match(
+      sessionError(unimplemented, "a:2377").message,
+      /^a:2377 is not a manager, or is still loading/,
+    );
+  });
+
   it("lasts while a large message arrives, but not on pings alone", async () => {
     const { session, streams, link, pass, finish } = await start();
     await finish();

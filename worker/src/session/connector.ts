@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { CreelError, fromGrpc } from "@creel/shared";
+import { CreelError, fromGrpc, isCreelError } from "@creel/shared";
 import {
   type AgentMessage,
   DispatcherClient,
@@ -10,6 +10,13 @@ import { connectForStream, type IdentitySource, isReachable, leaderOf } from "@c
 import type { DispatcherConnector } from "../dependencies.ts";
 
 const CONNECT_TIMEOUT_MS = 700;
+
+/** Every release has the dispatcher, so a node that lacks it is not outdated. */
+export function sessionError(error: unknown, addr: string): Error {
+  const translated = fromGrpc(error, addr);
+  if (!isCreelError(translated, "peer_outdated")) return translated;
+  return CreelError.withText("not_a_manager", `${addr} is not a manager, or is still loading its state`);
+}
 
 /** Opens streams to managers' dispatchers over mutual TLS, with the node's `identity`. */
 export function dispatcherConnector(identity: IdentitySource): DispatcherConnector {
@@ -31,7 +38,7 @@ export function dispatcherConnector(identity: IdentitySource): DispatcherConnect
       client.close();
       for (const listener of listeners) listener(ended.error, ended.leader);
     };
-    stream.on("error", (error) => end(fromGrpc(error, addr)));
+    stream.on("error", (error) => end(sessionError(error, addr)));
     stream.on("end", () => end(undefined));
     stream.on("close", () => end(undefined));
     return {
