@@ -2,7 +2,7 @@ import type { Deployment, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
-import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { ClusterView } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
 
@@ -39,6 +39,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
       State: step.state === "applied" ? "due" : step.state,
       Changes: step.changes,
       Ready: step.servingSince > 0 || undefined,
+      Unchecked: (step.servingSince > 0 && isUnchecked(deployment, step.service, view)) || undefined,
       DependsOn: dependencies.get(step.service)?.map(({ service }) => service) ?? [],
       Error: step.error || undefined,
       TaskID: step.taskId || undefined,
@@ -48,6 +49,11 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Error: deployment.error || undefined,
     Warnings: deployment.warnings,
   };
+}
+
+function isUnchecked({ id }: Stored, service: string, view: ClusterView): boolean {
+  const rollout = view.of(ROLLOUTS).get(view.serviceByName(service)?.id ?? "");
+  return rollout?.deployment === id && rollout.hasChecks && !rollout.hasPassedOnce && !rollout.passed;
 }
 
 function sitesAfterRollback(

@@ -122,12 +122,12 @@ describe("a new version that is live", () => {
   const allReady = [web, { ...jobs, Ready: true }];
   const watching = { ProbationUntil: time(21) };
 
-  function cluster(state: StackState | undefined) {
+  function cluster(state: StackState | undefined, exposed = ["web"]) {
     const call = async (route: string) => {
       assert.ok(state, "offline");
       return route === "GET /services" ? state.services : state.routes;
     };
-    return setUp({}, new LiveAddresses({ call } as unknown as Client, ["web"]));
+    return setUp({}, new LiveAddresses({ call } as unknown as Client, exposed));
   }
 
   it("is announced once with its URL, while other services still start", async () => {
@@ -147,6 +147,19 @@ describe("a new version that is live", () => {
       "jobs: deployed",
       `The new version is live at https://s.internal, and ${PROBATION}`,
     ]);
+  });
+
+  it("is not announced before its page has passed a check", async () => {
+    const { lines, hold } = cluster(site());
+    const unchecked = deployment([{ ...web, Unchecked: true }], watching);
+    await hold(1, unchecked);
+    assert.deepEqual([lines, isLive(unchecked)], [[], false]);
+  });
+
+  it("is not announced with another service's URL if it has its own", async () => {
+    const { lines, hold } = cluster(site(), ["web", "api"]);
+    await hold(1, deployment([{ ...web, Service: "api" }], { ProbationUntil: time(20) }));
+    assert.equal(lines.at(-1), `The new version is ${PROBATION}`);
   });
 
   it("has its port if there is no route, and no address that is unknown or does not work", async () => {

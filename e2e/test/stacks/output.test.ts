@@ -83,6 +83,34 @@ describe("the output of creel up", () => {
     await project.ok("down");
   });
 
+  it("fails with --until-live if a version that has to stop first serves only errors", async () => {
+    const project = new Project(fixture.lab, "wiki");
+    const up = (status: string, probation: string) =>
+      project
+        .write({
+          "compose.yaml": `services:
+  web:
+    image: busybox
+    command: [sh, -c, "mkdir /tmp/cgi-bin; cd /tmp/cgi-bin; printf '#!/bin/sh\\necho Status: ${status}; echo' > index.cgi; chmod +x *; exec busybox httpd -f -h /tmp"]
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+    labels: {creel.http.hosts: wiki.internal, creel.http.port: "80", creel.http.https: "off"}
+volumes: {data: {}}`,
+        })
+        .run(["up", "--until-live", `--probation=${probation}`]);
+    assert.equal((await up("200 OK", "0s")).code, 0);
+    const good = await up("200 Fine", "5s");
+    assert.deepEqual(
+      [good.code, good.stdout.includes("wiki_web: ready, and live at")],
+      [0, true],
+      good.stderr,
+    );
+    const { code, stdout } = await up("500 Broken", "1h");
+    assert.equal(code, 1);
+    assert.doesNotMatch(stdout, /live/);
+    await project.ok("down", "--volumes", "--yes");
+  });
+
   it("does not wait with --until-live for a worker that finishes its job, and says so", async () => {
     const project = new Project(fixture.lab, "mail");
     const release = (version: number) =>
@@ -114,7 +142,7 @@ describe("the output of creel up", () => {
     await up(1, false);
     const notes = (await up(2, false)).split("\n").filter((line) => line.includes("killed"));
     assert.equal(notes.length, 1);
-    assert.match(notes.join(), /of deaf_\w+, deaf_\w+ took [12]s: .* Set init: true/);
+    assert.match(notes.join(), /of deaf_\w+, deaf_\w+ were killed .* cost [12]s\. Set init: true/);
     await up(3, true);
     assert.doesNotMatch(await up(4, true), /killed/);
     await project.ok("down");

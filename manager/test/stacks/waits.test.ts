@@ -84,18 +84,15 @@ describe("old tasks that had to be killed", () => {
 
   it("are named once, with the time that they took and the remedy", async () => {
     const [note = "", ...others] = await warningsOf({}, {});
-    assert.match(
-      note,
-      /^Waiting for old containers of s_\w+, s_\w+ took 20s: .* were killed\. Set init: true/,
-    );
+    assert.match(note, /^Old containers of s_\w+, s_\w+ were killed .* cost 20s\. Set init: true/);
     assert.deepEqual(others, []);
   });
 
   it("do not ask for init: true if it is set", async () => {
-    assert.match((await warningsOf({}, { init: true })).join(), /were killed$/);
+    assert.match((await warningsOf({}, { init: true })).join(), /cost 20s$/);
     assert.match(
       (await warningsOf({ init: true }, { init: true })).join(),
-      /killed\. With init: true, check/,
+      /cost 20s\. With init: true, check/,
     );
   });
 

@@ -184,6 +184,8 @@ export interface DeploymentStep {
   Changes: boolean;
   /** All its new tasks have become ready, so its probation has begun. Absent up to release 0.4.0. */
   Ready?: boolean;
+  /** It is ready, but its page has not passed a check yet. A version that cannot run beside the old one gets traffic before that. */
+  Unchecked?: boolean;
   /** The services that it depends on. */
   DependsOn: string[];
   Error?: string;

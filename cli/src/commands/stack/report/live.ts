@@ -12,7 +12,8 @@ export function isLive(
   workers: string[] = [],
 ): boolean {
   const hasFailure = Steps.some((step) => step.Error || ["failed", "skipped", "undone"].includes(step.State));
-  if (State !== "running" || Cancelled || hasFailure) return false;
+  if (State !== "running" || Cancelled || hasFailure || Steps.some(({ Unchecked }) => Unchecked))
+    return false;
   const others = Steps.filter(({ Changes, Service }) => Changes && !workers.includes(Service));
   const serves = others.some(({ Ready }) => Ready) && !others.some(isPending);
   return serves || ProbationUntil !== undefined;
@@ -26,6 +27,7 @@ export const isPending = ({ Changes, Ready, State }: DeploymentStep): boolean =>
 export class LiveAddresses {
   readonly #client: Client;
   readonly #untold: Set<string>;
+  #hasTold = false;
 
   /** `exposed`: the services that have a route or a published port. */
   constructor(client: Client, exposed: string[] = []) {
@@ -33,10 +35,14 @@ export class LiveAddresses {
     this.#untold = new Set(exposed);
   }
 
-  /** Such as "at https://shop.example" or "on port 8080". Empty if they have no working address, or it is unknown. */
-  async of(stack: string, services = [...this.#untold]): Promise<string> {
+  /**
+   * Such as "at https://shop.example" or "on port 8080". Empty if they have no working address, or it is unknown. Without
+   * `services`, those of the unchanged services, unless a changed one has an address itself.
+   */
+  async of(stack: string, services = this.#hasTold ? [] : [...this.#untold]): Promise<string> {
     const names = services.filter((name) => this.#untold.delete(name));
     if (names.length === 0) return "";
+    this.#hasTold = true;
     // the final report asks again, and warns of an error
     const state = await readStackState(this.#client, stack).catch(() => undefined);
     return state

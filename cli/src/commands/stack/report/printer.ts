@@ -46,7 +46,7 @@ export class DeploymentPrinter {
       this.#log.milestone(where ? `${line}, and live ${where}` : line);
     }
     const probationLeft = ProbationUntil ? Date.parse(ProbationUntil) - now : 0;
-    if (probationLeft >= 1000 && this.#isNew("probation")) {
+    if (probationLeft >= 1000 && !Steps.some(({ Unchecked }) => Unchecked) && this.#isNew("probation")) {
       // such as the site of an unchanged nginx in front of the changed services
       const where = isLive(deployment) && (await this.#addresses?.of(Stack));
       this.#log.milestone(
@@ -57,12 +57,12 @@ export class DeploymentPrinter {
   }
 
   #milestone(
-    { Service, State, Ready }: DeploymentStep,
+    { Service, State, Ready, Unchecked }: DeploymentStep,
     verdict: ServiceVerdict | undefined,
   ): string | undefined {
     if (this.#isLikeDocker)
       return State === "done" ? convergedText({ Kind: "service", Name: Service }) : undefined;
-    if (State !== "done" && !(State === "running" && Ready)) return undefined;
+    if (State !== "done" && !(State === "running" && Ready && !Unchecked)) return undefined;
     return `${Service}: ${verdict ? outcomeText(verdict) : "deployed"}`;
   }
 

@@ -46,6 +46,6 @@ export function killedTasksNote({ view, deployment }: Round): string[] {
     tasks.some(({ spec }) => spec.container.init) &&
       "With init: true, check stop_signal, or raise stop_grace_period if the program needs longer",
   ].filter(Boolean);
-  const cost = `Waiting for old containers of ${names} took ${Math.round(timeWaited(tasks) / 1000)}s: they did not exit within their grace period, and were killed`;
+  const cost = `Old containers of ${names} were killed after their grace period, which cost ${Math.round(timeWaited(tasks) / 1000)}s`;
   return [[cost, ...remedies].join(". ")];
 }

@@ -85,6 +85,7 @@ export class TaskProbe {
       fault: first("worse"),
       releasesOld: rollout.releasesOld || first("better") !== undefined,
       wasAsked: rollout.wasAsked || checks.some(({ page }) => page?.status),
+      ...(admitted.length > 0 && admitted.length === tasks.length && { hasPassedOnce: true }),
       silentNodes: [...new Set([...rollout.silentNodes, ...silent])],
       ...(ending && { lookedAt: now, ...ending, shared: first("shared") }),
     });
