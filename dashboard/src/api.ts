@@ -7,7 +7,7 @@ const TOKEN = "creel-token";
 /** Whether the page comes from the shared address, with a login, and not from `creel dashboard`. */
 export const isShared = location.protocol === "https:";
 export const NO_RESPONSE = isShared
-  ? "the cluster is not responding"
+  ? "the dashboard's address cannot be reached"
   : "creel dashboard is not responding: is it still running?";
 
 export type ReadCall = (typeof READ_CALLS)[number];
