@@ -84,7 +84,7 @@ export const PROVIDERS: Record<ProvidedName, Provider> = {
   micromamba: {
     isAvailable: () => findPrograms("micromamba").length > 0,
     get() {
-      throw new Error("install it yourself, as CONTRIBUTING.md says");
+      throw new Error("install it yourself, as docs/contributors/test-setup.md says");
     },
   },
   actionlint: {
