@@ -1,6 +1,6 @@
-// What each workload is meant to exercise. Its checks also pass when none of that happens, so the events are counted.
+// The events that each workload must exercise. They are counted, because its checks also pass if none occurs.
 
-/** By workload: commands for services and nodes, deployments of a stack, databases that fail over, or disks that are rewound. */
+/** By workload: service and node commands, stack deployments, database failovers, or disk rewinds. */
 const SUBJECTS = {
   commands: ["faults", "commands acknowledged under faults"],
   releases: ["faults", "good releases completed under faults", "bad releases stopped under faults"],

@@ -24,14 +24,14 @@ type Exit = { exitCode: number; error: string };
 export class SimulatedEngine {
   readonly containers = new Map<string, Container>();
   readonly #networks = new Map<string, Network>();
-  /** By the ids of their networks and their own. */
+  /** By network id, then by balancer id. */
   readonly balancers = new Map<string, Map<string, Balancer>>();
   /** When each volume was created; they outlive their containers. */
   readonly volumes = new Map<string, number>();
   readonly #volumeLabels = new Map<string, Record<string, string>>();
   /** Restarts that are under way, by container. As in the engine, a stop waits for them. */
   readonly #restarts = new Map<string, Promise<void>>();
-  /** As the shims have them. */
+  /** The leases that the shims hold, by container. */
   readonly #leases = new Map<string, SetLeaseRequest>();
   #starts = 0;
   readonly #stopping = new Set<string>();
@@ -50,11 +50,11 @@ export class SimulatedEngine {
   #boot = 1;
   /** Whether all calls fail. */
   unresponsive = false;
-  /** Of the data root, as the node reports it. */
+  /** The condition of the data root, as the node reports it. */
   diskCondition: Place["condition"] = "ok";
   /** Called before a container runs. */
   onStart: (container: Container) => void = () => {};
-  /** Whether no file in a container's volumes has changed since a time. */
+  /** Whether no file in the container's volumes has changed after `since`. */
   isDataUnchanged: (container: Container, since: number) => boolean = () => false;
 
   constructor(machine: string, time: VirtualTime, random: Random, trace: Trace) {
@@ -97,7 +97,7 @@ export class SimulatedEngine {
     for (const listener of this.#listeners) listener(id);
   }
 
-  /** Ends the container's process. */
+  /** Makes the container's process exit. */
   exit(id: string, exitCode: number): void {
     const container = this.containers.get(id);
     if (container?.state?.status !== "running") return;
@@ -108,7 +108,7 @@ export class SimulatedEngine {
     for (const listener of this.#listeners) listener(id);
   }
 
-  /** Ends the calls that wait for containers, as the engine does when it is stopped. The containers keep running. */
+  /** Rejects pending waits for containers, as the engine does when it stops. The containers keep running. */
   restart(): void {
     for (const { reject } of [...this.#waiting.values()].flat())
       reject(new CreelError("stopped", { what: "creel-engine" }));
@@ -134,7 +134,7 @@ export class SimulatedEngine {
     this.volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
   }
 
-  /** Ends all processes. */
+  /** Kills all processes. */
   powerOff(): void {
     this.#boot++;
     this.#leases.clear();
@@ -232,7 +232,7 @@ export class SimulatedEngine {
     };
   }
 
-  /** The worker's calls about leases. */
+  /** The worker's lease API. */
   leasesFor(process: Process): Omit<LeasePorts, "renew"> {
     return {
       time: () => process.external(() => this.#delay(1).then(() => Math.floor(this.#time.now))),
@@ -240,7 +240,7 @@ export class SimulatedEngine {
     };
   }
 
-  /** The lease renewer reaches the shims also if the engine does not respond. */
+  /** The lease renewer reaches the shims even if the engine is unresponsive. */
   containersForRenewer(): LeasedContainers {
     const isRunning = (id: string, shimDir: string): boolean =>
       this.containers.get(id)?.state.shimDir === shimDir;
@@ -258,7 +258,7 @@ export class SimulatedEngine {
     return (this.#leases.get(id)?.term?.stopAt ?? Infinity) <= this.#time.now;
   }
 
-  /** A container ends at the last moment. */
+  /** Simulates the worst case: the container runs until the lease's `killAt`. */
   #setLease(request: SetLeaseRequest): void {
     const { id, term, sentAt } = request;
     const { state } = this.#get(id);

@@ -16,8 +16,8 @@ export interface Environment {
   raft: RaftTransport;
   logChecker: LogChecker;
   logger: Logger;
-  /** Ends the simulation as failed. */
-  /** Takes the body of a request to a webhook. */
+  /** Receives the body of each webhook request. */
   onWebhook(body: string): void;
+  /** Ends the simulation as failed. */
   fail(reason: string): void;
 }

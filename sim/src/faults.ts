@@ -11,7 +11,7 @@ interface Fault {
 
 /** Injects random faults, and repairs each after a while. */
 export class Faults {
-  /** By how much clocks may be wrong, in either direction. */
+  /** The possible clock offsets in ms, in either direction. */
   clockSteps = [3_000, 45_000, 2 * 3_600_000];
   /** Maximum time between two faults. */
   maxPauseMs = 12_000;
@@ -28,13 +28,13 @@ export class Faults {
     this.#next();
   }
 
-  /** Repairs everything; there are no more faults. */
+  /** Repairs all active faults and stops injecting new ones. */
   stop(): void {
     this.#running = false;
     for (const fault of [...this.#active]) this.#end(fault);
   }
 
-  /** Takes this machine out for a while, in a random way. */
+  /** Makes the machine unavailable for `ms`, with a random kind of fault. */
   strike(machine: Machine, ms: number): void {
     const others = this.#world.machines.filter((other) => other !== machine).map(({ name }) => name);
     const pairs = others.flatMap((name): [string, string][] => [
@@ -196,7 +196,7 @@ export class Faults {
     };
   }
 
-  /** Only after all have learnt of the last change: two machines that have both moved cannot find each other. */
+  /** Only once the last address change has propagated: two machines that have both moved cannot find each other. */
   #changeAddress(machine: Machine): Fault | undefined {
     const view = this.#world.view();
     const isKnown = ({ id, addr, connected }: Machine) => {
@@ -310,7 +310,7 @@ export class Faults {
     };
   }
 
-  /** Ends some of the machine's containers. */
+  /** Makes some of the machine's containers exit. */
   #exitContainers({ name, engine }: Machine): Fault {
     const world = this.#world;
     return {

@@ -11,17 +11,17 @@ import type { SimulatedServer } from "./rpc.ts";
 import type { World } from "./world.ts";
 
 const STEP_MS = 250;
-/** What is the work of one replica, by each measure. A task cannot use more than one core. */
+/** The load that one replica handles, by metric. A task cannot use more than one core. */
 export const FOR_ONE_REPLICA = { requests: 10, cores: 0.5, reported: 100 };
 
-/** The same load on all services, and the machines' answers about it. To be made before the machines start. */
+/** Puts the same load on all services, and serves the machines' load metrics. Create it before the machines start. */
 export class SimulatedLoad {
-  /** How many replicas the load needs at a time. */
+  /** How many replicas the load needs at time `now`. */
   need: (now: Millis) => number = () => 0;
-  /** The machines that do not answer about it. */
+  /** The machines that do not report metrics. */
   readonly silent = new Set<Machine>();
   readonly #world: World;
-  /** The time for which requests were open on one machine, and the processor seconds of each task. */
+  /** The total duration of requests on one machine, and the CPU seconds of each task. */
   #busy = 0;
   readonly #seconds = new Map<string, number>();
 

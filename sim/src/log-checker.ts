@@ -43,7 +43,7 @@ export class LogChecker {
     return this.#entries.size;
   }
 
-  /** The only manager has returned to a snapshot, so terms and entries will repeat. */
+  /** Call when the only manager is restored from a snapshot, since terms and indexes will repeat. */
   forget(): void {
     this.leaders.clear();
     this.#entries.clear();

@@ -44,7 +44,7 @@ export class Machine {
   #identity: LiveIdentity | undefined;
   #managers: string[] = [];
   readonly #formerAddrs = new Set<string>();
-  /** The node's address according to the disk. */
+  /** The node's address as stored on disk. */
   #recordedAddr = "";
   #standing: Standing = {};
   #starts = 0;
@@ -77,7 +77,7 @@ export class Machine {
     return this.#identity?.current().role;
   }
 
-  /** Whether its disk has the mark of a clone. */
+  /** Whether its disk is marked as a clone. */
   get isClone(): boolean {
     return this.#standing.clone !== undefined;
   }
@@ -100,16 +100,16 @@ export class Machine {
     return this.isRunning ? this.#proxy : undefined;
   }
 
-  /** Error of the machine's clock, in ms. */
+  /** The machine's clock offset, in ms. */
   skew = 0;
 
-  /** Its disk has an earlier state, as from a VM snapshot. Otherwise, a lost Raft log is a failure. */
+  /** Whether its disk was restored, as from a VM snapshot. If not, a lost Raft log fails the simulation. */
   isRestored = false;
 
-  /** Called when the worker stops or removes a container that runs. */
+  /** Called when the worker stops or removes a running container. */
   onStop: (container: Container) => void = () => {};
 
-  /** Called when the daemon starts, to serve more, or to replace a service. */
+  /** Called when the daemon starts, to add or replace gRPC services. */
   onServe: (server: SimulatedServer) => void = () => {};
 
   /** Creates a cluster. */
@@ -150,13 +150,13 @@ export class Machine {
     this.disk.crash(completedWrites);
   }
 
-  /** Stops the daemon in order, as for an upgrade; containers keep running. */
+  /** Stops the daemon gracefully, as for an upgrade; containers keep running. */
   async stopDaemon(): Promise<void> {
     await this.#worker?.stop();
     this.kill();
   }
 
-  /** An orderly shutdown. It never resolves if the daemon is killed meanwhile. */
+  /** Shuts down gracefully. Never resolves if the daemon is killed meanwhile. */
   async shutDown(): Promise<void> {
     const process = this.#process;
     if (!process?.alive) return;
@@ -171,7 +171,7 @@ export class Machine {
     this.powerOff(this.disk.pending);
   }
 
-  /** What `cluster reboot` asks for before the shutdown. */
+  /** Announces the shutdown in advance, as `cluster reboot` does. */
   async expectShutdown(): Promise<void> {
     if (this.#process) await this.#worker?.expectShutdown(this.#shutdownOf(this.#process));
   }
@@ -185,14 +185,14 @@ export class Machine {
     });
   }
 
-  /** Gives a machine that is switched off another address, which its node follows. */
+  /** Gives a powered-off machine a new address, which its node adopts. */
   changeAddress(): void {
     this.#formerAddrs.add(this.addr);
     this.#env.network.lease(this.name);
     this.#managers = this.#managers.map((addr) => this.#followed(addr));
   }
 
-  /** Another machine, switched off, with a copy of this worker's membership and volumes. */
+  /** Returns a new, powered-off machine with a copy of this worker's membership and volumes. */
   clone(number: number): Machine {
     const copy = new Machine(number, this.#env);
     copy.#identity = this.#identity && new LiveIdentity(this.#identity.current());
@@ -275,7 +275,7 @@ export class Machine {
     this.#starts++;
     if (!this.isClone && ![this.addr, ""].includes(this.#recordedAddr))
       this.#standing = { ...this.#standing, clone: await this.#cloneGuard().detect() };
-    // it ends with the process, whose clock stops
+    // needs no abort: the clock stops when the process is killed
     if (this.isClone) return await this.#cloneGuard().report(() => "eth0", new AbortController().signal);
     if (!process.alive) return;
     this.#recordedAddr = this.addr;
@@ -319,7 +319,7 @@ export class Machine {
     servePaths(server, this.#env, () => worker.connected());
     serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
     this.onServe(server);
-    // it ends with the process, whose clock stops
+    // needs no abort: the clock stops when the process is killed
     void announce(() => this.#manager, peers, process.clock, new AbortController().signal);
     if (identity.current().role !== NodeRole.NODE_ROLE_MANAGER) return;
     if (create) await this.#startManager(process, server, create);

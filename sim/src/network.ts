@@ -19,7 +19,7 @@ export class Network {
   readonly poweredOff = new Set<string>();
   /** Until when each machine's firewall drops the packets of overlay networks. */
   readonly #overlayClosedUntil = new Map<string, number>();
-  /** How often each machine has got another address. */
+  /** How often each machine's address has changed. */
   readonly #leases = new Map<string, number>();
   /** `a>b`: packets from a to b are dropped. */
   readonly #blocked = new Set<string>();
@@ -49,7 +49,7 @@ export class Network {
     return lease === 0 ? machine : `${machine}-${lease}`;
   }
 
-  /** The same address in the form that VXLAN needs. */
+  /** The machine's IP address for VXLAN. */
   dataPathOf(machine: string): string {
     return `192.168.${2 + (this.#leases.get(machine) ?? 0)}.${machine.slice("node".length)}`;
   }
@@ -60,7 +60,7 @@ export class Network {
     return to !== undefined && !this.isBlocked(from, to);
   }
 
-  /** Whether answers come back, too. */
+  /** Whether packets pass in both directions. */
   converses(from: string, host: string): boolean {
     const to = this.#machineAt(host);
     return to !== undefined && !this.isBlocked(from, to) && !this.isBlocked(to, from);

@@ -3,13 +3,13 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Environment } from "./environment.ts";
 import type { SimulatedServer } from "./rpc.ts";
 
-/** For so long the engine remembers that a node has left its pings unanswered: `LATELY` in creel-net. */
+/** How long the engine remembers a node's unanswered pings: `LATELY` in creel-net. */
 export const LATELY_MS = 4_000;
 const MTU = 1450;
-/** How long a node tries a path that does not answer. */
+/** How long a node probes an unresponsive path. */
 const TRY_MS = 3_000;
 
-/** Lets the leader have this machine try its paths to the others, on the simulated network. */
+/** Serves the leader's requests to probe this machine's paths to the others, on the simulated network. */
 export function servePaths(
   server: SimulatedServer,
   { network, rpc }: Environment,

@@ -22,8 +22,8 @@ const ASK_MS = 250;
 const REFUSED: Answer = { outcome: Outcome.OUTCOME_REFUSED, status: 0 };
 
 /**
- * What a task of the machine answers to a request. Its image's name determines that: `deaf` does not listen, `faulty` answers 500,
- * and `flaky` does to a third of the requests. Undefined if the task does not run.
+ * A task's response to a request, or undefined if it is not running. It depends on the image name: `deaf` does not
+ * listen, `faulty` always returns 500, and `flaky` returns 500 for a third of the requests.
  */
 export function answerOf(engine: SimulatedEngine, taskId: string, random: Random): Answer | undefined {
   const container = engine.containers
@@ -36,13 +36,13 @@ export function answerOf(engine: SimulatedEngine, taskId: string, random: Random
   return { outcome: Outcome.OUTCOME_ANSWERED, status: fails ? 500 : 200 };
 }
 
-/** A machine's HTTP proxy, for as long as its daemon runs: the table that the leader sends, and the counts that it asks for. */
+/** A machine's HTTP proxy, which lives as long as its daemon. Holds the leader's routing table and counts requests. */
 export class SimulatedProxy implements HttpProxy {
   readonly #engine: SimulatedEngine;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #table = new Map<string, RoutingEntry>();
-  /** By service: the number of the probation, and the visits of its tasks. */
+  /** By service: the probation number, and the request counts of its tasks. */
   readonly #visits = new Map<string, { probation: number; tasks: Record<string, Visits> }>();
   readonly #draining = new Set<string>();
 
@@ -81,7 +81,7 @@ export class SimulatedProxy implements HttpProxy {
     this.#draining.add(taskId);
   }
 
-  /** Whether it hands a request for one of its machine's tasks back, so that another task gets it. */
+  /** Whether the proxy rejects requests for this local task, so that they go to another one. */
   isDraining(taskId: string): boolean {
     return this.#draining.has(taskId);
   }
@@ -101,7 +101,7 @@ export class SimulatedProxy implements HttpProxy {
     this.#visits.set(serviceId, visits);
   }
 
-  /** Answers the managers' questions. */
+  /** Registers the gRPC services that managers query. */
   serve(server: NodeServer): void {
     const managers = [NodeRole.NODE_ROLE_MANAGER];
     const proxy: NodeProxyServer = {

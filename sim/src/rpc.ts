@@ -21,7 +21,7 @@ import type { Process } from "./time.ts";
 
 /** The connection timeout if packets to the machine are dropped. */
 const CONNECT_TIMEOUT_MS = 5_000;
-/** The same for the agent's streams. */
+/** The connection timeout of the agent's streams. */
 const AGENT_CONNECT_TIMEOUT_MS = 700;
 
 type Method = MethodDefinition<unknown, unknown>;
@@ -143,7 +143,7 @@ export class RpcTransport {
     this.onListen(server);
   }
 
-  /** Whether a connection from the machine to `addr` comes about. */
+  /** Whether the machine can connect to `addr`. */
   accepts(machine: string, addr: string): boolean {
     return this.network.converses(machine, hostOf(addr)) && this.#find(addr, {}) !== undefined;
   }
@@ -159,7 +159,7 @@ export class RpcTransport {
               timeoutMs,
               ...limits,
             });
-          // a stream of answers has only its last one
+          // a response stream yields only its last message
           async function* stream(request: unknown, limits?: CallOptions) {
             yield await call(request, limits);
           }
@@ -217,7 +217,7 @@ export class RpcTransport {
         clock.after(blocked ? CONNECT_TIMEOUT_MS : this.network.delay(), fail);
         return;
       }
-      // a stream may last for hours, and its pings notice a server that has gone or has closed the connection
+      // a stream may last for hours; its pings detect a dead server or a closed connection
       let isOpen = true;
       const ping = (): unknown =>
         clock.after(CONNECT_TIMEOUT_MS, server.process.alive && isOpen ? ping : fail);

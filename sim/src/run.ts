@@ -12,7 +12,7 @@ import { Users } from "./users.ts";
 import { type Size, World } from "./world.ts";
 
 const CHECK_INTERVAL_MS = 1_000;
-/** For the cluster to reach its desired state after the last fault. */
+/** Time allowed for the cluster to converge after the last fault. */
 const CONVERGENCE_TIMEOUT_MS = 300_000;
 
 /** The result of a simulation. */

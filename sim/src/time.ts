@@ -65,7 +65,7 @@ export class Process {
   readonly clock: Clock;
   #alive = true;
 
-  /** `skew`: error of the machine's clock. */
+  /** `skew`: the machine's clock offset. */
   constructor(machine: string, time: VirtualTime, skew: () => Millis) {
     this.machine = machine;
     this.clock = {

@@ -14,7 +14,7 @@ import type { World } from "./world.ts";
 
 const MAX_SERVICES = 5;
 const MAX_REPLICAS = 4;
-/** The start of the names of services with a volume, which never ask for two tasks at once. */
+/** The name prefix of services with a volume, which never request two tasks at once. */
 const DATABASE = "db";
 /** Maximum time between two commands. */
 const MAX_PAUSE_MS = 8_000;

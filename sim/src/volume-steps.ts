@@ -15,18 +15,18 @@ import type { World } from "./world.ts";
 const STEP_MS = 400;
 const PRUNE_MS = 10_000;
 
-/** The nodes' steps on volumes, and their repository. A volume's content is the number of writes that it has had. */
+/** Simulates the nodes' volume steps and the backup repository. A volume's content is its number of writes. */
 export class VolumeSteps {
   readonly #world: World;
   /** By `MACHINE/VOLUME`, and for scratch volumes by `MACHINE/VOLUME/OPERATION`. */
   readonly contents = new Map<string, number>();
   readonly snapshots: (RepositorySnapshot & { content: number })[] = [];
-  /** Steps of standby copies that fail, or never end. */
+  /** The standby action that fails, and the one that hangs. */
   failing: StandbyStep["action"] | undefined;
   hanging: StandbyStep["action"] | undefined;
-  /** Those that have been requested so far. */
+  /** The standby actions requested so far. */
   readonly standbyActions = new Set<StandbyStep["action"]>();
-  /** What a standby copy notes of a volume when it is captured. */
+  /** The stamp that a standby copy records when it captures a volume. */
   stampOf: (volume: string) => number = () => 0;
   /** The stamp of each content that has come from a standby copy. */
   readonly stamps = new Map<number, number | undefined>();

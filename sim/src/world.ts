@@ -14,7 +14,7 @@ import { Trace } from "./trace.ts";
 
 const WORKER_TOKEN = "worker token";
 const MANAGER_TOKEN = "manager token";
-/** For a cluster without faults to start. */
+/** Time allowed for a cluster without faults to start. */
 const SET_UP_TIMEOUT_MS = 120_000;
 
 /** The number of machines by role. */
@@ -75,12 +75,12 @@ export class World {
     this.trace.log("CHECK", reason);
   }
 
-  /** Lets virtual time pass, until `done` at the latest. */
+  /** Advances virtual time by `ms`, or until `done` returns true or a check fails. */
   async advance(ms: number, done: () => boolean = () => false): Promise<void> {
     await this.time.run(this.time.now + ms, () => this.#failure !== undefined || done());
   }
 
-  /** Lets time pass until the promise has settled, for at most `ms`; undefined if it has not resolved. */
+  /** Advances time until the promise settles, for at most `ms`. Returns undefined if it has not resolved. */
   async waitFor<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
     let settled = false;
     let value: T | undefined;

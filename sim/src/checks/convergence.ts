@@ -86,7 +86,7 @@ function describeTasks(view: StoreView, service: Service): string {
 
 const nameOf = new Map(Object.entries(TaskState).map(([name, value]) => [value as number, name]));
 
-/** The running containers are those of the store's running tasks. */
+/** Checks that the running containers match the store's running tasks. */
 function checkContainers(world: World, view: StoreView): string | undefined {
   for (const machine of world.machines) {
     const running = new Set(machine.engine.running());
@@ -111,7 +111,7 @@ function checkContainers(world: World, view: StoreView): string | undefined {
   return undefined;
 }
 
-/** All managers have applied the same entries and have the same state. */
+/** Checks that all managers have applied the same entries and have the same state. */
 function checkStores(world: World): string | undefined {
   const [first, ...others] = world.managers().map((machine) => ({ machine, view: machine.manager!.view() }));
   for (const other of others) {

@@ -19,7 +19,7 @@ export class DataChecker {
     this.#fail = fail;
   }
 
-  /** The container is about to run. */
+  /** Called before the container starts. */
   onStart(machine: Machine, { name, spec }: Container): void {
     for (const mount of dataMounts(spec?.mounts).filter(({ type }) => type === "volume")) {
       const volume = mount.source;
@@ -33,7 +33,7 @@ export class DataChecker {
     }
   }
 
-  /** No container runs whose node has reported the end of its task. */
+  /** Checks that no container runs after its node has reported a terminal state for its task. */
   check(view: StoreView): void {
     for (const machine of this.#machines) {
       for (const id of machine.engine.running()) {

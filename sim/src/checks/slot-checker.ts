@@ -6,7 +6,7 @@ import type { Machine } from "../machine.ts";
  * stopped, and the old task's grace period.
  */
 const ALLOWED_MS = 30_000;
-/** The old task also waits up to this long for a disconnected machine, whose load balancer may still lead to it. */
+/** The old task also waits up to this long for a disconnected machine, whose load balancer may still route to it. */
 const DRAIN_MS = 120_000;
 
 /** Checks that no slot has two running tasks for longer than allowed. */

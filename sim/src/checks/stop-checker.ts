@@ -5,17 +5,17 @@ import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/worker";
 import type { World } from "../world.ts";
 
-/** What the log has said about stopping a task. */
+/** The log's order to stop a task. */
 interface Order {
   cause: CauseKind | undefined;
   hadStarted: boolean;
-  /** Since then, a user has changed a service or a node, which may be a reason of its own. */
+  /** A user has since changed a service or a node, which may itself justify the stop. */
   isOvertaken: boolean;
 }
 
 /**
- * Checks that no task is stopped that could have gone on: a node stops a container only if the log says so, and the loss of the node
- * is a reason only if another task has taken its place.
+ * Checks that no task is stopped needlessly: a node stops a container only if the log orders it, and a lost node
+ * justifies that only if the task has been replaced.
  */
 export class StopChecker {
   readonly #world: World;

@@ -7,24 +7,27 @@ import type { Machine } from "../machine.ts";
 import { VolumeSteps } from "../volume-steps.ts";
 import type { World } from "../world.ts";
 
-/** Services with a volume of their own name, a standby copy and failover. The second ignores its stop signal. */
+/** Services with a volume named after them, a standby copy and failover. The second ignores its stop signal. */
 const IMAGES: Record<string, string> = { db: "db:1", files: "slow:1" };
 const SET_UP_MS = 120_000;
 
-/** Runs such services, and checks that none has two writers, loses writes in spite of a last copy, or goes back to data that a failover has replaced. */
+/**
+ * Runs these services. Checks that none has two writers, loses writes despite a final copy, or reverts to data that
+ * a failover has replaced.
+ */
 export class Databases {
   readonly steps: VolumeSteps;
   readonly #world: World;
-  /** The newest content that has been used, by volume. Each restore makes a newer one. */
+  /** The newest content version that a writer has used, by volume. Each restore creates a newer one. */
   readonly #used = new Map<string, number>();
-  /** The ids of restores. */
+  /** The ids of the restores that have been checked. */
   readonly #checked = new Set<string>();
   /** How often a writer has started, by volume. */
   readonly #starts = new Map<string, number>();
   /** The volumes whose latest failover has kept all writes. */
   readonly lossless = new Set<string>();
 
-  /** Before the world is set up. */
+  /** Call before `world.setUp()`. */
   constructor(world: World) {
     this.#world = world;
     this.steps = new VolumeSteps(world);
@@ -53,7 +56,7 @@ export class Databases {
     await this.awaitProtection(SET_UP_MS);
   }
 
-  /** Fails the simulation unless all run, and are ready for a failover, within this time. */
+  /** Fails the simulation unless all services are running and ready for failover within `ms`. */
   async awaitProtection(ms: number): Promise<void> {
     const world = this.#world;
     for (const end = world.time.now + ms; world.failure === undefined; await world.advance(2_000)) {
@@ -104,7 +107,7 @@ export class Databases {
       "CHECK",
       `${volume} has failed over to ${machine}${isLossless ? " without loss" : ""}`,
     );
-    // several can follow each other without a writer in between
+    // several restores can happen in a row without a writer in between
     const restores = (this.#world.view()?.of(OPERATIONS).list() ?? []).filter(
       ({ id, volumes: [first] }) =>
         first?.name === volume && first.toCreatedAt !== 0 && !this.#checked.has(id),
@@ -119,7 +122,7 @@ export class Databases {
     if (isPromised && !isLossless) this.#world.fail(`${volume} has lost writes in spite of a last copy`);
   }
 
-  /** An operator's promotion belongs to no lease, and leaves no record to acknowledge. */
+  /** A manual promotion has no lease, and leaves no failover record to acknowledge. */
   #isAutomatic(restoreId: string): boolean {
     const view = this.#world.view();
     if (!view) return false;

@@ -3,7 +3,7 @@ import { Faults } from "../faults.ts";
 import type { World } from "../world.ts";
 import { Databases } from "./databases.ts";
 
-/** For the longest lease to expire, and for the restarts after that. */
+/** Time for the longest lease to expire, and for the restarts after that. */
 const RECOVERY_MS = 900_000;
 
 /** Runs services with automatic failover for `minutes` under faults that outlast a lease. Then they have to be protected again. */
@@ -19,13 +19,13 @@ export async function failOverUnderFaults(world: World, minutes: number): Promis
   while (world.time.now < end && world.failure === undefined) {
     const service = world.pick(["db", "files"]);
     const victim = databases.writerOf(service) ?? world.pick(world.machines);
-    // many end around the moment of the failover
+    // many faults end at about the time of the failover
     const ms = world.randomInt(35_000, world.pick([60_000, 100_000]));
     const event = world.pick(["strike", "strike", "strike", "disk", "promotion", "shutdown", "program"]);
     if (event === "disk") faults.failDisk(victim, ms);
     if (event === "shutdown") faults.shutDown(victim, ms);
     if (event === "program") {
-      // what follows hits a node whose leases the lease renewer keeps
+      // the next fault hits a node whose leases only the lease renewer keeps alive
       const aloneMs = world.randomInt(0, 60_000);
       faults.failProgram(victim, aloneMs + ms);
       await world.advance(aloneMs);
@@ -41,7 +41,7 @@ export async function failOverUnderFaults(world: World, minutes: number): Promis
   await databases.awaitProtection(RECOVERY_MS);
 }
 
-/** Without `--accept-loss`, which leaves it to the operator that a node without a lease is off. */
+/** Promotes without `--accept-loss`, which would rely on the operator to ensure that a node without a lease is off. */
 function promote(world: World, service: string): void {
   world.trace.log("FAULT", `the operator promotes ${service}`);
   world

@@ -6,13 +6,13 @@ import type { World } from "../world.ts";
 export const STACK = "shop";
 export const WEB = `${STACK}_web`;
 export const WORKER = `${STACK}_worker`;
-/** An image of this name ends so long after its start. */
+/** A container of this image exits `ms` after it starts. */
 export const LATE = { name: "late", ms: 8_000 };
-/** How long a service may be without progress. */
+/** How long a service may go without progress. */
 const TIMEOUT_MS = 60_000;
 
 const GOOD = "web";
-/** What can be wrong with each service; see engine.ts and proxy.ts. */
+/** The faulty images for each service; see engine.ts and proxy.ts. */
 const BAD = {
   web: ["absent", "broken", LATE.name, "deaf", "faulty", "flaky"],
   worker: ["absent", "broken", LATE.name],
@@ -38,7 +38,7 @@ export const isGood = ({ web, worker }: Release): boolean => web.startsWith(GOOD
 
 export const releaseText = ({ web, worker }: Release): string => `${web} with the worker ${worker}`;
 
-/** The release that a deployment is of. */
+/** The release that a deployment deploys. */
 export function releaseOf(view: StoreView, { content }: Deployment): Release {
   const imageOf = (name: string) =>
     contentOf(view, content).services.find(({ spec }) => spec?.name === name)?.spec?.task?.container?.image ??

@@ -22,7 +22,7 @@ import { Visitors } from "./visitors.ts";
 const STEP_MS = 500;
 const RETRY_MS = 15_000;
 const MAX_PAUSE_MS = 15_000;
-/** For a deployment to end, or the cluster to reach its desired state, once there are no faults. */
+/** Time allowed for a deployment to finish, or the cluster to converge, after the last fault. */
 const TIMEOUT_MS = 600_000;
 
 /** Deploys good and bad releases of a stack for `minutes` under faults, and then one of each without. */
@@ -34,7 +34,7 @@ export async function deployReleases(world: World, minutes: number): Promise<voi
 class Releases {
   readonly #world: World;
   #number = 0;
-  /** The last one whose deployment has completed. */
+  /** The last release that was deployed successfully. */
   #current: Release = goodRelease(0);
 
   constructor(world: World) {
@@ -78,7 +78,7 @@ class Releases {
       world.fail(`${visitors.failed - failed} requests have failed without faults`);
   }
 
-  /** Asks until the managers have the deployment, and waits for its end. A bad release must not be called a success. */
+  /** Retries until the managers have the deployment, and waits for it to finish. A bad release must not succeed. */
   async #deploy(release: Release, timeoutMs: number): Promise<Deployment | undefined> {
     const world = this.#world;
     const text = releaseText(release);
@@ -99,7 +99,7 @@ class Releases {
     return undefined;
   }
 
-  /** By the manager that knows the most. A request whose answer was lost may have made a second one. */
+  /** Reads from the most up-to-date manager. A retry after a lost response may have created a second deployment. */
   #deploymentOf(text: string): Deployment | undefined {
     const views = this.#world.machines.flatMap(({ manager }) => manager?.view() ?? []);
     const [view] = views.sort((a, b) => b.index - a.index);
@@ -130,7 +130,7 @@ class Releases {
       if (world.failure !== undefined) return;
       await world.advance(STEP_MS);
     }
-    // for the proxies to get their tables
+    // let the proxies receive their routing tables
     await world.advance(RETRY_MS);
   }
 

@@ -4,7 +4,7 @@ import type { World } from "../world.ts";
 
 const PAUSE_MS = 100;
 
-/** Sends steady requests for a service to random machines, each of which passes them on by the table that it has. */
+/** Sends steady requests for a service to random machines, each of which routes them by its own table. */
 export class Visitors {
   requests = 0;
   failed = 0;
@@ -25,7 +25,7 @@ export class Visitors {
     });
   }
 
-  /** As the real proxy, it tries another task if one takes no connection, or one on probation fails. */
+  /** Like the real proxy, retries on another task if one refuses the connection, or one on probation fails. */
   #visit(): boolean {
     const world = this.#world;
     const { proxy } = world.pick(world.machines);

@@ -8,11 +8,14 @@ import { StopChecker } from "../checks/stop-checker.ts";
 import type { Machine } from "../machine.ts";
 import { type Size, World } from "../world.ts";
 
-/** The default, for which the times of alerts are promised. */
+/** The default heartbeat period, which the documented alert delays assume. */
 const HEARTBEAT_MS = 5_000;
 const WEB_REPLICAS = 6;
 
-/** A cluster with a receiver of alerts, and with `web`, a global `agent`, and on one machine a database and a scheduled job's run. */
+/**
+ * A cluster with an alert receiver, `web` and a global `agent`. One machine also runs a database and a scheduled
+ * job.
+ */
 export class Application {
   readonly world: World;
   /** The machine of the database and the job. */
@@ -75,7 +78,7 @@ export class Application {
       .map(({ id }) => id);
   }
 
-  /** The alerts that have begun: their summaries and causes. */
+  /** The summaries and causes of the alerts that have fired. */
   alerts(): string[] {
     return this.world.webhookBodies
       .flatMap((body) => (JSON.parse(body) as AlertMessage).Alerts)

@@ -11,7 +11,7 @@ const web = (replicas: number): ServiceSpec =>
     endpoint: { ports: [{ protocol: "tcp", targetPort: 80 }] },
   });
 
-/** The leader sends only the backends that change, so a node that misses one change would be wrong from then on. */
+/** The leader sends only backend changes, so a node that misses one would stay out of date. */
 export const backendsFollowTasks: Scenario = {
   name: "every node has a service's backends after lost and repeated changes, restarts and new leaders, also beside an older release",
   async run() {
@@ -23,7 +23,7 @@ export const backendsFollowTasks: Scenario = {
     ];
     const seen = { changes: 0, lost: 0 };
     let isLosing = false;
-    // If either side is of an older release, the leader does not learn that the node takes changes.
+    // If either side runs an older release, the leader does not learn that the node accepts incremental changes.
     world.rpc.fromAgent = (machine, { kind }) =>
       machine === older.name && kind?.$case === "hello"
         ? { kind: { ...kind, value: { ...kind.value, takesBackendChanges: undefined } } }
@@ -76,7 +76,7 @@ export const backendsFollowTasks: Scenario = {
   },
 };
 
-/** A machine whose backends are not the addresses of the running tasks. */
+/** Describes a machine whose backends differ from the addresses of the running tasks, if there is one. */
 function wrongTable(world: World, replicas: number): string | undefined {
   const view = world.view();
   const [service, ingress] = [view?.serviceByName("web")?.id ?? "", view?.ingressNetwork()?.id ?? ""];

@@ -1,4 +1,4 @@
-// What ordinary VMs do: reboot, stall, correct their clock, and come back from a snapshot.
+// Common VM events: reboots, stalls, clock corrections and restores from a snapshot.
 
 import assert from "node:assert/strict";
 import { UpdateCluster } from "@creel/shared/gen/cluster/v1/control.ts";

@@ -5,7 +5,7 @@ import type { Scenario } from "./scenario.ts";
 
 const PERIOD_MS = 10_000;
 
-/** A job with a schedule under all faults: a time that runs twice may send every invoice twice. */
+/** A scheduled job under all faults: if one scheduled time runs twice, every invoice may be sent twice. */
 export const eachTimeRunsOnce: Scenario = {
   name: "each time of a schedule runs once, through faults and changes of the leader",
   async run() {
@@ -19,7 +19,7 @@ export const eachTimeRunsOnce: Scenario = {
     });
     const created = world.leader()!.control({ kind: { $case: "createService", value: { spec } } });
     const { id } = (await world.waitFor(created, 10_000))!;
-    /** The run of each time, and the task of each run, as any manager has seen them. */
+    /** The run for each scheduled time, and the task of each run, as seen by any manager. */
     const runs = new Map<number, number>();
     const tasks = new Map<number, string>();
     const started = new Set<string>();
@@ -43,7 +43,7 @@ export const eachTimeRunsOnce: Scenario = {
         world.time.after(1_000, () => engine.exit(container.id, 0));
       };
     const faults = new Faults(world);
-    // after a step of over five minutes, a frequent job follows the new time
+    // after a clock step of over five minutes, a frequent job follows the new time
     faults.clockSteps = [3_000, 45_000];
     faults.start();
     await world.advance(3 * 60_000);
@@ -51,7 +51,7 @@ export const eachTimeRunsOnce: Scenario = {
     await world.advance(2 * 60_000);
     const before = started.size;
     await world.advance(6 * PERIOD_MS);
-    // one may start just at either end
+    // a run may start right at either end of the interval
     if (Math.abs(started.size - before - 6) > 1)
       world.fail(`${started.size - before} runs in a quiet minute, not 6`);
     if (started.size > runs.size + 1) world.fail(`${started.size} tasks have started for ${runs.size} times`);

@@ -18,7 +18,7 @@ const RULES: Record<string, Record<string, string>> = {
 };
 const NAMES = Object.keys(RULES);
 
-/** Three services, each with one kind of load. */
+/** Three services, each scaled by a different metric. */
 class Site {
   readonly world: World;
   readonly load: SimulatedLoad;
@@ -63,7 +63,7 @@ class Site {
     leader?.start();
   }
 
-  /** Fails unless the condition comes to hold for these services within the time. */
+  /** Fails unless `holds` becomes true for these services within `ms`. */
   async reaches(
     what: string,
     ms: Millis,
@@ -76,7 +76,7 @@ class Site {
       this.world.fail(`${what}: the replicas are ${NAMES.map((name) => this.replicas(name))}`);
   }
 
-  /** Fails if a service has such a change during the work. */
+  /** Fails if a service has a scaling change that matches `isWrong` during `work`. */
   async never(
     what: string,
     isWrong: (change: ScaleChange, name: string) => boolean,
@@ -96,7 +96,7 @@ class Site {
 
 const isDown = ({ from, to }: ScaleChange): boolean => to < from;
 
-/** Steps, waves and spikes, with changes of the leader and nodes that do not tell their numbers. */
+/** Load steps, waves and spikes, with leader changes and nodes that report no metrics. */
 export const followsItsLoad: Scenario = {
   name: "replicas follow steps, waves and spikes of their load, through changes of the leader",
   async run() {
@@ -129,8 +129,8 @@ export const followsItsLoad: Scenario = {
 
     const period = world.randomInt(20_000, 50_000);
     load.need = (now) => 6 + 4 * Math.sin((2 * Math.PI * now) / period);
-    // Scaling keeps replicas for the highest median of USUAL_MS (manager/src/features/scaling/load/decide.ts). If a wave is hardly
-    // longer than that, each median is the wave's middle.
+    // Scaling keeps replicas for the highest median of USUAL_MS (manager/src/features/scaling/load/decide.ts). If
+    // the wave's period is barely longer than that, each median is the wave's midpoint.
     const fewest = period < 25_000 ? 6 : 7;
     const isTooFew = (change: ScaleChange): boolean => isDown(change) && change.to < fewest;
     await site.never("waves", isTooFew, async () => {

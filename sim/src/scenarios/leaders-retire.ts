@@ -5,7 +5,7 @@ import type { Scenario } from "./scenario.ts";
 
 const ROUNDS = 12;
 
-/** Regression: the half-filled store of a node that was being promoted told its own worker that it had been removed. */
+/** Regression: during a promotion, the node's partly replicated store told its own worker that it had been removed. */
 export const leadersRetire: Scenario = {
   name: "a worker takes the place of the leader again and again, and no task stops",
   async run() {
@@ -19,7 +19,7 @@ export const leadersRetire: Scenario = {
       const leader = world.machines.find(({ manager }) => manager?.leading);
       const successor = world.machines.find(({ manager }) => !manager);
       if (!leader || !successor) break;
-      // a slow disk keeps its store behind while the leader goes
+      // a slow disk makes its store lag while the leader is demoted
       successor.disk.syncMs = () => 200 * world.random.next();
       await application.setRole(successor, NodeRole.NODE_ROLE_MANAGER);
       await world.advance(world.random.next() * 1_000);

@@ -17,11 +17,11 @@ interface Row {
   set(world: World, isOn: boolean, home: Machine): void;
   /** How long it lasts; a minute by default. */
   ms?: number;
-  /** It is on and off in turn, for so long each. */
+  /** Toggles the fault at this interval. */
   flapMs?: number;
-  /** The only alert, which comes within a minute. */
+  /** The only expected alert, which must fire within a minute. */
   alert?: RegExp;
-  /** The replicas of `web` stay too. */
+  /** The replicas of `web` must keep running too. */
   keepsAll?: true;
 }
 
@@ -138,5 +138,5 @@ async function run({ size, set, ms = MINUTE_MS, flapMs = ms, alert, keepsAll }: 
   return world;
 }
 
-/** Under each of these faults, the tasks that cannot run elsewhere go on, and one alert names the cause. */
+/** Under each of these faults, tasks that cannot run elsewhere keep running, and one alert names the cause. */
 export const partialFaults: Scenario[] = ROWS.map((row) => ({ name: row.name, run: () => run(row) }));

@@ -1,4 +1,4 @@
-// The data on a machine's disk. The content of a volume is the list of its writes, each of which has a number of its own.
+// The data on a machine's disk. The content of a volume is the list of its writes, each with a unique number.
 import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 

@@ -24,7 +24,7 @@ const BYTES_PER_WRITE = 1 << 20;
 
 type Result = Partial<StepResult>;
 
-/** What a step runs on. `written` ends with the daemon. */
+/** The context of a step. `written` is lost when the daemon stops. */
 interface Node {
   machine: Machine;
   disk: DataDisk;
@@ -37,13 +37,13 @@ const missing = (what: string): CreelError =>
 const sizeOf = ({ writes }: Data): number => writes.length * BYTES_PER_WRITE;
 
 /**
- * The nodes' steps and the repository, for services with one volume. They store and delete as worker/src/volumes does, while
- * the managers decide with their own code.
+ * Simulates the nodes' volume steps and the backup repository, for services with one volume. The steps store and
+ * delete like worker/src/volumes; the managers run their real code.
  */
 export class DataSteps {
   readonly disks = new Map<Machine, DataDisk>();
   repository: (RepositorySnapshot & { data: Data })[] = [];
-  /** Runs around each step. */
+  /** Wraps each step. */
   observe: (step: Step, run: () => Result) => Result = (_, run) => run();
   readonly #world: World;
 
@@ -246,7 +246,7 @@ function completeIn(generations: Map<string, StoredGeneration> | undefined): Sta
   return [...(generations?.values() ?? [])].flatMap(({ isPending, record }) => (isPending ? [] : record));
 }
 
-/** As `completeGeneration` of worker/src/volumes/standby/store.ts. */
+/** Mirrors `completeGeneration` of worker/src/volumes/standby/store.ts. */
 function complete(
   { standby }: DataDisk,
   { id, generation, keptGeneration = "" }: StandbyCopy,

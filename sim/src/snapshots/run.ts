@@ -36,7 +36,7 @@ export class SnapshotWorkload {
   readonly #snapshots = new Map<Machine, Snapshot[]>();
   #writes = 0;
 
-  /** Before the world is set up. */
+  /** Call before `world.setUp()`. */
   constructor(world: World) {
     this.#world = world;
     this.steps = new DataSteps(world);
@@ -132,7 +132,7 @@ export class SnapshotWorkload {
     this.#world.trace.log("FAULT", `a snapshot of ${machine.name}`);
   }
 
-  /** Returns the machine to a snapshot: all of it, or only its data. */
+  /** Restores the machine from a snapshot: its data, and with `withRaft` also its Raft log. */
   async rewind(machine: Machine, withRaft: boolean): Promise<void> {
     const world = this.#world;
     const snapshot = world.pick(this.#snapshots.get(machine) ?? []);
@@ -177,7 +177,7 @@ export class SnapshotWorkload {
     for (const [name, createdAt] of volumes) machine.engine.volumes.set(name, createdAt);
   }
 
-  /** Runs one of the two commands that the problem advises. */
+  /** Runs one of the two commands that the reported problem suggests. */
   async settle(keepsOlder: boolean): Promise<boolean> {
     const nodeId = this.#world.view()?.list(REWINDS)[0]?.nodeId ?? "";
     const known = this.#writes;
@@ -190,7 +190,7 @@ export class SnapshotWorkload {
     return isDone;
   }
 
-  /** The operator has chosen the running data over everything else that was written up to this write. */
+  /** Records that the operator chose the live data, discarding all other writes up to `upTo`. */
   chooseLiveData(upTo = this.#writes): void {
     const live = new Set(this.live);
     this.checker.giveUp(Array.from({ length: upTo }, (_, i) => i + 1).filter((write) => !live.has(write)));

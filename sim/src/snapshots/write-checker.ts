@@ -6,14 +6,14 @@ import type { DataSteps } from "./data-steps.ts";
 /** Checks that no step destroys the last copy of a write that has reached a standby copy or the repository. */
 export class WriteChecker {
   readonly #steps: DataSteps;
-  /** Writes that an operator has given up, by deleting them or by choosing data without them. */
+  /** Writes that an operator has discarded, by deleting them or by choosing data without them. */
   readonly #givenUp = new Set<number>();
   readonly #copied = new Set<number>();
 
   constructor(world: World, steps: DataSteps) {
     this.#steps = steps;
     steps.observe = (step, run) => {
-      // a generation that the leader has not recorded is no copy yet
+      // a generation counts as a copy only once the leader has recorded it
       const before = this.#stored(false);
       const result = run();
       const after = this.#stored(true);
@@ -28,7 +28,7 @@ export class WriteChecker {
     };
   }
 
-  /** From now on, the retention may remove these writes. */
+  /** Allows retention to remove these writes from now on. */
   giveUp(writes: Iterable<number>): void {
     for (const write of writes) this.#givenUp.add(write);
   }
@@ -47,7 +47,7 @@ export class WriteChecker {
   }
 
   #isProtected(write: number, { kind }: Step): boolean {
-    // a scratch volume is no copy
+    // a scratch volume does not count as a copy
     if (!this.#copied.has(write) || kind?.$case === "tidy") return false;
     return !this.#givenUp.has(write);
   }
