@@ -1,6 +1,7 @@
-// The licences, origins and advisories of all dependencies: cargo-deny over the cargo workspace, npm audit over the lock file.
-// Rust's advisories come from a copy of RustSec's database. With `--fetch` (`npm run advisories`) it gets that copy or renews it, and
-// fails for what it cannot check. Without, it asks no server but the registries, and says what it has not checked.
+// Checks the licences, sources and advisories of all dependencies: cargo-deny for the cargo workspace, npm audit
+// for the lock file. Rust advisories come from a local copy of the RustSec database. With `--fetch` (`npm run
+// advisories`), it downloads or updates that copy, and fails if anything cannot be checked. Without it, it contacts
+// only the registries, and reports what it has not checked.
 import { spawnSync } from "node:child_process";
 import { statSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
@@ -9,7 +10,7 @@ import { cargoDeny, checkAdvisories } from "./src/cargo-deny.ts";
 import { NOT_CHECKED } from "./src/results.ts";
 import { root } from "./src/root.ts";
 
-/** Beside cargo-deny's copy of the database. Its time is that of the last fetch. */
+/** A marker next to cargo-deny's copy of the database. Its modification time is that of the last fetch. */
 const FETCHED = join(process.env.CARGO_HOME ?? join(homedir(), ".cargo"), "advisory-dbs/fetched-by-creel");
 const FRESH_DAYS = 7;
 const fetches = process.argv.includes("--fetch");

@@ -1,5 +1,5 @@
-// Writes the generated files in docs/ (`--check`: fails when what is checked in is not fresh). Other arguments select the
-// paths that begin with them, such as docs/reference.
+// Writes the generated files in docs/ (`--check`: fails if the checked-in files are stale). Other arguments are
+// path prefixes that select files, such as docs/reference.
 
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ import { root } from "./src/root.ts";
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
 
-/** By the path of each file: writes it to `path`, which is below `fresh`. */
+/** A generator for each file, which writes it to `path` under `fresh`. */
 const GENERATORS: Record<string, (path: string) => Promise<void> | void> = {
   "docs/benchmarks.svg": (path) =>
     writeFileSync(path, benchmarkChart(readFileSync(join(root, "docs/benchmarks.md"), "utf8"))),

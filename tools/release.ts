@@ -21,7 +21,7 @@ interface Options {
   compression: number;
 }
 
-/** npm runs its scripts in the checkout's root, wherever the user is. */
+/** Resolves a path against the user's working directory, since npm runs scripts in the checkout's root. */
 const given = (path: string): string => resolve(process.env.INIT_CWD ?? "", path);
 
 function address(): string {

@@ -40,7 +40,7 @@ async function buildWithNode(plan) {
     plan.server && bundleDaemon(),
     plan.testPackages && installTestPackages(plan.testPackages),
   ]);
-  // Its process would hold its memory for as long as the command runs.
+  // Otherwise the esbuild process would hold its memory for as long as the command runs.
   await (await import("esbuild")).stop();
 }
 
@@ -76,7 +76,7 @@ function handOver(script, rootVariables) {
   return new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));
 }
 
-/** Compiles the remaining programs at a low priority, without progress lines between those of the demo. */
+/** Compiles the remaining programs at low priority, silently so that the demo's output is not interrupted. */
 function finishBuild() {
   const line = [process.execPath, join(root, "tools/setup.mjs"), "programs"];
   const child = spawn("nice", line, { stdio: "ignore", detached: true });

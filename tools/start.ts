@@ -1,4 +1,4 @@
-// The main job: a cluster on this machine, a scaled service, load-balanced answers.
+// The demo of the main use case: a local cluster, a scaled service and load-balanced responses.
 
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -27,7 +27,7 @@ if (unknown.length > 0) {
 
 const interrupted = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => interrupted.abort());
-// Nobody reads any more (`npm start | head`): the hosts are taken down all the same.
+// If the pipe closes (`npm start | head`), the hosts must still be torn down.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => interrupted.abort());
 
 /** Runs creel in its own session, so that Ctrl-C leaves no half-made lab. */

@@ -24,7 +24,10 @@ function attempt(name: string, get: () => void): void {
   }
 }
 
-/** All at once, which is quicker. If that fails, one by one, so that a package that fails takes no other with it. */
+/**
+ * Installs all entries at once, which is faster. If that fails, retries one by one, so that a failing package does
+ * not block the others.
+ */
 function getEach(entries: Entry[], get: (some: Entry[]) => void): void {
   try {
     if (entries.length > 0) get(entries);
@@ -51,7 +54,7 @@ function unpackServers(servers: Entry[]): void {
     writeFileSync(fileListOf(packages), packages.map((name) => files.get(versioned(name))).join(""));
 }
 
-/** Only for unpacked servers: another one's wrapper would hide the machine's own program. */
+/** Copies only the wrappers of unpacked servers: any other would shadow the machine's own program. */
 function copyWrappers(): void {
   const folder = join(root, "tools/servers");
   for (const name of readdirSync(folder))
@@ -64,7 +67,7 @@ const usedBy = (name: string): PackageName[] => providerOf(name)?.uses ?? [];
 for (const name of missing) for (const used of usedBy(name)) if (!isAvailable(used)) missing.add(used);
 
 const tools = Object.entries(TOOLS).filter(([name]) => missing.has(name));
-// The machine's own server may be another version, so it is only the second choice.
+// The machine's own server may be another version, so it is only a fallback.
 const servers = Object.entries(SERVERS).filter(
   ([name]) => (needs.has(name) || missing.has(name)) && !isUnpacked(name),
 );

@@ -1,4 +1,4 @@
-// A Stryker plugin that skips the conditions which only choose the words of a message.
+// A Stryker plugin that skips conditions that only affect the wording of a message.
 const MESSAGE_NAME = /^(message|notes|warnings|short|detail|onNodes)$|(Text|Warnings)$/;
 
 function isMessage(path) {

@@ -1,5 +1,6 @@
-// `npm run docs`: makes the manual a static site in build/site. `npm run docs -- --serve` then serves it on this machine, and
-// `-- --base /creel/` makes it for that path of a web server. It needs only Node, and installs its generator at the first run.
+// `npm run docs`: builds the manual as a static site in build/site. `npm run docs -- --serve` then serves it
+// locally, and `-- --base /creel/` builds it for that base path. It needs only Node, and installs VitePress on the
+// first run.
 import { parseArgs } from "node:util";
 import { npmInstall } from "../src/setup/dependencies.mjs";
 import { runStep } from "../src/setup/step.mjs";

@@ -1,9 +1,9 @@
-// Which pages the site has, and in which order: those that docs/README.md lists, and all others of docs/.
+// The site's pages and their order: those that docs/README.md lists, and all others in docs/.
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 
 export const ROOT = join(import.meta.dirname, "../..");
-/** The generator reads copies, as it wants its pages below its own dependencies. */
+/** VitePress reads copies, because its pages must be under the folder that has its dependencies. */
 export const COPIES = join(import.meta.dirname, "pages");
 export const CONTRIBUTORS = "For contributors";
 
@@ -19,7 +19,7 @@ export function sections() {
   }));
 }
 
-/** Where the site has each file, by its path in the repository. */
+/** Maps each file's path in the repository to its path on the site. */
 export function places() {
   const own = readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" })
     .filter((name) => /\.\w+$/.test(name))
@@ -36,7 +36,7 @@ export function places() {
 const CODE_OR_LINK =
   /^```[\s\S]*?^```|^ {4}(?!.*\]\().*|(!?)\[((?:[^[\]]|\[[^\]]*\])*)\]\(([^)#\s:]+)(#[^)]*)?\)/gm;
 
-/** Copies the pages. A link to a file of the repository that the site lacks becomes its text. */
+/** Copies the pages. A link to a repository file that is not on the site becomes plain text. */
 export function copyPages() {
   const all = places();
   rmSync(COPIES, { recursive: true, force: true });
@@ -54,7 +54,7 @@ export function copyPages() {
       if (all.has(linked)) return `${image}[${text}](/${all.get(linked)}${anchor})`;
       return text.includes(posix.basename(linked).replace(/\.\w+$/, "")) ? text : `${text} (\`${linked}\`)`;
     };
-    // the note on a generated page is for those who would edit it
+    // the notice on a generated page is only for editors
     const text = readFileSync(join(ROOT, path), "utf8").replace(/^<!--.*-->$/gm, "");
     writeFileSync(copy, text.replace(CODE_OR_LINK, relink));
   }

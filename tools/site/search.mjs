@@ -2,7 +2,7 @@
 
 export const miniSearch = {
   options: {
-    // A name such as env-file is a word, and so are its parts.
+    // Indexes a name such as env-file both as a whole and by its parts.
     tokenize: (text) => [
       ...(text.match(/\w+(?:[.-]\w+)+|\w*_\w*/g) ?? []),
       ...(text.match(/[^\W_]+/g) ?? []),

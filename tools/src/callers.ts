@@ -4,9 +4,9 @@ import { text } from "node:stream/consumers";
 
 const TIMEOUT_MS = 100_000;
 
-/** Callers of a route, by HTTP. */
+/** An HTTP load generator for a route. */
 export class Callers {
-  /** The requests that have not got status 200. */
+  /** The requests that did not return status 200. */
   readonly failures: string[] = [];
   readonly #addresses: string[];
   readonly #url: URL;
@@ -22,13 +22,13 @@ export class Callers {
     this.#url = new URL(url);
   }
 
-  /** So many callers keep one request each in flight. */
+  /** Keeps `count` requests in flight, one per caller. */
   setCount(count: number): void {
     this.#count = count;
     for (let i = 0; i < count; i++) if (!this.#calling.has(i)) this.#calling.set(i, this.#call(i));
   }
 
-  /** So many requests come each second, however long the answers take. */
+  /** Sends `perSecond` requests each second, regardless of response times. */
   setRate(perSecond: number): void {
     clearInterval(this.#timer);
     const since = performance.now();
@@ -58,7 +58,7 @@ export class Callers {
     this.#agent.destroy();
   }
 
-  /** A caller gives up after a failure: a closed port must not be asked without pause. */
+  /** A caller stops after a failure, so that it does not retry a closed port in a tight loop. */
   async #call(caller: number): Promise<void> {
     const address = this.#addresses[caller % this.#addresses.length] ?? "";
     let failure: string | undefined;
@@ -70,7 +70,7 @@ export class Callers {
   async #failureAt(address: string): Promise<string | undefined> {
     const { host, pathname, search } = this.#url;
     const options = { host: address, path: pathname + search, headers: { host }, agent: this.#agent };
-    // later errors show in the answer's body
+    // later errors surface when the response body is read
     const request = get({ ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }).on("error", () => {});
     try {
       const [response] = (await once(request, "response")) as [IncomingMessage];

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from "commander";
 
-/** The parser of an option that is a number from 1 to `most`. */
+/** Returns a parser for an integer option from 1 to `most`. */
 export const upTo =
   (most: number) =>
   (text: string): number => {

@@ -12,7 +12,7 @@ export interface BrowserSites {
   trustedKeys: string[];
 }
 
-/** Debian's Chromium without a screen. It can resolve no other name, so it reaches only addresses that it is given. */
+/** Starts Debian's Chromium headless. It resolves only the names in `sites`, so it reaches only the given addresses. */
 export function startBrowser(sites?: BrowserSites): Promise<Browser> {
   const mapped = sites ? `MAP ${sites.pattern} ${sites.address}, ` : "";
   return chromium.launch({
@@ -30,13 +30,13 @@ export function startBrowser(sites?: BrowserSites): Promise<Browser> {
 
 /** A running `creel dashboard`. */
 export interface Dashboard {
-  /** As it was printed, with the token. */
+  /** The URL as printed, including the token. */
   address: string;
   origin: string;
   stop(): Promise<void>;
 }
 
-/** Runs `creel` with these words, which include `dashboard`, until it has printed its address. */
+/** Starts `creel` with these arguments, which include `dashboard`, and resolves once it has printed its address. */
 export async function startDashboard(words: string[], env: NodeJS.ProcessEnv = {}): Promise<Dashboard> {
   const child = spawn(join(root, "bin/creel"), words, { env: { ...process.env, ...env } });
   const ended = once(child, "close");

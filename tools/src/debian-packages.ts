@@ -31,7 +31,7 @@ function requireApt(packages: string[]): void {
   if (!hasApt()) throw new Error(`this machine has no apt: install what Debian calls ${packages.join(", ")}`);
 }
 
-/** The mirror from which this machine takes Debian's main archive. Throws if it cannot take packages from there, as on Ubuntu. */
+/** This machine's mirror of Debian's main archive. Throws if it cannot get packages from there, as on Ubuntu. */
 export function debianMirror(): string {
   if (!hasApt()) throw new Error("this machine has no apt");
   if (!existsSync(KEYRING)) throw new Error(`this machine lacks Debian's keyring, ${KEYRING}`);
@@ -87,14 +87,14 @@ export function unpackPackages(
   }
 }
 
-/** Fetches the machine's lists of packages. One source that fails is no reason to stop. */
+/** Runs `apt-get update`, ignoring sources that fail. */
 export function updateLists(): void {
   if (!hasApt()) return;
   const [program, ...args] = asRoot(["apt-get", "update", "-q"]);
   spawnSync(program, args, { stdio: "inherit" });
 }
 
-/** What the scripts of packages call to start or enable a service. */
+/** The programs that maintainer scripts call to start or enable a service. */
 const SERVICE_TOOLS = ["deb-systemd-helper", "deb-systemd-invoke", "invoke-rc.d", "update-rc.d", "systemctl"];
 
 /**
@@ -108,7 +108,7 @@ export function installQuietly(command: "install" | "satisfy", wanted: string[])
   const idle = mkdtempSync(join(tmpdir(), "creel-apt-"));
   try {
     for (const name of SERVICE_TOOLS) symlinkSync("/bin/true", join(idle, name));
-    // apparmor's script asks this whether to load its profiles into the kernel.
+    // apparmor's maintainer script runs this to decide whether to load its profiles into the kernel.
     symlinkSync("/bin/false", join(idle, "aa-status"));
     const options = [
       "-yq",
@@ -139,8 +139,8 @@ export function currentPostgres(): string {
 }
 
 /**
- * The libraries in packages' fields `Depends`, without their versions. Within a release the installed version does, and a newer libpq5
- * would make apt upgrade the machine's own PostgreSQL with it.
+ * The libraries in packages' `Depends` fields, without version constraints. Within a release the installed version
+ * is sufficient, and a newer libpq5 would make apt upgrade the machine's own PostgreSQL too.
  */
 export function librariesIn(depends: string[]): string[] {
   const needs = depends.flatMap((field) =>
@@ -149,7 +149,7 @@ export function librariesIn(depends: string[]): string[] {
       .replaceAll(/ \([^)]*\)/g, "")
       .split(", "),
   );
-  // Only PostgreSQL's compiler of queries needs LLVM.
+  // Only PostgreSQL's JIT compiler needs LLVM.
   return [...new Set(needs.filter((each) => /^lib(?!llvm)/.test(each)))];
 }
 

@@ -11,7 +11,7 @@ export interface ImageFile {
   /** Target of a symbolic link. */
   link?: string;
   mode?: number;
-  /** The number of its user and group. Default: root. */
+  /** Its uid and gid. Default: root. */
   owner?: number;
 }
 
@@ -34,7 +34,7 @@ export interface ImageSpec {
 
 const sha256 = (data: Uint8Array) => createHash("sha256").update(data).digest("hex");
 
-/** A tar archive of files, all from the epoch's first second. */
+/** A tar archive of the files, with all modification times set to 0. */
 export async function tar(files: ImageFile[]): Promise<Buffer> {
   const archive = pack();
   for (const { path, content, link, mode, owner = 0 } of files) {

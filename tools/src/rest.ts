@@ -4,7 +4,10 @@ const agent = new Agent({ keepAlive: true, timeout: 5_000 });
 const MAX_IDLE_MS = 2_000;
 let lastRequestAt = 0;
 
-/** Synchronous work can keep this process from seeing that a daemon has closed an idle connection, so none is reused after a pause. */
+/**
+ * Closes idle connections after a pause: synchronous work can keep this process from noticing that the daemon has
+ * closed them.
+ */
 function closeStaleConnections(): void {
   if (performance.now() - lastRequestAt > MAX_IDLE_MS)
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();

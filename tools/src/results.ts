@@ -1,11 +1,11 @@
-// What the output of mocha and cargo says of the tests that ran.
+// Parses test results from the output of mocha and cargo.
 
 export interface Count {
   passed: number;
   failed: number;
 }
 
-/** Passed and failed tests by a runner's own closing lines; undefined where it has none. */
+/** The numbers of passed and failed tests from the runner's summary lines; undefined if there are none. */
 export function countTests(output: string): Count | undefined {
   const sum = (pattern: RegExp) =>
     [...output.matchAll(pattern)].reduce((total, match) => total + Number(match[1]), 0);
@@ -14,13 +14,13 @@ export function countTests(output: string): Count | undefined {
   return passed + failed > 0 ? { passed, failed } : undefined;
 }
 
-/** Begins the line in which a stage says what it could not check. The summary repeats those. */
+/** The prefix of lines in which a stage reports what it could not check. The summary repeats them. */
 export const NOT_CHECKED = "not checked: ";
 
 export const uncheckedIn = (output: string): string[] =>
   output.split("\n").filter((line) => line.startsWith(NOT_CHECKED));
 
-/** What a runner's output says of its failures: mocha's and cargo's list of them, else the last lines. */
+/** The failure list in mocha's or cargo's output, or else the last lines. */
 export function failuresIn(output: string): string {
   const list = output.search(/^\s*\d+ failing$|^failures:$/m);
   return output.slice(list < 0 ? -2_000 : list).trim();

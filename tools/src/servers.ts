@@ -4,16 +4,19 @@ import { join } from "node:path";
 import { root } from "./root.ts";
 
 export const UNPACKED = join(root, "build/debian");
-/** Copies of the scripts in tools/servers, which give a server what its installation would, and a link to the docker client. */
+/**
+ * Copies of the scripts in tools/servers, which set up what installing a server would, and a link to the docker
+ * client.
+ */
 export const WRAPPERS = join(root, "build/servers");
 /** actionlint and shellcheck, which `npm run test:long` fetches. */
 export const LINTERS = join(root, "build/linters");
 
-/** Where a file of a server's package is, such as /usr/sbin/nginx. If it is not unpacked, that is the machine's own. */
+/** The path of a file from a server's package, such as /usr/sbin/nginx. Falls back to the machine's own file. */
 export const unpacked = (path: string): string =>
   existsSync(join(UNPACKED, path)) ? join(UNPACKED, path) : path;
 
-/** The path that a file has where its package is installed, and so in an image. */
+/** The path of an unpacked file in a normal installation, and therefore in an image. */
 export const asInstalled = (path: string): string => path.replace(`${UNPACKED}/`, "/");
 
 const path = process.env.PATH ?? "";

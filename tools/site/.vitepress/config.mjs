@@ -22,7 +22,7 @@ export default defineConfig({
   outDir: join(ROOT, "build/site"),
   cacheDir: join(ROOT, "build/site-cache"),
   ignoreDeadLinks: "localhostLinks",
-  // the index of the search, which is loaded only when it is used
+  // the search index is large, but is loaded on demand
   vite: { build: { chunkSizeWarningLimit: 2_000 } },
   markdown: {
     // The pages are plain Markdown: <name>, {braces} and {{.Name}} are text.

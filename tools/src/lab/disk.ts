@@ -15,7 +15,7 @@ export function mountDisk(dir: string, { kind, megabytes }: Disk): () => void {
   closeSync(file);
   try {
     execFileSync(`mkfs.${kind}`, ["-q", image]);
-    // btrfs frees deleted subvolumes at a commit: here each second instead of each half minute
+    // btrfs frees deleted subvolumes on commit, so commit every second instead of every 30
     const options = kind === "btrfs" ? "loop,commit=1" : "loop";
     execFileSync("mount", ["-o", options, image, dir]);
   } catch (error) {

@@ -38,13 +38,13 @@ export interface LabOptions {
   join: boolean;
   /** Gives each host a disk of this size for its data root. */
   diskMegabytes?: number | undefined;
-  /** Of those disks; ext4 by default. */
+  /** The file system of those disks; ext4 by default. */
   fileSystem?: FileSystem;
   /** Additional flags for each creeld. */
   flags?: string[];
   /** The checkout or package whose creeld the hosts run; default: this one. */
   installation?: string;
-  /** The user who may use the nodes' sockets, beside root. */
+  /** The user who may use the nodes' sockets, besides root. */
   owner?: Owner | undefined;
   /** Archives of images for node1. The other nodes copy them when they need them. */
   images?: Buffer[];
@@ -147,7 +147,10 @@ export class Lab {
     return [native("creel-lab"), "exec", String(this.#pid(name)), "--", ...command];
   }
 
-  /** The command that runs a program of this machine, with this machine's files, in a node's network. It ends with the node. */
+  /**
+   * The command that runs a local program, with this machine's files, in a node's network. It is killed with the
+   * node.
+   */
   commandBeside(name: string, command: string[]): string[] {
     return this.command(name, command);
   }
@@ -201,7 +204,7 @@ export class Lab {
   async cutPower(name: string): Promise<void> {
     const disk = this.disk(name);
     if (!disk.exists) throw new Error(`${name} has no disk of its own: create the lab with --disks`);
-    // Others must not see how the node's processes react to the disk's errors.
+    // Disconnect first, so that other nodes do not see how its processes react to the disk errors.
     this.cut(name);
     disk.fail();
     await this.kill(name);
@@ -221,7 +224,7 @@ export class Lab {
     await this.ready(name);
   }
 
-  /** Replaces the `installation` that a node was created with; it is used when creeld starts the next time. */
+  /** Replaces the `installation` that a node was created with. Takes effect when creeld next starts. */
   install(name: string, installation: string): void {
     const link = join(this.dir, name, "creeld");
     mkdirSync(join(this.dir, name), { recursive: true });
@@ -263,7 +266,7 @@ export class Lab {
     }
   }
 
-  /** Ends the lab and removes everything, even after a crash. Safe to call twice. */
+  /** Stops the lab and removes everything, even after a crash. Safe to call twice. */
   async down(): Promise<void> {
     const errors: Error[] = [];
     const attempt = async (work: () => Promise<void> | void) => {
@@ -274,7 +277,7 @@ export class Lab {
       }
     };
     for (const node of this.#state.nodes) await attempt(() => this.kill(node.name));
-    // also processes that no state file names, because the process that started them was killed
+    // also kill processes that no state file lists, because their parent was killed before it recorded them
     await attempt(() => killAll(() => hostProcesses(this.#state.bridge)));
     await attempt(() => killAll(() => networkProcesses(this.#state.bridge)));
     await attempt(() => void this.#native(["network", "delete", this.#state.bridge]));

@@ -35,7 +35,7 @@ export class NodeDisk {
     return existsSync(this.#image);
   }
 
-  /** For a host that is already running, since it does not see this machine's later mounts. */
+  /** The mount command for a host that is already running, since it does not see this machine's later mounts. */
   get mountCommand(): string[] {
     const options = this.#kind === "ext4" ? "loop,errors=remount-ro,noinit_itable" : "loop";
     return ["mount", "-o", options, this.#image, this.mountPoint];
@@ -55,7 +55,7 @@ export class NodeDisk {
 
   async unmount(): Promise<void> {
     if (this.#device()) run("umount", "--lazy", this.mountPoint);
-    // Other hosts have inherited the mount, and lose it with its mount point.
+    // Other hosts have inherited the mount. Removing the mount point detaches it there.
     removeTreeSync(this.mountPoint);
     mkdirSync(this.mountPoint);
     for (const end = Date.now() + RELEASE_MS; run("losetup", "-j", this.#image) !== ""; await delay(50))
@@ -73,30 +73,30 @@ export class NodeDisk {
     }
   }
 
-  /** Returns the unmounted disk to its last snapshot. */
+  /** Restores the unmounted disk from its last snapshot. */
   revert(): void {
     renameSync(`${this.#image}.snapshot`, this.#image);
   }
 
-  /** What the device has been given so far, with what was still in the page cache. */
+  /** The bytes written to the device so far, after flushing the page cache. */
   bytesWritten(): number {
     run("sync", "-f", this.mountPoint);
     const counters = readFileSync(`/sys/block/${this.#requireDevice()}/stat`, "utf8").trim().split(/\s+/);
     return Number(counters[6]) * 512;
   }
 
-  /** All further I/O fails, and what was only in the page cache is lost. */
+  /** Makes all further I/O fail, and discards what was only in the page cache. */
   fail(): void {
     this.#requireDevice();
     run("perl", "-e", SHUT_DOWN, this.mountPoint);
   }
 
-  /** As after a file system error. */
+  /** Makes the file system read-only by triggering an ext4 error. */
   turnReadOnly(): void {
     writeFileSync(`/sys/fs/ext4/${this.#requireDevice()}/trigger_fs_error`, "simulated");
   }
 
-  /** The faults would stop any other file system too. */
+  /** Throws unless this disk is mounted: a fault would otherwise hit whichever file system holds the mount point. */
   #requireDevice(): string {
     const device = this.#device();
     if (!device) throw new Error(`${this.#image} is not mounted at ${this.mountPoint}`);

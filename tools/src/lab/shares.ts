@@ -4,21 +4,22 @@ import { setPriority } from "node:os";
 import { join } from "node:path";
 import type { Lab } from "./lab.ts";
 
-/** With this, a manager's creeld weighs as much as 28 workers. */
+/** At this nice value, a manager's creeld gets as much CPU time as 28 workers. */
 const MANAGER_NICE = -15;
-/** Where cgroup v1 and v2 have the weight of a cgroup, and that of one process. */
+/** For cgroup v1 and v2: the hierarchy, the CPU weight file, and the weight of one process. */
 const WEIGHTS = [
   ["/sys/fs/cgroup/cpu", "cpu.shares", 1024],
   ["/sys/fs/cgroup", "cpu.weight", 100],
 ] as const;
 
 const BUCKETS = "/proc/sys/net/netfilter/nf_conntrack_buckets";
-/** Enough for the most entries that the kernel allows by default. */
+/** Enough for the kernel's default maximum number of entries. */
 const FEW_BUCKETS = 16_384;
 
 /**
- * Makes the kernel's conntrack table as small as on a small machine, and returns a function that undoes it. The kernel sizes the table
- * by all memory, and every host reads the whole of it when a task has gone. Fifty hosts would need a core for that alone.
+ * Makes the kernel's conntrack table as small as on a small machine, and returns a function that undoes it. The
+ * kernel sizes the table by total memory, and every host scans all of it when a task is removed. Fifty hosts would
+ * need a core for that alone.
  */
 export function shrinkConntrack(): () => void {
   const before = readFileSync(BUCKETS, "utf8");
@@ -27,15 +28,15 @@ export function shrinkConntrack(): () => void {
 }
 
 /**
- * Shares this machine's processors among dozens of hosts more like real machines have them. Otherwise a manager, which works for
- * all nodes, would get the time of one, and so would the containers of all nodes together.
+ * Divides this machine's CPUs among dozens of hosts more realistically. Otherwise a manager, which works for all
+ * nodes, would get only one node's CPU time, and so would the containers of all nodes together.
  */
 export function shareProcessors(lab: Lab, managers: number): void {
   for (const { pid } of lab.nodes.slice(0, managers)) childrenOf(pid).forEach(favour);
   weighContainers(lab, lab.nodes.length);
 }
 
-/** On a busy machine, gives all containers of the lab together the CPU time of so many processes, instead of one. */
+/** Gives the lab's containers together the CPU weight of `processes` processes instead of one, for a busy machine. */
 export function weighContainers(lab: Lab, processes: number): void {
   for (const [hierarchy, file, weight] of WEIGHTS) {
     if (!existsSync(join(hierarchy, "cgroup.procs"))) continue;

@@ -63,7 +63,7 @@ export function isUp(process: LabProcess): boolean {
   return process.pid !== 0 && startTimeOf(process.pid) === process.startTime;
 }
 
-/** Processes by their command line. */
+/** The ids of the processes whose command line matches. */
 function processesWhere(fits: (words: string[]) => boolean): number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))

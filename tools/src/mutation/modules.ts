@@ -1,6 +1,7 @@
-// The code that mutation testing covers: what decides to delete, overwrite, fence or permit, the updater and the scheduler's filters.
+// The code that mutation testing covers: decisions to delete, overwrite, fence or permit, the updater and the
+// scheduler's filters.
 
-/** Code to mutate, and the tests that must notice. */
+/** Code to mutate, and the tests that must catch the mutants. */
 export interface MutatedModule {
   /** Files, or some of a file's top-level declarations as `file#name,name`. */
   sources: string[];

@@ -26,7 +26,7 @@ export interface Score {
   survivors: string[];
 }
 
-/** Unlike Stryker, this does not count a timeout, which a busy machine can cause. */
+/** Unlike Stryker, this does not count a timeout as caught, since a busy machine can cause one. */
 const isCaught = ({ status }: Mutant): boolean => status === "Killed";
 
 export function readReport(path: string): Report {

@@ -8,7 +8,7 @@ import type { MutatedModule } from "./modules.ts";
 /** The package that installs Stryker. */
 export const STRYKER_PACKAGE: string = join(root, "tools/mutation");
 
-/** What remains changes conditions, filters, minima and maxima, or removes the call of a check. */
+/** The remaining mutators change conditions, filters, minima and maxima, or remove a call to a check. */
 const EXCLUDED_MUTATORS = [
   ...["ArithmeticOperator", "ArrayDeclaration", "ArrowFunction", "AssignmentOperator", "BitwiseOperator"],
   ...["BlockStatement", "ObjectLiteral", "OptionalChaining", "Regex", "StringLiteral", "UnaryOperator"],

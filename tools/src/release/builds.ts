@@ -16,7 +16,10 @@ import {
 import { nodePackage } from "../package/node.ts";
 import { root } from "../root.ts";
 
-/** The programs in a folder, and its raft.node. For this machine's architecture, the checkout's addon can stand in. */
+/**
+ * Reads a build from a folder with the programs and raft.node. For this machine's architecture, raft.node defaults
+ * to the checkout's.
+ */
 export function buildIn(programs: string): NativeBuild {
   const architecture = architectureOf(join(programs, "creel-engine"));
   const given = join(programs, "raft.node");
@@ -40,7 +43,7 @@ export function missingFor(architecture: Architecture, env = process.env): strin
   return existsSync(library.trim()) ? undefined : `rustup target add ${target}`;
 }
 
-/** Compiles for another architecture than this machine's. Returns a folder for {@link buildIn}, which also has `whoami`. */
+/** Cross-compiles. Returns a folder for {@link buildIn}, which also has `whoami`. */
 export function crossCompile(
   architecture: Architecture,
   profile: "dev" | "release",

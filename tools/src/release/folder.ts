@@ -26,7 +26,10 @@ function packForNodes(dir: string, build: NativeBuild, publisher: Publisher, com
   }
 }
 
-/** Writes all files of a release but the checksums and their signature. It has no folders, which release pages cannot serve. */
+/**
+ * Writes all files of a release but the checksums and their signature. The layout is flat, since release pages
+ * cannot serve folders.
+ */
 export function writeRelease(
   dir: string,
   builds: NativeBuild[],

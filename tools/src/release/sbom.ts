@@ -48,7 +48,7 @@ function harmlessAdvisories(components: Component[]): object[] {
   });
 }
 
-/** A software bill of materials in the format CycloneDX. */
+/** A software bill of materials in CycloneDX format. */
 export function billOfMaterials(components: Component[]): string {
   const bill = {
     bomFormat: "CycloneDX",

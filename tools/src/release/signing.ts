@@ -14,7 +14,7 @@ import { root } from "../root.ts";
 const sshKeygen = (...args: string[]): string =>
   execFileSync("ssh-keygen", args, { encoding: "utf8", stdio: ["inherit", "pipe", "pipe"] });
 
-/** The public key of a file, without its comment. A file with only the public key stands for one in ssh-agent. */
+/** The public key of a file, without its comment. A public key file refers to a key in ssh-agent. */
 export function publicKeyOf(file: string): string {
   const text = readFileSync(file, "utf8");
   const line = text.startsWith("-----") ? sshKeygen("-y", "-f", file) : text;

@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The checkout. Not from `import.meta.dirname`: a Node that is too old must get as far as being told so. */
+/** The checkout. Avoids `import.meta.dirname`, so that an old Node gets as far as the version check. */
 export const root = join(fileURLToPath(import.meta.url), "../../../..");
 
 /** The checkout's commit, abbreviated. Empty outside a git repository. */

@@ -39,7 +39,7 @@ const REQUIREMENTS = [
   },
 ];
 
-/** What keeps root from running containers here, with the remedy; undefined if nothing does. */
+/** Why root cannot run containers here, with the remedy; undefined if it can. */
 export function whyNoContainers() {
   if (isOlder(release(), "5.12")) return `Linux 5.12 or newer is needed (this is ${release()})`;
   for (const { action, script, remedy } of REQUIREMENTS) {

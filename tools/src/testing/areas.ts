@@ -3,11 +3,14 @@ import { type PackageName, REGISTRY } from "./packages.ts";
 
 /** Test files on one subject. */
 export interface Area {
-  /** Folders and files of e2e/test, without extensions. A file belongs to the area that names it most exactly. */
+  /**
+   * Folders and files of e2e/test, without extensions. A file belongs to the area that lists its most specific
+   * path.
+   */
   paths: string[];
   /** Packages beyond {@link LAB_NEEDS}. */
   needs?: PackageName[];
-  /** Further ones for the long tests. */
+  /** Additional packages for the long tests. */
   longNeeds?: PackageName[];
 }
 
@@ -24,7 +27,7 @@ export const LAB_NEEDS: PackageName[] = [
   "mkfs.ext4",
 ];
 
-/** Where long tests get further programs. */
+/** The sources from which long tests get additional programs. */
 export const LONG_NEEDS: PackageName[] = ["micromamba", "debian-archive"];
 
 const SSH: PackageName[] = ["ssh", "sshd"];

@@ -28,14 +28,14 @@ export function readHistory(): History {
   }
 }
 
-/** Outside a git repository, it is not clean. */
+/** The checkout's state. Outside a git repository, it counts as not clean. */
 export function currentCheckout(): Checkout {
   const args = ["--no-optional-locks", "status", "--porcelain", "--", ".", `:!${HISTORY_FILE}`];
   const { status, stdout } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
   return { commit: currentCommit(), isClean: status === 0 && stdout === "" };
 }
 
-/** Setup links or copies the programs from cargo's folder. */
+/** Detects the build by file size, since setup links or copies the programs from cargo's folder. */
 function programsInUse(): StageRecord["programs"] {
   const [used, optimized] = ["build/native", "target/release"].map(
     (dir) => statSync(join(root, dir, "creel-engine"), { throwIfNoEntry: false })?.size,

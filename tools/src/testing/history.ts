@@ -1,4 +1,5 @@
-// The latest result of each stage of the long tier, and what follows from those: the order of a run, and what a release lacks.
+// The latest result of each long-tier stage. The results determine the run order, and which stages a release still
+// needs.
 import type { Stage } from "./stage.ts";
 
 /** One run of a whole stage, in a checkout without changes. */
@@ -9,9 +10,9 @@ export interface StageRecord {
   time: string;
   seconds: number;
   commit: string;
-  /** The one in package.json. */
+  /** The version in package.json. */
   version: string;
-  /** What build/native had. */
+  /** The kind of build in build/native. */
   programs: "optimized" | "unoptimized";
 }
 
@@ -49,7 +50,10 @@ export interface Checkout {
   isClean: boolean;
 }
 
-/** Why a run says nothing about its stage at a commit; undefined if it is recorded. `whole` is the stage as the tier lists it. */
+/**
+ * Why a run is not a valid result for its stage and commit; undefined if it is. `whole` is the stage with all its
+ * files.
+ */
 export function whyNotRecorded(
   run: { stage: Stage; passed: number; failed: number },
   whole: Stage | undefined,
@@ -63,7 +67,10 @@ export function whyNotRecorded(
   return before.commit === after.commit ? undefined : "the checkout changed during the run";
 }
 
-/** A result on optimized programs counts for a release, so they must be those of `commit`. Only setup knows from which it `built` them. */
+/**
+ * A result with optimized programs counts for a release, so they must be built from `commit`. `built` is the commit
+ * that setup built them from, which only setup knows.
+ */
 export const mayBeStale = (
   programs: StageRecord["programs"],
   built: string | undefined,
@@ -85,7 +92,10 @@ export function oldestFirst(stages: Stage[], history: History, commit: string): 
   return stages.toSorted((a, b) => key(a).localeCompare(key(b)));
 }
 
-/** Whether a stage starts with `secondsLeft`, by its last duration. The first one always does, or a slow one would never run. */
+/**
+ * Whether a stage's last duration fits in `secondsLeft`. The first stage always fits, or a slow one would never
+ * run.
+ */
 export const fitsInTime = (record: StageRecord | undefined, secondsLeft: number, isFirst: boolean): boolean =>
   isFirst || (record?.seconds ?? 0) < secondsLeft;
 

@@ -1,9 +1,9 @@
-// What the imports of an end-to-end test file say about it. Paths are relative to the checkout.
+// Classifies end-to-end test files by their imports. Paths are relative to the checkout.
 import { existsSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { root } from "../root.ts";
 
-/** Throws after a move, which would otherwise only look as if no test imported the module. */
+/** Throws if the module has moved, which would otherwise look as if no test imported it. */
 function existing(path: string): string {
   if (existsSync(join(root, path))) return path;
   throw new Error(`${path} does not exist: correct its path in tools/src/testing/imports.ts`);
@@ -28,7 +28,7 @@ function importsOf(file: string): string[] {
   return known.get(file) ?? [];
 }
 
-/** Whether its suites take their lab from those before them in the same process. */
+/** Whether the file's suites reuse the lab of earlier suites in the same process. */
 export const sharesLabs = (file: string): boolean => importsOf(file).includes(SHARED_LAB);
 
 /** Whether it, or one of the helpers that it uses, downloads packages of a Debian release. */

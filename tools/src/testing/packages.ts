@@ -89,7 +89,7 @@ export const FILES: Record<string, string> = {
   apparmor: "/sbin/apparmor_parser",
 };
 
-/** What does not come from one of the machine's packages. Each has an entry in providers.ts. */
+/** Dependencies that do not come from the machine's packages. Each has an entry in providers.ts. */
 export type ProvidedName =
   | "debian-archive"
   | "docker"

@@ -32,7 +32,7 @@ interface InstalledPackage {
   /** Its own name, then those that it provides. */
   names: string[];
   isBase: boolean;
-  /** Each with its alternatives. */
+  /** Each dependency is a list of alternatives. */
   dependencies: string[][];
 }
 

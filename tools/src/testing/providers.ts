@@ -12,9 +12,12 @@ import type { PackageName, ProvidedName } from "./packages.ts";
 export interface Provider {
   /** What `get` uses. Providers run in the order of their table, after all tools and servers. */
   uses?: PackageName[];
-  /** Quick, and changes nothing. */
+  /** Must be fast and have no side effects. */
   isAvailable(): boolean;
-  /** Runs as the user, if it is not available. The message of its error is the reason for which stages are skipped. */
+  /**
+   * Installs it, as the user, if it is not available. If it throws, stages are skipped with that message as the
+   * reason.
+   */
   get(): void;
 }
 

@@ -65,7 +65,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   "fresh-machine": { files: ["fresh-machine"], needs: ["debian-archive", "mmdebstrap"], alone: true },
 };
 
-/** Each takes most of an hour. */
+/** Makes one stage per Debian version, since each takes most of an hour. */
 function splitFreshMachines(stage: Stage): Stage[] {
   if (stage.area !== "fresh-machine") return [stage];
   return [12, 13].map((version) => ({

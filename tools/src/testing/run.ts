@@ -10,7 +10,7 @@ export interface StageResult extends Count {
   seconds: number;
 }
 
-/** Runs a stage once. `onOutput` gets its output as it comes. */
+/** Runs a stage once, streaming its output to `onOutput`. */
 export function runStage(stage: Stage, onOutput?: (text: string) => void): Promise<StageResult> {
   return new Promise((resolve) => {
     const start = performance.now();

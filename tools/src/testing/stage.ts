@@ -15,11 +15,11 @@ export interface Stage {
   files?: string[];
   /** It finds only these packages' programs, and those of the base system. */
   needs?: PackageName[];
-  /** What single files need beyond that. Without it, the other files still run. */
+  /** Additional needs of individual files. If one is missing, the other files still run. */
   fileNeeds?: Record<string, PackageName[]>;
   /** Needs root, on a machine that can run containers. */
   root?: boolean;
-  /** A plain `npm test` leaves it to `npm test -- --rest`. */
+  /** Runs in `npm test -- --rest`, not in a plain `npm test`. */
   rest?: boolean;
   /** Stages of one queue run in their order, one at a time. */
   queue?: string;

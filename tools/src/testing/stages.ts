@@ -70,7 +70,7 @@ function workspaceTests(tier: Tier, area: "unit" | "system", needs: PackageName[
 const contains = (file: string, text: string): boolean =>
   readFileSync(join(root, "e2e/test", file), "utf8").includes(text);
 
-/** One stage for each file. The files of an area that share labs have one together, as all do in the main part. */
+/** One stage per file. An area's files that share labs form a single stage, as all its files do in the main part. */
 function endToEndTests(tier: Tier, part: Part): Stage[] {
   const all = testFiles(tier, "e2e/test", "**/*.test.ts");
   const byArea = Map.groupBy(part === "main" ? all.filter((file) => contains(file, MAIN_TAG)) : all, areaOf);
@@ -114,7 +114,8 @@ function splitMachines(stage: Stage): Stage[] {
 }
 
 function simulations(tier: Tier): Stage[] {
-  // About one failover seed in seven loses a node for long enough. With 40, a change of the product hardly ever leaves none.
+  // About one failover seed in seven loses a node for long enough. With 40 seeds, a product change is unlikely to
+  // leave none that does.
   const [commands, releases, failovers, snapshots] =
     tier === "long" ? ["200", "100", "100", "500"] : ["6", "3", "40", "12"];
   return [
@@ -146,7 +147,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const linters: PackageName[] = isLong ? ["actionlint"] : [];
   const unit = workspaceTests(tier, "unit", linters);
   if (tier === "unit") return [...unit, ...checks()];
-  // Work that only computes comes last: it keeps the cores busy while the last labs wait.
+  // CPU-bound stages come last: they keep the cores busy while the last labs wait.
   const stages: Stage[] = [
     ...rustStages(isLong),
     ...checks(),

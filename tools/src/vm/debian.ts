@@ -21,7 +21,7 @@ const STALE_MS = 3_600_000;
 const SUITE = "bookworm";
 const MIRROR = "http://deb.debian.org/debian";
 const UNNEEDED = ["/usr/share/doc/*", "/usr/share/man/*", "/usr/share/locale/*", "/usr/share/info/*"];
-/** Units without a purpose on a machine that lives for minutes. */
+/** Units that are useless on a short-lived machine. */
 const MASKED = [
   "apt-daily.timer",
   "apt-daily-upgrade.timer",
@@ -49,21 +49,21 @@ export interface DebianRecipe {
   disk: { label: string; size: string };
 }
 
-/** A bootable Debian: its disk is never written to. */
+/** A bootable Debian image. Its disk is never written to. */
 export interface DebianDisk {
   disk: string;
   kernel: string;
   initrd: string;
 }
 
-/** A Debian as the recipe says; it is made once, and kept in /var/cache/creel-test under the name. */
+/** Builds a Debian image from the recipe, cached under `name` in /var/cache/creel-test. */
 export function debianDisk(name: string, recipe: DebianRecipe): DebianDisk {
   return kept(name, JSON.stringify([SUITE, UNNEEDED, MASKED, recipe]), (directory) =>
     build(directory, recipe),
   );
 }
 
-/** The Debian with a package installed; kept in the same way. */
+/** A copy of the image with a package installed, cached in the same way. */
 export function withPackage(name: string, debian: DebianDisk, file: string): DebianDisk {
   const content = createHash("sha256").update(readFileSync(file)).digest("hex");
   return kept(name, JSON.stringify([debian.disk, content]), (directory) => {
@@ -79,7 +79,7 @@ export function withPackage(name: string, debian: DebianDisk, file: string): Deb
   });
 }
 
-/** Copies a disk without its holes. */
+/** Makes a sparse copy of a disk. */
 export function copyDisk(from: string, to: string): void {
   run("cp", "--sparse=always", "--reflink=auto", from, to);
 }

@@ -106,7 +106,7 @@ export class VmCluster {
               "etc/ssh/sshd_config.d/test.conf": "HostKey /etc/ssh/test_host_key\n",
             }),
           );
-          // Nobody has this gateway's address, so applications reach nothing beyond the bridge.
+          // No host has this gateway address, so applications cannot reach anything beyond the bridge.
           changeDisk(machine.disk, (root) =>
             writeFiles(root, 0o644, configuration(machine, machine.address.replace(/\d+$/, "254"))),
           );
@@ -288,7 +288,7 @@ function writeFiles(root: string, mode: number, files: Record<string, string>): 
   }
 }
 
-/** Has the creeld of a disk accept docker over TLS. */
+/** Configures the creeld on a disk to serve the Docker API over TLS. */
 function serveTls(root: string, certificates: string): void {
   const tls = ["--tlsverify", "--tlscacert", `${CERTIFICATES_AT}/ca.pem`]
     .concat("--tlscert", `${CERTIFICATES_AT}/server-cert.pem`)
@@ -303,7 +303,7 @@ function serveTls(root: string, certificates: string): void {
   for (const file of SERVER_FILES) cpSync(join(certificates, file), join(to, file));
 }
 
-/** The files that make the installed Debian this machine. */
+/** The machine's host name and network configuration files. */
 function configuration({ name, address, mac }: Vm, gateway: string): Record<string, string> {
   return {
     "etc/hostname": `${name}\n`,

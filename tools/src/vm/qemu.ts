@@ -7,7 +7,7 @@ import type { DebianDisk } from "./debian.ts";
 const KVM_PROBE_MS = 10_000;
 const STOP_MS = 300_000;
 
-/** How the processor of a machine is provided: by the kernel, or emulated, which is about twenty times slower. */
+/** Hardware virtualization (`kvm`), or CPU emulation (`tcg`), which is about twenty times slower. */
 export type Accelerator = "kvm" | "tcg";
 
 /** A virtual machine's files and settings. */
@@ -15,9 +15,9 @@ export interface Machine {
   disk: string;
   console: string;
   pidfile: string;
-  /** QEMU's socket for commands. */
+  /** QEMU's QMP socket. */
   control: string;
-  /** The network interface of this machine that leads to it. */
+  /** The host's TAP interface for it. */
   tap: string;
   mac: string;
   memory: string;
@@ -25,7 +25,7 @@ export interface Machine {
 }
 
 const processor = (accelerator: Accelerator) =>
-  // Emulated, protection keys make V8 slow, so the processor is an old one.
+  // Emulated protection keys make V8 slow, so use an old CPU model without them.
   accelerator === "kvm" ? ["-accel", "kvm", "-cpu", "host"] : ["-accel", "tcg", "-cpu", "Westmere"];
 
 /** Whether a kernel boots with KVM: some machines have a /dev/kvm that does not work. */
@@ -63,7 +63,7 @@ export function switchOn(
       ["-nodefaults", "-display", "none", "-daemonize", "-pidfile", machine.pidfile],
       ["-machine", "q35", "-m", machine.memory, "-smp", "1", ...processor(machine.accelerator)],
       ["-kernel", kernel, "-initrd", initrd],
-      // With systemd's own timeout, an emulated machine does not come up while others use the processor.
+      // With systemd's default timeout, an emulated machine fails to boot on a busy host.
       [
         "-append",
         `root=LABEL=${label} rw console=ttyS0 net.ifnames=0 mitigations=off systemd.default_timeout_start_sec=900 ${parameters}`,

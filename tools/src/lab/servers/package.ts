@@ -8,7 +8,7 @@ import { root } from "../../root.ts";
 import { CACHE } from "./tree.ts";
 
 const PACKAGES = join(CACHE, "packages");
-/** A package that nobody has asked for in this time is removed. */
+/** A cached package is removed after being unused for this long. */
 const UNUSED_MS = 6 * 3_600_000;
 /** What a package is made from. */
 const INPUTS = [

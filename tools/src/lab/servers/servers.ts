@@ -20,7 +20,7 @@ import { buildTree, type DebianRelease, type OptionalPackage } from "./tree.ts";
 
 const DROPPED_CAPABILITIES = "-sys_time,-sys_module,-syslog,-audit_control,-audit_read";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/** For a boot, a shutdown or a command. Only ends one that hangs. */
+/** The timeout of a boot, a shutdown or a command. Only meant to catch hangs. */
 const DEADLINE_MS = 600_000;
 /** Succeeds once users can log in. */
 const HAS_BOOTED = `for unit in dbus ssh systemd-user-sessions; do systemctl is-active $unit; done
@@ -30,7 +30,7 @@ const UPLOADED = "/var/tmp/lab.deb";
 const INSTALL = `dpkg --install ${UPLOADED}; rm ${UPLOADED}`;
 
 export interface ServersOptions extends Omit<LabOptions, "flags" | "owner"> {
-  /** With a list, the servers take its releases in turn. */
+  /** A list is assigned to the servers round-robin. */
   debian: DebianRelease | DebianRelease[];
   /** Installed on every server, before Creel. */
   packages?: OptionalPackage[];
@@ -56,7 +56,7 @@ export class Servers extends Lab {
     return super.nodes.map(({ name }) => this.node(name));
   }
 
-  /** With the systemd of the current boot, since a server can reboot by itself. */
+  /** The node with the PID of its current systemd, since a server can reboot by itself. */
   override node(name: string): LabNode {
     const [node, file] = [super.node(name), join(this.dir, name, "pid")];
     try {
@@ -101,7 +101,7 @@ export class Servers extends Lab {
     });
   }
 
-  /** Where this machine finds a file of a running server. Absolute symbolic links on the way lead out of the server. */
+  /** The local path of a file on a running server. Absolute symbolic links in the path resolve outside the server. */
   path(name: string, path: string): string {
     return join(`/proc/${this.node(name).pid}/root`, path);
   }
@@ -112,7 +112,7 @@ export class Servers extends Lab {
     this.sh(name, INSTALL);
   }
 
-  /** The same with the file of a package, without blocking this process. Resolves with the output of dpkg. */
+  /** Like {@link install}, from a package file and without blocking this process. Resolves with dpkg's output. */
   installPackage(name: string, file: string): Promise<string> {
     copyFileSync(file, this.path(name, UPLOADED));
     return this.run(name, `exec 2>&1; ${INSTALL}`);
@@ -152,13 +152,13 @@ export class Servers extends Lab {
     });
   }
 
-  /** Shuts a server down in order. {@link kill} cuts its power. */
+  /** Shuts a server down gracefully. {@link kill} cuts its power. */
   async powerOff(name: string): Promise<void> {
     await this.#shutDown(name, "poweroff");
     await this.kill(name);
   }
 
-  /** Reboots a server in order, and resolves when it has booted. */
+  /** Reboots a server gracefully, and resolves when it has booted. */
   async reboot(name: string): Promise<void> {
     await this.#shutDown(name, "reboot");
     await this.booted(name);
@@ -182,7 +182,8 @@ export class Servers extends Lab {
   protected override async startHosts(options: ServersOptions): Promise<void> {
     const trees = [options.debian].flat().map(buildTree);
     const file = options.installation && debianPackage(options.installation);
-    // The gateway and name server is the bridge, which has neither a route nor a name server, and says so at once.
+    // The bridge is the gateway and name server. It has no route and runs no DNS server, so requests fail
+    // immediately.
     const gateway = this.nodes[0]!.address.replace(/\d+$/, "254");
     const router = `ip link set lo up; ip address add ${gateway}/24 dev ${this.bridge}
       echo 1 >/proc/sys/net/ipv4/ip_forward; echo 0 >/proc/sys/net/ipv4/icmp_ratemask`;
@@ -195,7 +196,7 @@ export class Servers extends Lab {
       await this.installPackage(node.name, file);
       await this.ready(node.name);
     });
-    // None may still be starting when a failure removes the lab.
+    // Wait for all, so that none is still starting when a failure removes the lab.
     await Promise.allSettled(started);
     await Promise.all(started);
   }
@@ -219,7 +220,7 @@ export class Servers extends Lab {
     );
     write("etc/ssh/lab-keys", keys.user);
     write("etc/ssh/lab-host-key", keys.host, 0o600);
-    // The names that every lab has.
+    // Provide the same paths as in any other lab.
     if (diskMegabytes) this.disk(name).format(diskMegabytes, fileSystem).mount();
     else symlinkSync("var/lib/creel", join(home, "data"));
     symlinkSync(this.execRoot(name), join(home, "run"));
@@ -235,7 +236,8 @@ export class Servers extends Lab {
   async #shutDown(name: string, verb: "poweroff" | "reboot"): Promise<void> {
     const init = { ...this.node(name) };
     if (!isUp(init)) throw new Error(`${name} is off`);
-    // systemd's signals for them, SIGRTMIN+4 and +5. The shutdown could kill a systemctl before it reports success.
+    // systemd's signals for poweroff and reboot, SIGRTMIN+4 and +5. The shutdown could kill a systemctl before it
+    // reports success.
     process.kill(init.pid, verb === "poweroff" ? 38 : 39);
     await this.#waitUntil(name, "shut down", async () => !isUp(init));
   }
