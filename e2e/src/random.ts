@@ -1,4 +1,4 @@
-/** A generator of whole numbers below a bound, the same for the same seed (Mulberry32). */
+/** A seeded generator of random integers below a bound (Mulberry32). */
 export type Random = (below: number) => number;
 
 export function randomFrom(seed: number): Random {

@@ -7,7 +7,10 @@ export interface Timing {
   goalMs: number;
 }
 
-/** Never fails a test, as tests share the CPU. `npm run bench -- recovery` runs the test alone, and checks the goal. */
+/**
+ * Records a duration. Never fails a test, since tests share the CPU; `npm run bench -- recovery` runs the test
+ * alone and checks the goal.
+ */
 export function recordTime(what: string, ms: number, goalMs: number): void {
   const timing: Timing = { what, ms, goalMs };
   const file = process.env.CREEL_TEST_TIMINGS;

@@ -1,7 +1,7 @@
 import { AssertionError } from "node:assert";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** Only ends a test that hangs. Tests share the CPU, so a deadline says nothing about speed. */
+/** Only meant to catch hangs. Tests share the CPU, so a deadline says nothing about speed. */
 export const DEADLINE_MS = 120_000;
 
 /**
@@ -51,7 +51,7 @@ async function poll<T>(
     }
     const waited = performance.now() - start;
     if (waited > within) throw timeoutError(`${what}: not within ${within / 1000} s`, failure);
-    // Many attempts start a process, so a long wait slows down to two of them a second.
+    // Many attempts spawn a process, so a long wait backs off to two attempts per second.
     await delay(Math.max(interval, Math.min(waited / 10, 5 * interval, 500)));
   }
 }
@@ -65,8 +65,8 @@ function timeoutError(summary: string, last: Error | undefined): Error {
 }
 
 /**
- * For helpers that run a command or send a request: throws unless it had the expected exit code or HTTP status. That is no
- * assertion, so {@link until} tries again.
+ * For helpers that run a command or send a request: throws unless it had the expected exit code or HTTP status. The
+ * error is not an assertion failure, so {@link until} retries.
  */
 export function requireStatus(actual: number | null, expected: number, details: string): void {
   if (actual !== expected) throw new Error(`status ${actual} instead of ${expected}: ${details}`);

@@ -15,7 +15,7 @@ import { traefikImage } from "../images/traefik-image.ts";
 import { NodeDockerd } from "../servers/dockerd.ts";
 import { requireStatus, until } from "../wait.ts";
 
-/** Each has the host NAME.internal. */
+/** Each is served at NAME.internal. */
 export const SITES = ["shop", "blog", "wiki"] as const;
 type Site = (typeof SITES)[number];
 /** In the order of their first start. */
@@ -24,7 +24,7 @@ type Name = (typeof PROJECTS)[number];
 
 const WAIT_MS = 300_000;
 const PAUSE_MS = 200;
-/** A request that hangs in the switch would count as downtime. */
+/** A short timeout, since a request that hangs during the switchover counts as downtime. */
 const WRITE_TIMEOUT_MS = 2_000;
 const IN_DATABASE = {
   add: 'psql -Xqc "insert into rows values ($QUERY_STRING)"',
@@ -85,7 +85,7 @@ const proxyFile = (socket: string): string => `services:
     volumes: ["${socket}:/var/run/docker.sock:ro", "./tls:/tls:ro"]
 networks: {web: {external: true}}`;
 
-/** That server on node1, with visitors that write to each site and trust only Traefik's certificate. */
+/** Runs that server on node1, with visitors that write to each site and trust only Traefik's certificate. */
 export class ComposeServer {
   readonly dockerd: NodeDockerd;
   readonly projects: Record<Name, Project>;
@@ -130,7 +130,7 @@ export class ComposeServer {
     return this.dockerd.ok("compose", "--project-directory", this.projects[name].dir, ...args);
   }
 
-  /** Waits until each site takes writes, and checks that it has all acknowledged ones. */
+  /** Waits until each site accepts writes, and checks that it has all acknowledged ones. */
   async assertNoWriteLost(): Promise<void> {
     const since = Date.now();
     for (const site of SITES) {
@@ -141,7 +141,7 @@ export class ComposeServer {
     }
   }
 
-  /** The longest time in seconds for which a site takes no write because of `work`. */
+  /** Runs `work`, and returns the longest gap between a site's writes, in seconds. */
   async downtime(work: () => Promise<unknown>): Promise<number> {
     const since = Date.now();
     await work();

@@ -18,7 +18,7 @@ const REDIS = "redis";
 /** Its page `/about` is JSON with `version` and `greeting`, the value of the variable GREETING. */
 export interface DevelopmentProject {
   name: string;
-  /** The file with the version `"v1"` and the variable's name. */
+  /** The source file that contains the version `"v1"` and the variable's name. */
   source: string;
   /** The ports that it publishes on the laptop. */
   ports: number[];
@@ -26,7 +26,7 @@ export interface DevelopmentProject {
   create(project: Project, privateRedis: string): void;
 }
 
-/** Replaces a text that the file must have. */
+/** Replaces `from` with `to` in a file. Throws if the file does not contain it. */
 export function edit(project: Project, file: string, from: string, to: string): void {
   const text = readFileSync(join(project.dir, file), "utf8");
   if (!text.includes(from)) throw new Error(`${file} does not contain ${from}`);

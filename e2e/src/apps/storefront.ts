@@ -5,7 +5,7 @@ import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
 import { busyboxFiles, withLibraries } from "../images/images.ts";
 
-/** What e2e/stacks/storefront answers on port 8080 at /cgi-bin/hit, once its migration has run. */
+/** The response of e2e/stacks/storefront on port 8080 at /cgi-bin/hit, once its migration has run. */
 export const STOREFRONT_ANSWER = /^v1 hello currency=EUR schema=v1 hits=\d+ on /;
 
 /** Copies the project to a new folder. */

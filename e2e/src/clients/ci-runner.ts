@@ -18,7 +18,7 @@ const HOSTILE_BRANCH = "--x\";$(exit 9)`false`'";
 
 /** The CI of one project. */
 export class CiRunner {
-  /** On GitHub: the conclusions of the project's test workflow, one for each poll. The last one stays. */
+  /** On GitHub: the conclusions of the project's test workflow, one for each poll. The last one repeats. */
   testResults: (string | null)[] = ["success"];
   readonly #ci: Ci;
   readonly #dir: string;
@@ -32,7 +32,7 @@ export class CiRunner {
     this.#dir = dir;
     this.#home = join(lab.dir, "ci");
     this.#socket = lab.socket(node);
-    // in place of the client's package, which takes long to make
+    // a stand-in for the client's package, which is slow to build
     const client = join(this.#home, "client");
     mkdirSync(client, { recursive: true });
     writeFileSync(
@@ -51,7 +51,10 @@ export class CiRunner {
     });
   }
 
-  /** Makes the deployers that the output of `creel init` asks for, and stores their secrets. Returns their names. */
+  /**
+   * Creates the deployer users that the output of `creel init` asks for, and stores their secrets. Returns their
+   * names.
+   */
   async addDeployers(told: string): Promise<string[]> {
     const steps = [...told.matchAll(/ as (CREEL_\w+),.*\n +(creel user add (\S+).*)/g)];
     for (const [, secret = "", line = ""] of steps) {
@@ -74,7 +77,7 @@ export class CiRunner {
     return `${git("rev-parse", "HEAD").slice(0, 7)} ${subject}`;
   }
 
-  /** Runs a job after those that it needs. Returns the text in which a preview's job leaves its address. */
+  /** Runs a job after its dependencies. Returns the output in which a preview job reports its address. */
   run(job: "deploy" | "preview" | "remove-preview"): Promise<string> {
     return this.#ci === "github" ? this.#github(job) : this.#gitlab(job);
   }

@@ -6,7 +6,7 @@ import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
 import { DEADLINE_MS, requireStatus, until } from "../wait.ts";
 
-/** How a command ended. */
+/** A command's exit code and output. */
 export interface Result {
   code: number;
   stdout: string;
@@ -83,7 +83,7 @@ export function creel(lab: Lab, node = "node1"): Cli {
   return cli(join(root, "bin/creel"), ["-H", `unix://${lab.socket(node)}`]);
 }
 
-/** What the shell is offered after these words. Asks until there is something, as completion gives a daemon only a second. */
+/** The shell completions after these words. Retries until there are some, since completion times out after a second. */
 export function completions(lab: Lab, ...words: string[]): Promise<string[]> {
   return until(`completions of ${words.join(" ")}`, async () => {
     const offered = await creel(lab).ok("__complete", "--", "-H", `unix://${lab.socket("node1")}`, ...words);
@@ -107,12 +107,15 @@ export function cliWithConfig(program: "docker" | "creel", config: string, conte
   return cliAt(program === "creel" ? join(root, "bin/creel") : program, config, context);
 }
 
-/** The same for the client at this path. */
+/** Like {@link cliWithConfig}, for the client at `path`. */
 export function cliAt(path: string, config: string, context?: string): Cli {
   return cli(path, context === undefined ? [] : ["--context", context], { DOCKER_CONFIG: config });
 }
 
-/** Any program with additional environment variables, run without holding up this process's own servers. */
+/**
+ * Any program with additional environment variables. It runs asynchronously, so this process's servers keep
+ * responding.
+ */
 export function cliOf(path: string, env: NodeJS.ProcessEnv): Cli {
   return cli(path, [], env);
 }

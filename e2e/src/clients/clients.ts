@@ -23,7 +23,7 @@ const PYTHON = ["docker==7.2.0", "testcontainers==4.15.0"];
 const BUILDX = "0.34.1";
 const NEWEST_DOCKER = ["docker-cli=29.5.2", `docker-buildx=${BUILDX}`, "docker-compose=5.5.1"];
 const ANSIBLE = "ansible==12.3.0";
-/** The collections of Ansible that its docker modules need, of some hundred. */
+/** The Ansible collections that its docker modules need, out of about a hundred. */
 const COLLECTIONS = ["docker", "library_inventory_filtering_v1"];
 /** docker-compose 1.29 with what it imports. */
 const COMPOSE_1 = [
@@ -172,10 +172,10 @@ export function runClient(lab: Lab, node: string, client: keyof typeof CLIENTS, 
     `DOCKER_HOST=unix://${lab.socket(node)}`,
     `PYTHONPATH=${join(folder, "python")}`,
     `CLIENTS=${folder}`,
-    // its container that removes others comes from Docker Hub
+    // Ryuk, its cleanup container, would be pulled from Docker Hub
     "TESTCONTAINERS_RYUK_DISABLED=true",
   ];
-  // mocha's limit cannot end a call that blocks this process
+  // mocha's timeout cannot interrupt a synchronous call
   return lab.exec(node, ["timeout", "500", "env", ...env, ...CLIENTS[client](), ...args]);
 }
 

@@ -7,21 +7,21 @@ import { useLab } from "../lab/fixture.ts";
 const AXE = new URL(import.meta.resolve("axe-core/axe.min.js"));
 
 /**
- * Registers mocha hooks that make a lab of one node, and open its dashboard in Chromium. A test fails by an error in any page, or by a request
- * to another address.
+ * Registers mocha hooks that start a one-node lab and open its dashboard in Chromium. An error in any page, or a
+ * request to another origin, fails the test.
  */
 export function useDashboard() {
   const now = {} as { browser: Browser; served: Dashboard; page: Page };
   const started: Dashboard[] = [];
   const complaints: string[] = [];
-  // before the lab's own hook, which looks for processes that are left
+  // runs before the lab's own hook, which checks for leaked processes
   globalThis.after(async () => {
     await now.browser?.close();
     for (const each of started) await each.stop();
   });
   const fixture = useLab({ nodes: 1 });
 
-  /** Starts `creel dashboard`; `words` choose another daemon than the node's. */
+  /** Starts `creel dashboard`. `words` are options that select a daemon other than the node's. */
   async function start(words?: string[], env?: NodeJS.ProcessEnv): Promise<Dashboard> {
     const host = words ?? ["-H", `unix://${fixture.lab.socket("node1")}`];
     started.push(await startDashboard([...host, "dashboard", ...(env?.BROWSER ? [] : ["--no-open"])], env));

@@ -1,6 +1,6 @@
-// Opens a dispatcher session with a node's certificate, says which protocol version it speaks, and prints why it is refused.
-// It is a program of its own, because managers accept a node's sessions from the node's own address only.
-// Arguments: the manager's host:port, the file of its identity, that of the node's, the version.
+// Opens a dispatcher session with a node's certificate and a given protocol version, and prints why it is rejected.
+// It is a separate program, because managers accept a node's sessions only from that node's address.
+// Arguments: the manager's host:port, the manager's identity file, the node's identity file, the version.
 import { readFileSync } from "node:fs";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 

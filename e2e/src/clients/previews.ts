@@ -19,7 +19,7 @@ export async function upPreview(project: Project, name: string, ...more: string[
   return JSON.parse(stdout);
 }
 
-/** The lists of the nodes and of the cluster that still name the stack. */
+/** The API lists, of the nodes and of the cluster, that still mention the stack. */
 export async function tracesOfStack(lab: Lab, stack: string): Promise<string[]> {
   const ofNodes = ["/containers/json?all=1", "/volumes", "/images/json?digests=1", "/networks"];
   const ofCluster = [

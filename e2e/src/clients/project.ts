@@ -8,10 +8,10 @@ import { root } from "../../../tools/src/root.ts";
 import { requireStatus } from "../wait.ts";
 import type { Result } from "./cli.ts";
 
-/** A folder with a compose file that only the client has, and `creel` run in it. */
+/** A project folder with a compose file, visible only to the client. Runs `creel` in it. */
 export class Project {
   readonly dir: string;
-  /** The manager that the commands go to; undefined if their contexts say that. */
+  /** The manager that commands are sent to; undefined to use the context. */
   node: string | undefined = "node1";
   /** The checkout whose client runs the commands. */
   installation: string = root;
@@ -36,7 +36,7 @@ export class Project {
     return this;
   }
 
-  /** Starts a command; the caller ends it. */
+  /** Starts a command; the caller must stop it. */
   start(...args: string[]): ChildProcess {
     const env = { ...process.env, DOCKER_CONFIG: join(this.#lab.dir, "projects", ".docker") };
     const host = this.node === undefined ? [] : ["-H", `unix://${this.#lab.socket(this.node)}`];
@@ -61,7 +61,7 @@ export class Project {
     return (stdout + stderr).trimEnd();
   }
 
-  /** Runs a command that must end with status 1, and returns its errors. */
+  /** Runs a command that must exit with code 1, and returns its stderr. */
   async fails(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.run(args);
     assert.equal(code, 1, `creel ${args.join(" ")}: ${stdout}${stderr}`);

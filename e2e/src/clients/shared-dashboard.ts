@@ -27,7 +27,7 @@ export async function browserFor(address: string, ca: string, hosts: string[]): 
   });
 }
 
-/** A browser profile of its own, with a virtual authenticator. */
+/** A separate browser profile with a virtual WebAuthn authenticator. */
 export class Device {
   readonly page: Page;
   /** Uncaught errors, dialogs, and violations of the content security policy. */
@@ -60,7 +60,7 @@ export class Device {
     return this.page.getByText(text).first().waitFor();
   }
 
-  /** Registers a passkey with a new link, which it returns. */
+  /** Creates an invitation link, registers a passkey with it, and returns the link. */
   async register(lab: Lab, user: string): Promise<string> {
     const link = (await creel(lab).ok("dashboard", "invite", user)).trim();
     await this.page.goto(link);
@@ -73,7 +73,7 @@ export class Device {
     return this.#enter("Log in with a passkey");
   }
 
-  /** Fails with the login page's error. */
+  /** Presses a login button. If the login fails, the assertion shows the page's error. */
   async #enter(button: string): Promise<void> {
     await this.press(button);
     const outcome = this.page.locator(".session .good, p[role=alert]:not(:empty)").first();

@@ -10,7 +10,7 @@ export class SshClient {
   readonly creel: Cli;
   readonly docker: Cli;
 
-  /** Makes the user's `key`, and the `host-key` that all machines are to have. */
+  /** Generates the user's `key`, and the `host-key` for all machines. */
   constructor(dir: string) {
     this.dir = dir;
     mkdirSync(join(dir, "bin"), { recursive: true });
@@ -38,7 +38,7 @@ export class SshClient {
     writeFileSync(file, `${entry}\n${readFileSync(file, "utf8")}`);
   }
 
-  /** Sets the key that the client expects of all machines. */
+  /** Sets the host key that the client expects from all machines. */
   trust(key: "host-key" | "other-key" | undefined): void {
     const known = key && `10.* ${readFileSync(join(this.dir, `${key}.pub`), "utf8")}`;
     writeFileSync(join(this.dir, "known"), known ?? "");

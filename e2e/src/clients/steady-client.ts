@@ -1,5 +1,5 @@
-// Sends HTTP requests at a steady rate until its standard input ends, then prints a SteadyReport. It is a program of its own, so
-// that it can run in a container's network namespace.
+// Sends HTTP requests at a steady rate until its standard input ends, then prints a SteadyReport. It is a separate
+// program, so that it can run in a container's network namespace.
 import { Agent, get } from "node:http";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
@@ -11,7 +11,7 @@ const report: SteadyReport = { total: 0, failures: [] };
 let stopped = false;
 let turn = 0;
 
-/** Sends a request; a tenth of all ask for a slow answer. */
+/** Sends a request. Every tenth asks for a slow response. */
 async function ask(agent: Agent | false, target: string, onSocket?: (socket: Socket) => void): Promise<void> {
   const at = Date.now();
   const path = report.total++ % 10 === 9 ? `/slow/${slowMs}` : "/";
@@ -49,10 +49,13 @@ async function ask(agent: Agent | false, target: string, onSocket?: (socket: Soc
   }
 }
 
-/** Connections whose end is no surprise: the server has ending it, or a request on it has failed. */
+/** Connections that are expected to close: the server has announced it, or a request on them has failed. */
 const ending = new WeakSet<Socket>();
 
-/** Keeps one connection open, and sends a request now and then. Only the server may end it, after it has said so. */
+/**
+ * Keeps one connection open, and sends a request every `pauseMs`. Only the server may close it, after announcing
+ * that.
+ */
 async function stand(target: string, pauseMs: number): Promise<void> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const known = new WeakSet<Socket>();
@@ -72,7 +75,7 @@ async function stand(target: string, pauseMs: number): Promise<void> {
   agent.destroy();
 }
 
-/** Half of all requests use new connections. */
+/** Sends half of all requests, each on a new connection. */
 async function connect(): Promise<void> {
   const open = new Set<Promise<void>>();
   const begun = performance.now();

@@ -7,13 +7,13 @@ import { text } from "node:stream/consumers";
 export interface SteadyOptions {
   /** ADDRESS:PORT of `whoami`. */
   targets: string[];
-  /** Requests a second: half by new connections, half by standing ones. A tenth are answered slowly. */
+  /** Requests per second: half on new connections, half on persistent ones. A tenth get slow responses. */
   rate: number;
   /** The number of connections that stay open. */
   standing: number;
-  /** How long slow answers take. */
+  /** How long slow responses take. */
   slowMs: number;
-  /** A request without an answer for so long counts as failed. */
+  /** A request without a response in this time counts as failed. */
   timeoutMs: number;
 }
 
@@ -23,7 +23,10 @@ export interface SteadyReport {
   failures: { at: number; target: string; why: string }[];
 }
 
-/** Starts a client in its own process, by a command like `nsenter …`. Calling the result ends it and returns its report. */
+/**
+ * Starts a client process, prefixed by a `command` such as `nsenter …`. The returned function stops it and returns
+ * its report.
+ */
 export function steadyTraffic(options: SteadyOptions, command: string[] = []): () => Promise<SteadyReport> {
   const script = join(import.meta.dirname, "steady-client.ts");
   const words = [...command, process.execPath, script, JSON.stringify(options)];

@@ -50,7 +50,6 @@ export class Terminal {
     return this.#tmux("capture-pane", "-p", "-e").trimEnd();
   }
 
-  /** Gives the terminal another size. */
   resize(width: number, height: number): void {
     this.#tmux("resize-window", "-x", String(width), "-y", String(height));
   }

@@ -1,4 +1,4 @@
-// A reader of the tutorial or the README, with one terminal.
+// Simulates a reader who follows the tutorial or the README in one terminal.
 
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
@@ -13,7 +13,10 @@ import { busyboxFiles } from "../images/images.ts";
 import { pythonFiles } from "../images/python.ts";
 import { eventually } from "../wait.ts";
 
-/** The tutorial's two ways. A block marked `sh lab` or `sh server` is for only one; `sh fails` ends with status 1. */
+/**
+ * The tutorial's two variants. A block marked `sh lab` or `sh server` belongs to only one; `sh fails` exits with
+ * code 1.
+ */
 export type Way = "lab" | "server";
 
 /** Something that the reader types. */
@@ -22,16 +25,16 @@ export interface Step {
   place: string;
   commands: string;
   status: number;
-  /** The lines of a `text` block that follows at once. `…` stands for anything. */
+  /** The expected output: the lines of a `text` block right after it. `…` matches anything. */
   shown: string[];
 }
 
 const BLOCK =
   /(?:Save this as `(?<file>\S+)`:\n\n)?^```(?<kind>\w+) ?(?<mark>\w*)\n(?<body>.*?)^```\n(?:\n```text\n(?<shown>.*?)^```\n)?/gms;
-/** They change nothing, and the page says that their answer takes some seconds. */
+/** Commands that are retried: they are read-only, and the page says that their output takes some seconds to appear. */
 const LOOKS = /^(creel route ls|cat )/;
 
-/** The steps of one way through the tutorial. */
+/** The steps of one variant of the tutorial. */
 export function stepsOf(way: Way, path = "docs/getting-started/tutorial.md"): Step[] {
   const page = readFileSync(join(root, path), "utf8");
   return [...page.matchAll(BLOCK)].flatMap(({ groups = {}, index }) => {
@@ -69,7 +72,7 @@ export class Reader {
   readonly #home: string;
   readonly #bash: ChildProcessWithoutNullStreams;
   readonly #statuses: AsyncIterator<string>;
-  /** Texts of the page, and what the reader writes in their place. */
+  /** Maps texts on the page to what the reader types instead. */
   readonly replacements = new Map<string, string>();
 
   constructor(home: string, path = process.env.PATH) {
@@ -94,7 +97,7 @@ export class Reader {
     await (LOOKS.test(commands) ? eventually("the answer", attempt, 120_000, 500) : attempt());
   }
 
-  /** Stops at the first command that fails. */
+  /** Runs commands in the shell, stopping at the first that fails. */
   async type(commands: string): Promise<{ code: number; output: string }> {
     const [script, output] = [join(this.#home, ".typed"), join(this.#home, ".output")];
     writeFileSync(script, `trap 'code=$?; trap - ERR; return' ERR\n${this.#own(commands)}\ntrap - ERR\n`);
@@ -103,7 +106,7 @@ export class Reader {
     return { code: Number(value), output: readFileSync(output, "utf8") };
   }
 
-  /** Ends the shell and what it has started. */
+  /** Kills the shell and its process group. */
   close(): void {
     if (this.#bash.pid) process.kill(-this.#bash.pid, "SIGKILL");
   }

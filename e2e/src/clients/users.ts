@@ -25,7 +25,7 @@ export interface TestUser {
   call(method: string, path: string, body?: unknown): Promise<Answer>;
 }
 
-/** Adds a user, and imports their file by the docker client as the context `name` of the folder `config`. */
+/** Adds a user, and uses the docker client to import their context file as `name` into the folder `config`. */
 export async function addUser(
   lab: Lab,
   config: string,

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 
-/** A request that is valid but for one value. */
+/** A request that is valid except for one value. */
 export interface WrongRequest {
   /** `POST /containers/{id}/update` */
   route: string;
@@ -49,7 +49,7 @@ POST /services/create
 
 /** A closed port of the node itself. */
 const NOWHERE = "127.0.0.1:1";
-/** These name other hosts. They keep their value, so that no request leaves the node. */
+/** These fields name other hosts. They are not varied, so that no request leaves the node. */
 const ADDRESSES = /^(?:\?(?:fromImage|fromSrc|remote|term)|serveraddress|RemoteAddrs\[\])$/;
 const CONTAINER = { Image: `${NOWHERE}/x` };
 const SERVICE = {
@@ -130,7 +130,7 @@ function valuesFor(type: string, isQuery: boolean): [string, string][] {
   const numbers =
     type === "integer" || type === "number" ? NUMBERS.map((each): [string, string] => [each, each]) : [];
   const texts = Object.entries(TEXTS);
-  // any text is a boolean
+  // any string is a valid boolean
   if (isQuery) return type === "boolean" ? [] : [...numbers, ...texts];
   const quoted = texts.map(([name, text]): [string, string] => [name, JSON.stringify(text)]);
   return [

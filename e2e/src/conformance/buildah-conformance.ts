@@ -9,7 +9,7 @@ import { type Kind, REGISTRY_PORT, registryWith, standIn } from "./suite-images.
 
 const SOURCE = join(root, "e2e/buildah-conformance");
 const MODULE = "github.com/containers/buildah";
-/** Without libraries in C that these tests do not need. */
+/** Build tags that leave out C libraries which these tests do not need. */
 const TAGS = "containers_image_openpgp exclude_graphdriver_btrfs";
 
 /** The images that the tests take from the internet. */
@@ -87,7 +87,7 @@ export async function runBuildahConformance(lab: Lab, pattern: string): Promise<
   const packages = join(CACHE, "debian-trixie-netavark");
   unpackPackages(packages, "trixie", ["netavark"]);
   const helpers = join(packages, "usr/lib/podman");
-  // Without limits of its own, buildah asks for more than some machines permit.
+  // Without explicit ulimits, buildah requests more than some machines permit.
   const limits = `[containers]\ndefault_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]\n`;
   writeFileSync(at("containers.conf"), `[engine]\nhelper_binaries_dir = ["${helpers}"]\n${limits}`);
   const environment = {
@@ -111,7 +111,7 @@ export async function runBuildahConformance(lab: Lab, pattern: string): Promise<
   const command = ["unshare", "--mount", "env", ...variables, "sh", "-c", script];
   lab.exec("node1", [...command, at("log"), program, ...flags]);
   const tests = goTests(readFileSync(at("log"), "utf8"));
-  // A test with parts fails if a part does: only the parts are listed.
+  // A test fails if one of its subtests does, so only the subtests are listed.
   return tests
     .filter(({ name }) => !tests.some((other) => other.name.startsWith(`${name}/`)))
     .map((test) => ({ ...test, name: test.name.replace("TestConformance/", "") }));

@@ -40,7 +40,7 @@ export function buildkitImage(tag: string): Promise<Buffer> {
   return buildImage({ tag, files, entrypoint: ["/bin/buildkitd"] });
 }
 
-/** Runs the tests whose names match `pattern` on a lab's first host, one after the other. Tests are listed without their parts. */
+/** Runs the tests whose names match `pattern` on a lab's first host, one at a time. Subtests are not listed. */
 export async function runBuildkitSuite(lab: Lab, pattern: string): Promise<GoTest[]> {
   const programs = buildkitSuite();
   takeOffline(lab);
@@ -51,7 +51,7 @@ export async function runBuildkitSuite(lab: Lab, pattern: string): Promise<GoTes
     "library/busybox:latest": "busybox",
     "library/busybox:stable-musl": "busybox",
     "library/alpine:latest": "alpine",
-    // for tests that need its programs, which fail, and for others that only need an image by this name
+    // tests that need Debian's programs fail; the others only need an image with this name
     "amd64/debian:bullseye-20230109-slim": "busybox",
     "tonistiigi/hellofs:latest": "busybox",
   });

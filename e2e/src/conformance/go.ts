@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 
-/** What tests download and compile only once. */
+/** The cache for what tests download and compile. */
 export const CACHE = "/var/cache/creel-test";
-/** The first release, 1.21, that downloads a newer one which a module asks for. */
+/** Go 1.21 is the first release that downloads a newer toolchain if a module requires one. */
 const DOWNLOADS_OTHERS = 21;
 
 /** Runs `go` with arguments in a module's folder, and returns its output. */
@@ -16,8 +16,9 @@ export type Go = (args: string[], more?: Record<string, string>) => string;
 export type Build = (go: Go, folder: string) => void;
 
 /**
- * Calls `build` to compile programs of the Go module in `source`, once for each content of its go.sum. Returns their folder.
- * With `part`, `build` compiles only some of them; the folder with all is used if there is one.
+ * Calls `build` to compile programs of the Go module in `source`, and returns their folder, which is cached by the
+ * content of go.sum. With `part`, `build` compiles only some programs, and a complete build is reused if there is
+ * one.
  */
 export function compiled(name: string, source: string, build: Build, part?: string): string {
   const digest = createHash("sha256")
@@ -72,7 +73,7 @@ function findGo(source: string): string {
 
 /** One result of `go test -v`. */
 export interface GoTest {
-  /** With the names of the tests that it is part of, separated by slashes. */
+  /** The full name, including its parent tests, separated by slashes. */
   name: string;
   result: "PASS" | "FAIL" | "SKIP";
   output: string;
@@ -98,7 +99,8 @@ export function goTests(log: string): GoTest[] {
 }
 
 /**
- * Compares a run with the failures that are known, each with its cause. Throws if others failed, or if known ones pass.
+ * Compares a run with the known failures, which map to their causes. Throws if another test fails, or a known
+ * failure passes.
  */
 export function assertOnlyKnown(tests: GoTest[], known: Record<string, string>): void {
   const of = (result: GoTest["result"]) => tests.filter((test) => test.result === result);

@@ -9,7 +9,7 @@ import { TestRegistry } from "../servers/registry.ts";
 /** The port of the registry on the lab's first host. */
 export const REGISTRY_PORT = 5000;
 
-/** What a stand-in has beside busybox. */
+/** The image that a stand-in imitates, which determines its files besides busybox. */
 export type Kind = "busybox" | "alpine" | "centos";
 
 /** Users of system services with their ids, for whom tests create files. */
@@ -63,7 +63,7 @@ export function standIn(kind: Kind, tag: string): Promise<Buffer> {
   return buildImage({ tag, files: [...[...parents].map((path) => ({ path })), ...files], cmd: ["sh"] });
 }
 
-/** The directories that a path is in, the first one first. */
+/** A path's parent directories, outermost first. */
 function parentsOf(path: string): string[] {
   return [...path.matchAll(/\/(?=.)/g)].map(({ index }) => path.slice(0, index + 1));
 }

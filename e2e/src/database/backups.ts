@@ -25,7 +25,7 @@ export const DUMPS = {
   },
 };
 
-/** A repository of restic in a folder of the lab, which all its hosts see. */
+/** A restic repository in a lab folder that all hosts can see. */
 export class FolderRepository {
   readonly path: string;
   readonly passwordFile: string;
@@ -38,7 +38,7 @@ export class FolderRepository {
     writeFileSync(this.passwordFile, "correct horse\n");
   }
 
-  /** Has the cluster use it, without backups of its own accord. */
+  /** Configures the cluster to use it, without scheduled backups. */
   init(): Promise<string> {
     const never = ["--schedule", "off", "--verify-schedule", "off"];
     return creel(this.#lab).ok("backup", "init", this.path, "--password-file", this.passwordFile, ...never);
@@ -81,12 +81,15 @@ export const BALANCED =
   select sum(tbalance) from pgbench_tellers union all select sum(bbalance) from pgbench_branches union all
   select coalesce(sum(delta), 0) from pgbench_history) sums`.replace(/\s+/g, " ");
 
-/** Asks the ledger's database. */
+/** Runs an SQL query on the ledger's database. */
 export function query(lab: Lab, sql: string): Promise<string> {
   return creel(lab).ok("exec", "ledger_db", "psql", "-h", "127.0.0.1", "-U", "app", "-XAtc", sql, "postgres");
 }
 
-/** Starts PostgreSQL alone on a copy of the ledger's volume: it has these rows, and is of one moment. */
+/**
+ * Starts PostgreSQL in single-user mode on a copy of the ledger's volume. Asserts that it has these rows and is
+ * consistent.
+ */
 export async function assertDatabase(lab: Lab, node: string, source: string, rows: number[]): Promise<void> {
   const script = "rm -f /data/pg/postmaster.pid; postgres --single -D /data/pg postgres";
   const run = ["run", "--rm", "-i", "--network", "none", "-u", "app", "-v", `${source}:/data`, "programs:1"];
@@ -105,7 +108,7 @@ export async function assertDatabase(lab: Lab, node: string, source: string, row
   assert.match(stdout, /balanced = "t"/, stderr);
 }
 
-/** Of the rows that the client remembers, a restore takes back those after the first `count`. */
+/** Makes the client forget all but its first `count` rows, since a restore has discarded the others. */
 export function forgetRowsAfter({ client }: Ledger, count: number): void {
   client.committed.splice(count);
 }
@@ -115,14 +118,14 @@ export function volumesOnDisk(lab: Lab, node: string): string[] {
   return readdirSync(join(lab.dir, node, "data/volumes")).filter((name) => !name.startsWith("."));
 }
 
-/** Removes the volumes in which restores and moves have kept what they replaced. */
+/** Removes the volumes in which restores and moves have kept the replaced data. */
 export async function removeReplaced(lab: Lab): Promise<void> {
   for (const { name: node } of lab.nodes)
     for (const name of volumesOnDisk(lab, node).filter((each) => each.includes(".replaced-")))
       await until(`${name} is removed`, () => creel(lab).ok("volume", "rm", "--node", node, name));
 }
 
-/** Waits until no operation goes on, and none has left a scratch volume, a temporary file or a paused task. */
+/** Waits until all operations have finished, leaving no scratch volume, temporary file or paused task. */
 export async function operationsEnded(lab: Lab): Promise<void> {
   const check = async () => {
     const operations = await lab.rest("node1").get<{ EndedAt?: string }[]>("/creel/operations");

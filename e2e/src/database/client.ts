@@ -5,17 +5,17 @@ import { eventually, until } from "../wait.ts";
 
 const PORT = 8080;
 
-/** Commits rows through each host in turn, and remembers those that the database has confirmed. */
+/** Commits rows through the hosts round-robin, and records those that the database has acknowledged. */
 export class LedgerClient {
   readonly committed: number[] = [];
-  /** Answers of a program with the config of another version. */
+  /** Responses in which the program's version differs from its config's. */
   readonly #mixed = new Set<string>();
   readonly #addresses: string[];
   readonly #timeoutMs: number;
   readonly #done: Promise<void>;
   #stopped = false;
 
-  /** `timeoutMs`: for one request. */
+  /** `timeoutMs` applies to each request. */
   constructor(addresses: string[], timeoutMs = 5_000) {
     this.#addresses = addresses;
     this.#timeoutMs = timeoutMs;
@@ -27,7 +27,10 @@ export class LedgerClient {
     await this.#done;
   }
 
-  /** Waits until all hosts answer with this version and new rows are committed; then every committed row must be there. */
+  /**
+   * Waits until all hosts serve this version and new rows are committed, then asserts that no committed row is
+   * missing.
+   */
   async verify(version: number, within = 120_000): Promise<void> {
     const count = this.committed.length;
     await until("new rows are committed", async () => this.committed.length > count, within);
@@ -59,7 +62,7 @@ export class LedgerClient {
     }
   }
 
-  /** The lines of a successful answer. */
+  /** Sends a request, and returns the lines of the response. Rejects unless its status is 200. */
   #ask(host: string, query: string): Promise<string[]> {
     return new Promise((resolve, reject) => {
       const options = {

@@ -11,9 +11,9 @@ import { creel, docker } from "../clients/cli.ts";
 import { eventually, requireStatus, until } from "../wait.ts";
 import { installedPostgres } from "./official-image.ts";
 
-/** With characters that a shell, a URL or a password file would take for their own. */
+/** Contains characters that are special in a shell, a URL or a password file. */
 export const PASSWORD = `s3 'c:r\\e"t$`;
-/** The published one. */
+/** The published port. */
 export const PORT = 15_432;
 const WAIT_MS = 240_000;
 
@@ -34,7 +34,7 @@ export interface Commit {
   confirmedAt?: number;
 }
 
-/** The service `shop_db`, with its data in `shop_data`. `via` is the node that is asked. */
+/** The service `shop_db`, with its data in `shop_data`. Commands go to the node `via`. */
 export class Shop {
   readonly lab: Lab;
   readonly commits: Commit[] = [];
@@ -45,7 +45,7 @@ export class Shop {
     this.via = via;
   }
 
-  /** Deploys it, with these further keys of the service. */
+  /** Deploys it, with additional compose keys for the service. */
   async up(
     service: { labels?: object; environment?: object; volumes?: string[]; [key: string]: unknown } = {},
   ): Promise<void> {
@@ -83,7 +83,7 @@ export class Shop {
     return stdout;
   }
 
-  /** Starts a client of this machine that reaches the database by its published port. */
+  /** Starts a local PostgreSQL client program, connected through the published port. */
   client(program: string, args: string[]) {
     const env = {
       ...{ PGHOST: this.lab.node(this.via).address, PGPORT: `${PORT}`, PGCONNECT_TIMEOUT: "20" },
@@ -92,7 +92,7 @@ export class Shop {
     return spawn(join(installedPostgres().bin, program), args, { env });
   }
 
-  /** Runs such a client to its end. */
+  /** Runs a {@link client} to completion, and returns its output. */
   async run(program: string, ...args: string[]): Promise<string> {
     const child = this.client(program, args);
     const code = new Promise<number | null>((resolve) => child.once("close", resolve));
@@ -113,7 +113,7 @@ export class Shop {
     return commit;
   }
 
-  /** Commits row after row beside pgbench, also after a lost connection, until the returned function is called. */
+  /** Keeps committing rows while pgbench runs, reconnecting as needed, until the returned function is called. */
   keepBusy(): () => Promise<void> {
     const stopped = new AbortController();
     const repeat = async (
@@ -155,7 +155,7 @@ export class Shop {
     };
   }
 
-  /** Waits until so many more rows are confirmed. */
+  /** Waits for `count` more committed rows. */
   async moreCommits(count: number): Promise<void> {
     const confirmed = () => this.commits.filter(({ confirmedAt }) => confirmedAt).length;
     const wanted = confirmed() + count;
@@ -166,7 +166,7 @@ export class Shop {
     return this.lab.rest(this.via).get<BackupStatus>("/creel/backups");
   }
 
-  /** Waits until the log is streamed, and there is a base backup for it. */
+  /** Waits until the WAL is streamed and has a base backup. */
   streams(isMeant: (stream: Stream, node: string) => boolean = () => true) {
     const look = async () => {
       const { Places, Problems } = await this.status();
@@ -186,7 +186,7 @@ export class Shop {
     await eventually(`the problem ${pattern}`, look, WAIT_MS, 500);
   }
 
-  /** The spans that can be reached, oldest first. */
+  /** The recovery windows, oldest first. */
   async spans(): Promise<{ from: number; until: number }[]> {
     const all = await this.lab
       .rest(this.via)
@@ -206,7 +206,7 @@ export class Shop {
     return ids.split("\n").filter(Boolean).map(Number);
   }
 
-  /** Restores a time into another volume, and asks a server on that. */
+  /** Restores a point in time into another volume, and runs `sql` on a server that uses it. */
   async askAt(time: number, sql: string, dataDir = "", image = "postgres:test"): Promise<string> {
     const name = `at-${time}`;
     const said = await this.creel(
@@ -240,7 +240,10 @@ export class Shop {
     return stdout + stderr;
   }
 
-  /** Of the rows in an answer of {@link askAt} or {@link rows}: all that were confirmed before the time, and none that was sent after it. */
+  /**
+   * Asserts that a result of {@link askAt} or {@link rows} has all rows committed before `time`, and none sent
+   * after it.
+   */
   assertRows(found: string | number[], time: number, mayHaveLater = false): void {
     const ids = new Set(
       typeof found === "string" ? [...found.matchAll(/id = "(\d+)"/g)].map(([, id]) => Number(id)) : found,
@@ -251,7 +254,7 @@ export class Shop {
     assert.deepEqual({ missing, surplus }, { missing: [], surplus: [] }, `at ${time}`);
   }
 
-  /** After a restore: the client forgets the rows that it has taken back. */
+  /** Forgets the commits that a restore has discarded: all but `ids`. */
   keepOnly(ids: number[]): void {
     const kept = new Set(ids);
     for (const commit of this.commits) if (!kept.has(commit.id)) delete commit.confirmedAt;
@@ -264,7 +267,7 @@ export class Shop {
   }
 }
 
-/** A time that is after all that has happened, and before all that follows. */
+/** A timestamp strictly between everything before this call and everything after it. */
 export async function instant(): Promise<number> {
   await delay(3);
   const time = Date.now();

@@ -10,7 +10,7 @@ import { takeOffline } from "../lab/offline.ts";
 import { until } from "../wait.ts";
 import { insist, type Ledger } from "./ledger.ts";
 
-/** Where something happens: to `node`, by commands on the manager `via`, which is another node. */
+/** The target of an event is `node`. Commands go to the manager `via`, which is another node. */
 export interface EventContext {
   ledger: Ledger;
   node: string;
@@ -23,7 +23,7 @@ type Events = Record<string, (context: EventContext) => Promise<unknown>>;
 
 const onManager = ({ ledger, via }: EventContext, line: string) =>
   insist(docker(ledger.lab, via), ...line.split(" "));
-/** For commands that may be refused, or meet a fault. */
+/** Runs a command that may be rejected, or be interrupted by a fault. */
 const tryOn = ({ ledger }: EventContext, node: string, line: string) =>
   docker(ledger.lab, node).run(line.split(" "));
 
@@ -49,7 +49,7 @@ async function databaseContainers(context: EventContext, status: string): Promis
   return stdout.split("\n").filter((id) => id !== "");
 }
 
-/** What happens to a node, and its repair. */
+/** Node faults. Each includes its repair. */
 export const FAULTS = {
   "SIGTERM to creel-engine": signal("TERM", "engine"),
   "SIGKILL to creel-engine": signal("KILL", "engine"),
@@ -158,7 +158,7 @@ export const PROCEDURES = {
     await FAULTS["SIGTERM to creeld"](context);
     await until("unlock", async () => (await node.run(["swarm", "unlock"], { input: key })).code === 0);
     await onManager(context, "swarm update --autolock=false");
-    // the node has the change once it answers with it
+    // once the node responds, it has applied the change
     await insist(node, "node", "ls");
   },
   async "leave, node rm and join"(context) {
@@ -199,7 +199,7 @@ export const PROCEDURES = {
     for (const node of others) await demote(ledger, "node1", node);
     await docker(lab).ok("swarm", "leave", "--force");
     await creel(lab).ok("cluster", "restore", "--advertise-addr", lab.node("node1").address, file);
-    // The backup's tasks have ended, which their nodes have reported to managers that are gone.
+    // The tasks in the backup have since exited, but their nodes reported that to managers that no longer exist.
     await ledger.client.verify(version);
     await nodesReady(lab);
     await docker(lab).ok("node", "promote", ...others);

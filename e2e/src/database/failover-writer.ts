@@ -17,7 +17,7 @@ export async function createWriter(lab: Lab): Promise<void> {
   await lab.rest("node1").call("POST", "/images/load", await busyboxImage());
   const mount = "--mount=source=data,target=/data";
   await creel(lab).ok("service", "create", "--name=db", mount, "busybox", "sh", "-c", WRITER);
-  // on a container that is already running
+  // add the labels while the container is already running
   const labels = ["--label-add=creel.standby=10s", "--label-add=creel.failover=1h"];
   await creel(lab).ok("service", "update", "-d", ...labels, "db");
   await failoverReady(lab, "node1");
@@ -39,7 +39,7 @@ export async function standbyRefreshed(lab: Lab, via: string): Promise<void> {
   await until("a newer standby copy", isNewer, WAIT_MS, 500);
 }
 
-/** The seconds in the file on this node. */
+/** The timestamps, in seconds, in the file on this node. */
 export function writesOn(lab: Lab, node: string): number[] {
   return readFileSync(join(lab.dir, node, "data/volumes/data/_data/log"), "utf8")
     .trim()

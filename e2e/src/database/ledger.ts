@@ -16,7 +16,7 @@ export function writeLedger(dir: string, version: number): void {
   writeFileSync(join(dir, "version"), `${version}\n`);
 }
 
-/** Repeats a command until it succeeds, as an operator does while a node is in trouble. */
+/** Retries a command until it succeeds, as an operator would during a node failure. */
 export function insist(cli: Cli, ...args: string[]): Promise<string> {
   return until(args.join(" "), () => cli.ok(...args), 120_000, 500);
 }
@@ -70,7 +70,7 @@ export class Ledger {
     await insist(creel(this.lab, via), "up", "-d", "-f", join(this.#dir, "compose.yaml"));
   }
 
-  /** Every committed row is there, the last version answers, and the volume never had two servers. */
+  /** Asserts that no committed row is missing, the latest version is served, and the volume never had two servers. */
   async verify(): Promise<void> {
     await this.client.verify(this.version).catch(async (error: Error) => {
       const { stdout } = await docker(this.lab).run(["stack", "ps", "--no-trunc", "ledger"]);

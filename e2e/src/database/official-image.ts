@@ -17,11 +17,11 @@ export interface Installation {
   bin: string;
   lib: string;
   share: string;
-  /** Links that it needs. */
+  /** The symbolic links that it needs. */
   links?: ImageFile[];
 }
 
-/** Debian's. */
+/** Debian's PostgreSQL. */
 export function installedPostgres(): Installation {
   const version = readdirSync(unpacked("/usr/lib/postgresql")).sort().at(-1);
   const home = unpacked(`/usr/lib/postgresql/${version}`);
@@ -31,7 +31,7 @@ export function installedPostgres(): Installation {
 /** A major version from conda-forge. */
 export function condaPostgres(major: number): Installation {
   const prefix = condaPackages(`postgresql=${major}`);
-  // its programs look for their files where they were installed, before that folder got its name
+  // its programs look for their files at the original install path, from before the folder was renamed
   const first = dirname(program(join(prefix, "bin/pg_config"), ["--sharedir"]).stdout.trim());
   const links = [{ path: first.slice(1), link: prefix }];
   return { bin: join(prefix, "bin"), lib: join(prefix, "lib"), share: join(prefix, "share"), links };
@@ -46,7 +46,10 @@ export function filesBelow(share: string): ImageFile[] {
     .map((path) => ({ path: asInstalled(path).slice(1), content: readFileSync(path) }));
 }
 
-/** An image that behaves as the official one: its variables, user, entry point, stop signal and pg_hba.conf. It makes the table `rows`. */
+/**
+ * An image that mimics the official one: its variables, user, entry point, stop signal and pg_hba.conf. It creates
+ * the table `rows`.
+ */
 export function officialImage(
   tag = "postgres:test",
   { bin, lib, share, links = [] }: Installation = installedPostgres(),

@@ -1,4 +1,4 @@
-// The example of deploy/examples/patroni, and clients that record what its address leads to.
+// The example in deploy/examples/patroni, and clients that record which primary they reach at its address.
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
@@ -69,7 +69,7 @@ function filesBelow(path: string): string[] {
   return paths.filter((each) => statSync(each, { throwIfNoEntry: false })?.isFile());
 }
 
-/** Asks `db` who it is and commits a row, each time by a new connection. */
+/** A script that records the timeline of `db` and commits a row, each time on a new connection. */
 const WRITER = `
 import json, os, time, psycopg2
 node = os.environ["NODE"]
@@ -103,7 +103,7 @@ export interface Contact {
   began: number;
   ended: number;
   timeline: number;
-  /** Of a commit that was confirmed. */
+  /** The row, if its commit was acknowledged. */
   row?: string;
 }
 

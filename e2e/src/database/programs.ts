@@ -32,7 +32,7 @@ export function postgresFiles(
   return { files, bin: asInstalled(bin) };
 }
 
-/** Each path once, as programs share libraries. */
+/** Removes duplicate paths, which occur because programs share libraries. */
 export function distinct(files: ImageFile[]): ImageFile[] {
   return [...new Map(files.map((file) => [file.path, file])).values()];
 }

@@ -16,7 +16,7 @@ export async function setClock(lab: Lab, node: string, offset: string): Promise<
   await lab.restart(node);
 }
 
-/** Likewise, and returns a function that steps the clock of the running creeld. */
+/** Like {@link setClock}, but returns a function that steps the clock of the running creeld. */
 export async function bootWithClock(
   lab: Lab,
   node: string,

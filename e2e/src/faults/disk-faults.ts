@@ -10,7 +10,7 @@ import { takeOffline } from "../lab/offline.ts";
 import { until } from "../wait.ts";
 import { runningTasks } from "./faults.ts";
 
-/** A compose service that does nothing. */
+/** An idle compose service. */
 export const SLEEPER = {
   image: "busybox",
   pull_policy: "never",
@@ -70,7 +70,7 @@ export async function bootWithLateDataRoot(lab: Lab, node: string): Promise<void
       .rest(node)
       .get("/info")
       .then(
-        // Waiting cannot undo this.
+        // Fail at once: further waiting cannot undo the start.
         () => assert.fail("creeld has started without its disk"),
         (error: Error) => error.message.includes(`disk at ${disk.mountPoint} is not mounted`),
       ),
@@ -169,7 +169,7 @@ export async function powerCutAfterFirstUp(
     ),
     "is one",
   );
-  // The reboot has uncovered the project's directory on the node.
+  // The reboot has removed the mount that hid the project's directory on the node.
   new Project(lab, "fresh").write({ "conf/site.conf": "two" });
   await project.ok("up", "--probation=0s");
   assert.equal(await project.sh("app", "cat /conf/site.conf"), "two");

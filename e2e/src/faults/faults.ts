@@ -12,7 +12,10 @@ import { until } from "../wait.ts";
 /** A node's programs that are restarted when they are killed. */
 export type Program = "creeld" | "engine" | "watchdog" | "leases";
 
-/** Makes the cluster notice the loss of a node within seconds. On a busy machine, it may then take a slow node for lost. */
+/**
+ * Makes the cluster detect a lost node within seconds. On a busy machine, it may then mistake a slow node for a
+ * lost one.
+ */
 export async function shortenHeartbeat(lab: Lab): Promise<void> {
   await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
 }
@@ -82,7 +85,7 @@ export interface ClusterTask extends TaskView {
   NetworksAttachments: { Network: { Spec: { Name: string } }; Addresses: string[] }[];
 }
 
-/** The running tasks of the cluster or of one service, without those that are to stop. */
+/** The running tasks of the cluster or of one service, except those that are being stopped. */
 export async function runningTasks(lab: Lab, via: string, service?: string): Promise<ClusterTask[]> {
   const filters = { "desired-state": ["running"], ...(service && { service: [service] }) };
   const tasks = await lab
@@ -130,7 +133,7 @@ export async function nodeState(
   );
 }
 
-/** Removes a node that has left the cluster: another one with its name may have joined since. */
+/** Removes a node that has left the cluster. Uses its id, since another node with its name may have joined. */
 export async function removeLeft(lab: Lab, via: string, node: string): Promise<void> {
   const gone = await until(`${node}, which has left, is down`, async () => {
     const nodes = await lab.rest(via).get<NodeView[]>("/nodes");

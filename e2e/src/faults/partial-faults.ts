@@ -16,7 +16,7 @@ function shell(lab: Lab, node: string, script: string): void {
   assert.equal(code, 0, stderr);
 }
 
-/** Has the node's firewall drop the arriving packets that match one of these expressions of nftables. */
+/** Makes the node's firewall drop incoming packets that match one of these nftables expressions. */
 export function dropPackets(lab: Lab, node: string, ...matches: string[]): Repair {
   const rules = matches.map((match) => `iifname "eth0" ${match} drop;`).join(" ");
   const chain = `chain in { type filter hook prerouting priority -500; ${rules} }`;
@@ -55,17 +55,17 @@ export function cutOff(lab: Lab, node: string): Repair {
   return () => lab.heal(node);
 }
 
-/** A suspended creeld stays so, since its watchdog is suspended too. */
+/** Suspends a program with SIGSTOP. For creeld, also suspends its watchdog, so that creeld stays suspended. */
 export function suspend(lab: Lab, node: string, program: Parameters<typeof pidOf>[2]): Repair {
-  // an earlier release has none
+  // earlier releases have no watchdog
   const hasWatchdog = program === "creeld" && existsSync(programFile(lab, node, "watchdog"));
   const pid = `${pidOf(lab, node, program)} ${hasWatchdog ? pidOf(lab, node, "watchdog") : ""}`;
   shell(lab, node, `kill -STOP ${pid}`);
-  // creeld replaces an engine that hangs for long
+  // the process may be gone: creeld replaces an engine that hangs for long
   return () => void lab.exec(node, ["sh", "-c", `kill -CONT ${pid}`]);
 }
 
-/** Gives the host another address, as a new lease does. */
+/** Gives the host another address, as a new DHCP lease would. */
 export function changeAddress(lab: Lab, node: string): Repair {
   const own = lab.node(node).address;
   const other = own.replace(/\d+$/, (last) => String(Number(last) + 100));
@@ -75,7 +75,7 @@ export function changeAddress(lab: Lab, node: string): Repair {
   return () => change(other, own);
 }
 
-/** Restarts the node with its data root on a file system of this size. Returns a function that takes that away. */
+/** Restarts the node with its data root on a file system of this size. Returns a function that unmounts it. */
 export async function giveOwnDisk(lab: Lab, node: string, megabytes: number): Promise<() => void> {
   const data = join(lab.dir, node, "data");
   await lab.kill(node);
@@ -96,7 +96,7 @@ export function fillDisk(lab: Lab, node: string): Repair {
   return () => rmSync(filler);
 }
 
-/** Begins and repairs a fault in turn, for `ms` each. */
+/** Alternates between a fault and its repair, for `ms` each. */
 export function flapping(begin: () => Repair, ms: number): Repair {
   let isOver = false;
   const done = (async () => {

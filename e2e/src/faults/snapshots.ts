@@ -42,7 +42,10 @@ export async function reported(lab: Lab, kind: string): Promise<string[]> {
   ];
 }
 
-/** Waits for a problem or risk, runs the advised command that begins with these words, and waits until it is gone. */
+/**
+ * Waits for a problem or risk, runs the suggested command that begins with `words`, and asserts that the report is
+ * gone.
+ */
 export async function followAdvice(lab: Lab, kind: string, words: string): Promise<string> {
   const text = await until(
     `status reports ${kind}`,

@@ -30,7 +30,10 @@ postlog unix-dgram n - n - 1 postlogd
 
 const text = (path: string, content: string): ImageFile => ({ path, content: Buffer.from(content) });
 
-/** `mail:1`: Debian's nginx, and enough of its Postfix to decide about recipients. It trusts its own subnets, and delivers nothing. */
+/**
+ * `mail:1`: Debian's nginx, and enough of its Postfix to accept or reject recipients. It trusts its own subnets,
+ * and delivers nothing.
+ */
 export function mailImage(): Promise<Buffer> {
   const folder = unpacked(LIBRARIES);
   const programs = ["master", "smtpd", "cleanup", "trivial-rewrite", "postlogd"].map((name) =>

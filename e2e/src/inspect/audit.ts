@@ -83,7 +83,7 @@ function publishedPorts({ services, tasks }: ClusterState): Map<string, string[]
   return expected;
 }
 
-/** The backend addresses of virtual addresses, on the networks that a task is on. */
+/** The backend addresses of each virtual IP on a task's networks. */
 function virtualAddresses({ services, tasks }: ClusterState, task: Task): Map<string, string[]> {
   const networks = new Set(task.NetworksAttachments.map(({ Network }) => Network.ID));
   const expected = new Map<string, string[]>();
@@ -200,9 +200,9 @@ export async function differences(lab: Lab, via: string): Promise<string[]> {
 
 /**
  * Asserts that the API's state agrees with the nodes: each running task has its process, cgroup, addresses, mounts,
- * secrets and configs; no container belongs to an unknown task; published ports and virtual addresses have the right
- * backends; no resource is unknown to its daemon. Changes in progress have a few seconds: only differences that persist
- * count. `via`: the manager that is queried.
+ * secrets and configs; no container belongs to an unknown task; published ports and virtual addresses have the
+ * right backends; no resource is unknown to its daemon. Only differences that persist for a few seconds count, to
+ * allow for changes in progress. `via`: the manager that is queried.
  */
 export async function audit(lab: Lab, via = lab.nodes[0]!.name): Promise<void> {
   const findDifferences = () =>

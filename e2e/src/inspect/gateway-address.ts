@@ -1,6 +1,6 @@
 import type { Cli } from "../clients/cli.ts";
 
-/** The address at which a task's node reaches it. Only the network lists it. `id` may be short. */
+/** The address at which a task's node reaches it, which only `network inspect` shows. `id` may be abbreviated. */
 export async function gatewayAddress(cli: Cli, id: string): Promise<string> {
   const format = '{{range $id, $c := .Containers}}{{$id}} {{$c.IPv4Address}}{{"\\n"}}{{end}}';
   const listed = await cli.ok("network", "inspect", "-f", format, "creel_gwbridge");

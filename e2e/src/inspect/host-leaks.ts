@@ -120,7 +120,7 @@ function processes(lab: Lab, node: string, { running }: DaemonState): string[] {
       // the process has exited
     }
   }
-  // the zygote, and the prepared next shim; if that was killed, only the next container replaces it
+  // expect the zygote and a spare shim; a killed spare is only replaced when the next container starts
   if (![1, 2].includes(shims - running.size)) found.push(`${shims} shims for ${running.size} containers`);
   return found;
 }

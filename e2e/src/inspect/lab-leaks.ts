@@ -69,7 +69,7 @@ function processes({ dir, id, namespaces, taken = Number.POSITIVE_INFINITY }: La
   return found;
 }
 
-/** Everything of a lab that still exists: processes, namespaces they hold, mounts, files, interfaces, cgroups. */
+/** The lab's leftovers: processes, namespaces they hold, mounts, files, interfaces, cgroups. */
 export function remainingTraces(traces: LabTraces): string[] {
   const mounts = readFileSync("/proc/self/mounts", "utf8").split("\n");
   // its exit status is ignored: cgroups of others disappear while it searches

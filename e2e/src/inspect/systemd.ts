@@ -1,4 +1,4 @@
-// What systemd and nft say about Creel on a server.
+// Inspects Creel's systemd units and nftables rules on a server.
 import assert from "node:assert/strict";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { until } from "../wait.ts";

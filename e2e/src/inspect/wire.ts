@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { until } from "../wait.ts";
 
-/** Writes each frame that passes the host's interfaces to its output, after a first line. */
+/** A packet sniffer: prints a ready line, then each frame on the host's interfaces. */
 const SNIFFER = `
   socket(my $s, 17, 3, 0x0300) or die "socket: $!";
   setsockopt($s, 1, 33, pack("i", 64 << 20));
@@ -13,12 +13,12 @@ const SNIFFER = `
   while (defined recv($s, my $frame, 65536, 0)) { print $frame }
 `;
 
-/** Records what passes a host's interfaces while `work` runs. Frames inside its overlay networks are not among them. */
+/** Captures the traffic on a host's interfaces while `work` runs, excluding frames inside its overlay networks. */
 export function recordWire(lab: Lab, node: string, work: () => Promise<unknown>): Promise<Buffer> {
   return recordNamespace(String(lab.node(node).pid), join(lab.dir, `wire-${node}`), work);
 }
 
-/** The same for the network namespace of the process `host`. `path` is a temporary file. */
+/** Like {@link recordWire}, for the network namespace of the process `host`. `path` is a temporary file. */
 export async function recordNamespace(
   host: string,
   path: string,

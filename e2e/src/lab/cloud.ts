@@ -1,4 +1,4 @@
-// The networks of cloud providers, for the hosts of a lab. They hang on a router in a namespace of its own, which has no way out.
+// Simulates cloud providers' networks for a lab's hosts. They connect to a router in an isolated network namespace.
 // The user's computer is in that namespace too, so no packet for a simulated public address can leave this machine.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -24,7 +24,7 @@ const SERVE = `http.createServer((_, response) => response.end("database")).list
 /** The public address of `nodeN`. */
 export const publicAddress = (node: string): string => `203.0.113.${node.slice(4)}`;
 
-/** Hosts with Creel and sshd, which have no network until they get one of the layouts. */
+/** Hosts with Creel and sshd. They have no network until one of the `add` methods connects them. */
 export class Cloud {
   readonly lab: Lab;
   readonly laptop: SshClient;
@@ -61,7 +61,7 @@ export class Cloud {
     return this.outside(`curl -fsS --noproxy '*' --connect-timeout 3 -m 60 ${args}`);
   }
 
-  /** What the router sees while `work` runs. */
+  /** Captures the router's traffic while `work` runs. */
   record(work: () => Promise<unknown>): Promise<Buffer> {
     return recordNamespace(this.#router, join(this.lab.dir, "wire"), work);
   }
@@ -109,7 +109,7 @@ export function useCloud(nodes: number): () => Cloud {
   });
 }
 
-/** The same with the hosts of an earlier hook, such as servers. */
+/** Like {@link useCloud}, with the hosts of an earlier hook, such as servers. */
 export function useCloudOf(hosts: () => { lab: Lab; laptop: SshClient }): () => Cloud {
   let router: ChildProcess | undefined;
   let cloud: Cloud;

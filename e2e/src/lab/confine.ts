@@ -53,7 +53,7 @@ export async function confine(lab: Lab, limits: { memory: number; pids: number }
   await lab.restart("node1").finally(() => enter(own));
 }
 
-/** A shell command whose process holds so much memory until it is killed. */
+/** A shell command that holds `megabytes` of memory until it is killed. */
 export const holdMemory = (megabytes: number): string =>
   `dd if=/dev/zero bs=${megabytes}M count=1 | sleep 100000`;
 

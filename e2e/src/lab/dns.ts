@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { program } from "../clients/cli.ts";
 
-/** Writes a host's /etc/resolv.conf, which is this machine's file before. Nothing outside the lab is asked from then on. */
+/** Replaces the /etc/resolv.conf that a host inherits from this machine, so that no DNS query leaves the lab. */
 export function setResolvConf(lab: Lab, node: string, text: string): void {
   const file = join(lab.dir, node, "resolv.conf");
   writeFileSync(file, text);
@@ -13,7 +13,7 @@ export function setResolvConf(lab: Lab, node: string, text: string): void {
   assert.equal(code, 0, stderr);
 }
 
-/** Runs dnsmasq on a host or in a namespace of it. It knows only `example.org` and the names below, at `answer`. */
+/** Runs dnsmasq on a host or in a namespace of it. It resolves only `example.org` and its subdomains, to `answer`. */
 export function startDnsServer(
   lab: Lab,
   node: string,

@@ -18,7 +18,7 @@ export interface ServersFixture {
 }
 
 export interface TemporaryServers extends ServersFixture {
-  /** Removes them. Then nothing of them may be left on this machine. */
+  /** Removes the servers, and asserts that nothing of them is left on this machine. */
   remove(): Promise<void>;
 }
 

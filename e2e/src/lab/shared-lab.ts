@@ -1,4 +1,5 @@
-// One lab of each size for all suites of a mocha process, emptied after each. A suite that needs flags, or changes the host, takes `useLab`.
+// One lab of each size for all suites of a mocha process, emptied after each. A suite that needs flags, or changes
+// the host, uses `useLab`.
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
@@ -20,7 +21,7 @@ const PRUNES = [
 /** Deleting the layers of many files can take minutes on a busy disk. */
 const PRUNE_TIMEOUT_MS = 500_000;
 
-/** The labs between two suites, by their number of nodes. */
+/** Labs that no suite is using, by their number of nodes. */
 const idle = new Map<number, TemporaryLab>();
 
 async function removeIdle(): Promise<void> {
@@ -41,7 +42,7 @@ async function reset(lab: Lab, ownFiles: string[]): Promise<boolean> {
 
 async function resetNode(lab: Lab, node: string): Promise<boolean> {
   const rest = lab.rest(node);
-  // Servers that the suite has started on the host.
+  // Kill the servers that the suite has started on the host.
   for (const { inside, command } of hostProcesses(lab, node))
     if (!/creel(d|-engine|-shim|-proxy)/.test(command)) lab.exec(node, ["kill", "-9", String(inside)]);
   for (const path of PRUNES) await rest.call("POST", path, undefined, PRUNE_TIMEOUT_MS);
@@ -50,7 +51,7 @@ async function resetNode(lab: Lab, node: string): Promise<boolean> {
   // Undoes takeOffline().
   const gateway = lab.node(node).address.replace(/\d+$/, "1");
   lab.exec(node, ["ip", "route", "replace", "default", "via", gateway]);
-  // Such as the cgroup of a --cgroup-parent, which the next suite would take for its own leak.
+  // A leftover, such as the cgroup of a --cgroup-parent, would be reported as a leak of the next suite.
   if ((await findLeaks(lab, node)).length > 0) return false;
   const usage = await rest.get<Record<string, unknown[] | null>>("/system/df");
   return ["Containers", "Images", "Volumes", "BuildCache"].every((kind) => !usage[kind]?.length);

@@ -5,7 +5,7 @@ import { root } from "../../../tools/src/root.ts";
 import { unpacked } from "../../../tools/src/servers.ts";
 import { SshClient } from "../clients/ssh-client.ts";
 
-/** As in tools/servers/sshd: OpenSSH 10 runs two further programs, and bans an address after failed logins. */
+/** As in tools/servers/sshd: OpenSSH 10 runs two helper programs, and bans an address after failed logins. */
 function sshdOptions(): string {
   const [session, auth] = ["sshd-session", "sshd-auth"].map((name) => unpacked(`/usr/lib/openssh/${name}`));
   return existsSync(auth ?? "")
@@ -14,8 +14,8 @@ function sshdOptions(): string {
 }
 
 /**
- * Gives each host of a lab a system of its own, in memory over this machine's, and a real sshd. The users root, `admin` (sudo
- * without a password), `careful` (sudo with one) and `guest` log in with one key.
+ * Gives each host of a lab an in-memory overlay of this machine's system directories, and a real sshd. The users
+ * root, `admin` (sudo without a password), `careful` (sudo with one) and `guest` log in with one key.
  */
 export class SshHosts extends SshClient {
   readonly #lab: Lab;
@@ -47,7 +47,7 @@ export class SshHosts extends SshClient {
     );
   }
 
-  /** Ends the host's SSH sessions, as a lost connection does. */
+  /** Kills the host's SSH sessions, to simulate a lost connection. */
   dropSessions(node: string): void {
     this.sh(
       node,
@@ -55,7 +55,7 @@ export class SshHosts extends SshClient {
     );
   }
 
-  /** To be called again after a restart of the host. */
+  /** Sets up the host's overlays, users and sshd. Call it again after the host restarts. */
   prepare(node: string): void {
     const own = join(this.#lab.dir, node, "system");
     this.sh(

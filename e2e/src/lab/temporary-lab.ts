@@ -5,7 +5,7 @@ import { type Disk, mountDisk } from "../../../tools/src/lab/disk.ts";
 import { Lab, type LabOptions } from "../../../tools/src/lab/lab.ts";
 import { assertNothingLeft, tracesOf } from "../inspect/lab-leaks.ts";
 
-// For every `creel` that a test starts. Tests of the probation itself give --probation.
+// Applies to every `creel` that a test starts. Tests of the probation itself pass --probation.
 process.env.CREEL_PROBATION = "1s";
 
 /** A lab that the tests of one `describe` share; `lab` is set in the `before` hook. */
@@ -18,7 +18,7 @@ export type FixtureOptions = Partial<Omit<LabOptions, "dir">> & { disk?: Disk };
 
 /** A lab in a temporary folder. */
 export interface TemporaryLab extends Fixture {
-  /** Removes it. Then nothing of it may be left on this machine: processes, mounts, namespaces, cgroups, interfaces, files. */
+  /** Removes the lab, and asserts that it leaves no processes, mounts, namespaces, cgroups, interfaces or files. */
   remove(): Promise<void>;
 }
 

@@ -10,7 +10,7 @@ import { docker26 } from "./docker26.ts";
 
 const COMMAND_MS = 900_000;
 
-/** A real dockerd on a node of a lab, beside its creeld. It ends with the node. */
+/** A real dockerd on a lab node, alongside its creeld. It is killed with the node. */
 export class NodeDockerd {
   readonly socket: string;
   readonly cli: Cli;

@@ -16,7 +16,7 @@ if (kind === "fluentd") {
   await server.listen();
 } else {
   const server = GelfServer().on("message", write).listen(Number(port), "127.0.0.1");
-  // over TCP, a zero byte ends each message; the package only knows UDP
+  // over TCP, a zero byte terminates each message; the package only supports UDP
   createServer((socket) => {
     let rest = "";
     socket.on("data", (data) => {

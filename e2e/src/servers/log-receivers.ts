@@ -6,7 +6,7 @@ import { root } from "../../../tools/src/root.ts";
 import { until } from "../wait.ts";
 import { TestAuthority } from "./certificates.ts";
 
-/** A program on a lab's host that receives logs and writes them to a file. It ends with the host. */
+/** A program on a lab's host that receives logs and writes them to a file. It is killed with the host. */
 export class LogReceiver {
   readonly #lab: Lab;
   readonly #command: string;
@@ -14,7 +14,7 @@ export class LogReceiver {
   readonly file: string;
   #pid = "";
 
-  /** `ready` is a shell command that succeeds once the program receives. */
+  /** `ready` is a shell command that succeeds once the program accepts logs. */
   constructor(lab: Lab, command: string, ready: string, file: string) {
     this.#lab = lab;
     this.#command = command;
@@ -42,7 +42,7 @@ export class LogReceiver {
     return existsSync(this.file) ? readFileSync(this.file, "utf8").split("\n").slice(0, -1) : [];
   }
 
-  /** The lines that contain `text`, once there are `count`. */
+  /** Waits until `count` lines contain `text`, and returns them. */
   find(text: string, count = 1): Promise<string[]> {
     return until(`${count} × ${text} in ${this.file}`, async () => {
       const found = this.lines().filter((line) => line.includes(text));
@@ -99,7 +99,7 @@ action(type="omfile" file="${dir}/received" template="line")
   );
 }
 
-/** systemd's journal daemon, with sockets and files of its own. Returns its entries that match. */
+/** Starts systemd-journald with private sockets and files. Returns a function that finds the entries for a match. */
 export async function journal(lab: Lab): Promise<(match: string) => Record<string, string>[]> {
   const settings = "[Journal]\nStorage=volatile\nAudit=no\nReadKMsg=no\nForwardToWall=no\nRateLimitBurst=0\n";
   const script = `mount -t tmpfs tmpfs /run/systemd && mkdir -p /run/systemd/journald.conf.d /run/log &&

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { until } from "../wait.ts";
 
-/** Debian's nats-server on a host of a lab. It ends with the host, and its files with the lab's folder. */
+/** Debian's nats-server on a lab host. It is killed with the host, and its files are removed with the lab. */
 export class NatsServer {
   /** HOST:PORT */
   readonly address: string;

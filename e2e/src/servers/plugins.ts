@@ -19,7 +19,7 @@ export function testPlugin(): string {
   return join(folder, "plugin");
 }
 
-/** Gives a host directories of its own for the sockets and spec files of plugins. Its restart ends that. */
+/** Gives a host private directories for plugin sockets and spec files, until it restarts. */
 export function ownPluginDirectories(lab: Lab, node: string): void {
   const mount =
     'for d; do mkdir -p "$d" && { mountpoint -q "$d" || mount -t tmpfs tmpfs "$d"; } || exit; done';
@@ -35,7 +35,7 @@ export function ownPluginDirectories(lab: Lab, node: string): void {
   assert.equal(code, 0, stderr);
 }
 
-/** A plugin that runs by itself on a host of a lab, and ends with it. */
+/** A standalone plugin process on a lab host. It is killed with the host. */
 export class LegacyPlugin {
   readonly #lab: Lab;
   readonly #node: string;
@@ -80,13 +80,13 @@ export class LegacyPlugin {
     this.#lab.exec(this.#node, ["rm", "-f", `/run/docker/plugins/${this.#name}.sock`]);
   }
 
-  /** What follows this word in the lines of its output. */
+  /** The rest of each line of its output that begins with `word`. */
   calls(word: string): string[] {
     return callsIn(readFileSync(this.#log, "utf8"), word);
   }
 }
 
-/** What follows a word in the lines of a test plugin's output. */
+/** The rest of each line of a test plugin's output that begins with `word`. */
 export function callsIn(output: string, word: string): string[] {
   return output
     .split("\n")
@@ -106,7 +106,7 @@ export function packTestPlugin(lab: Lab, kind: string, type: string, more: objec
   return dir;
 }
 
-/** The same with Debian's rclone, which gets the host's folder `shared` as /shared. */
+/** Like {@link packTestPlugin}, with Debian's rclone, which gets the host's folder `shared` as /shared. */
 export function packRclone(lab: Lab, shared: string): string {
   const dir = pluginDirectory(lab, {
     description: "Rclone volume plugin",

@@ -11,7 +11,7 @@ export function prometheusProgram(name: "prometheus" | "promtool"): string {
   return join(dir, "usr/bin", name);
 }
 
-/** Holds metrics to `promtool check metrics`. */
+/** Validates metrics with `promtool check metrics`. */
 export function assertValidMetrics(input: string): void {
   const { status, stdout, stderr } = spawnSync(prometheusProgram("promtool"), ["check", "metrics"], {
     input,

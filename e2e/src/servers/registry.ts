@@ -10,7 +10,7 @@ export interface RegistryOptions {
   /** The lab's host that it runs on. */
   node?: string;
   port?: number;
-  /** Use TLS, with a certificate of a new authority; `certificates` has its ca.pem. */
+  /** Use TLS, with a certificate of a new CA; `certificates` has its ca.pem. */
   tls?: boolean;
   /** Users and their passwords; without it no login is needed. */
   users?: Record<string, string>;
@@ -19,8 +19,9 @@ export interface RegistryOptions {
 }
 
 /**
- * Debian's docker-registry on a host of a lab. It ends with the host, and its files with the lab's folder. The hosts
- * reach it by `address`, and accept it without TLS if creeld has the flag `--insecure-registry 10.213.0.0/16`.
+ * Debian's docker-registry on a host of a lab. It is killed with the host, and its files are removed with the lab.
+ * The hosts reach it by `address`, and accept it without TLS if creeld has the flag `--insecure-registry
+ * 10.213.0.0/16`.
  */
 export class TestRegistry {
   /** HOST:PORT */

@@ -9,13 +9,13 @@ function sendHalf(response: ServerResponse, content: Buffer): void {
   response.write(content.subarray(0, content.length >> 1), () => response.destroy());
 }
 
-/** Serves the folder of a release on loopback. Like a release page, it sends each download on to another address. */
+/** Serves a release folder on loopback. Like a release page, it redirects each download. */
 export class ReleaseServer {
-  /** The names of the files that were asked for. */
+  /** The names of the requested files. */
   readonly asked: string[] = [];
-  /** What is served in place of a file; null for none. */
+  /** Content to serve instead of a file; null for a 404. */
   readonly replaced = new Map<string, string | Buffer | null>();
-  /** The files whose download ends halfway, with the connection. */
+  /** The files whose connection is closed halfway through the download. */
   readonly cut = new Set<string>();
   readonly #server: Server;
 

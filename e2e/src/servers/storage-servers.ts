@@ -1,4 +1,4 @@
-// Servers for repositories of backups, on this machine's end of a lab's bridge.
+// Backup repository servers, on this machine's end of a lab's bridge.
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -20,7 +20,7 @@ export function newerPrograms(): string {
   return join(condaPackages(...PACKAGES), "bin");
 }
 
-/** Gives nodes the restic of Creel's packages, the newest that is accepted, until they reboot. */
+/** Gives nodes the restic from Creel's packages, the newest supported version, until they reboot. */
 export function useNewestRestic(lab: Lab, ...nodes: string[]): void {
   const architecture = process.arch === "arm64" ? "arm64" : "amd64";
   const folder = installed(`restic-${RESTIC.version}`, (path) =>
@@ -95,7 +95,7 @@ export class StorageServer {
     return new StorageServer(command, { host, port }, [`rest:http://creel:secret@${host}:${port}/`]).start();
   }
 
-  /** rclone's server for restic, with a certificate of an authority of its own. */
+  /** rclone's server for restic, with a certificate from a private CA. */
   static withOwnAuthority(lab: Lab): Promise<StorageServer> {
     const [dir, host, port] = [join(lab.dir, "tls"), hostOf(lab), 8443];
     writeCertificates(dir, [host]);

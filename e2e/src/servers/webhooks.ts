@@ -13,11 +13,11 @@ export interface Delivery {
   body: string;
 }
 
-/** Webhooks on this machine's address in a lab's network. Each path is one. */
+/** Webhook receivers on this machine's address in a lab's network, one per path. */
 export class Webhooks {
   readonly #server: Server;
   readonly #accepted: Delivery[] = [];
-  /** By path: the status to answer with instead of 200, or that there is no answer. */
+  /** By path: the status to return instead of 200, or "hang" for no response. */
   readonly faults = new Map<string, number | "hang">();
 
   private constructor() {

@@ -1,4 +1,5 @@
-// The program of the test sites: HTTP and WebSocket on port 8000, gRPC on 9000. It ends at once on SIGTERM, whatever it is doing.
+// The program of the test sites: HTTP and WebSocket on port 8000, gRPC on 9000. It exits immediately on SIGTERM,
+// without draining.
 import { createServer } from "node:http";
 import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";

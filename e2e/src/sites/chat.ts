@@ -37,7 +37,7 @@ export function nodeImage(example = CHAT): Promise<Buffer> {
   const programs = withLibraries(process.execPath).map((file) =>
     `/${file.path}` === process.execPath ? { ...file, path: "bin/node" } : file,
   );
-  // Native addons still link to the parts that glibc once had.
+  // Native addons still link to the libraries that glibc has since merged into libc.
   const libc = dirname(programs.find(({ path }) => path.endsWith("/libc.so.6"))?.path ?? "");
   return buildImage({
     tag: "node:24-slim",
@@ -58,7 +58,7 @@ export function nodeImage(example = CHAT): Promise<Buffer> {
         mode: 0o755,
       },
     ]),
-    // the cache knows packages by their registry
+    // npm's cache is keyed by the registry's URL
     env: [
       "PATH=/bin",
       "npm_config_offline=true",

@@ -9,7 +9,7 @@ import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { until } from "../wait.ts";
 import { knotCommand } from "./knot.ts";
 
-/** Not 53, which a resolver of this machine may have on all addresses. */
+/** Not 53, since a local resolver may listen on that port on all addresses. */
 const PORT = 15_353;
 
 /** Knot with one zone, and a visitor's resolver. Call `stop` before the lab is removed. */
@@ -52,7 +52,7 @@ zone:\n  - domain: ${zone}\n    storage: ${dir}\n    acl: update\n`,
     );
   }
 
-  /** After `stop`, it continues with the same records. */
+  /** Starts the server. After `stop`, it resumes with the same records. */
   async start(): Promise<this> {
     this.#knot ??= spawn("setpriv", ["--pdeathsig=KILL", ...knotCommand(this.#config)], { stdio: "ignore" });
     await until("Knot serves its zone", () => this.resolver().resolveSoa(this.#zone));
@@ -69,7 +69,10 @@ zone:\n  - domain: ${zone}\n    storage: ${dir}\n    acl: update\n`,
     return this.stop();
   }
 
-  /** Has the names follow the healthy nodes, and waits for their records. Calling it again ends the nodes' hold-downs. */
+  /**
+   * Makes the names resolve to the healthy nodes, and waits for their records. Calling it again clears the nodes'
+   * hold-downs.
+   */
   async publish(names: string[], ttlSeconds = 5, manager = "node1"): Promise<void> {
     const rest = this.#lab.rest(manager);
     await rest.post("/creel/routes/dns", {
@@ -87,7 +90,7 @@ zone:\n  - domain: ${zone}\n    storage: ${dir}\n    acl: update\n`,
     );
   }
 
-  /** Asks only this server. Each is new, and so has nothing cached. */
+  /** A new resolver, with an empty cache, that queries only this server. */
   resolver(): Resolver {
     const resolver = new Resolver({ timeout: 5_000, tries: 3 });
     resolver.setServers([this.#server]);
@@ -99,7 +102,7 @@ zone:\n  - domain: ${zone}\n    storage: ${dir}\n    acl: update\n`,
     return (await this.resolver().resolve4(name)).sort();
   }
 
-  /** As a caching resolver: it keeps a response for its TTL, and rotates the addresses with each call. */
+  /** Resolves like a caching resolver: keeps a response for its TTL, and rotates the addresses with each call. */
   async resolve(name: string): Promise<string[]> {
     let entry = this.#cache.get(name);
     if (!entry || performance.now() >= entry.until) {

@@ -14,7 +14,7 @@ const RAW: Record<string, string> = {
   "/until-close": "HTTP/1.0 200 OK\r\n\r\nok",
   "/garbage": "this is not HTTP\r\n\r\n",
 };
-/** How often each URL was asked for. `closed:URL` is 1 once a request for it is over. */
+/** How often each URL was requested. `closed:URL` is 1 once a response for it has closed. */
 const calls = new Map<string, number>();
 
 const listener: RequestListener = async (request, response) => {
@@ -27,7 +27,7 @@ const listener: RequestListener = async (request, response) => {
   if (raw) return void request.socket.end(raw);
   if (path === "/refuse") {
     const length = query.has("length") ? "Content-Length: 9\r\n" : "";
-    // with unread bytes, as a server closes that does not linger
+    // closes with unread bytes, like a server without lingering close
     const refuse = () =>
       request.socket.write(`HTTP/1.1 413 No\r\n${length}\r\ntoo large`, () => request.socket.destroy());
     let left = 1 << 20;
@@ -60,7 +60,7 @@ const listener: RequestListener = async (request, response) => {
   try {
     for await (const chunk of request) bytes += chunk.length;
   } catch {
-    // the proxy has given up the request
+    // the proxy has aborted the request
     return;
   }
   if (query.has("wait")) await delay(Number(query.get("wait")));

@@ -9,22 +9,25 @@ import { buildQuickly, compiled } from "../conformance/go.ts";
 import { hostProcesses } from "../inspect/processes.ts";
 import { requireStatus, until } from "../wait.ts";
 
-/** Let's Encrypt's ACME server for tests. It ends with its lab. */
+/** Let's Encrypt's ACME test server. It is killed with its lab. */
 export interface Pebble {
-  /** The options of `creel swarm update` that lead to it. */
+  /** The `creel swarm update` options that select this server. */
   options: string[];
   /** PEM: the root of the certificates that it issues. */
   root: string;
   /** How often its log has this text. */
   count(text: string): number;
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
-  /** Has it suggest a renewal of this certificate (PEM) at once. */
+  /** Makes it suggest immediate renewal of this certificate (PEM). */
   askForRenewal(certificate: string): void;
   /** Whether the certificate with this serial number is valid or revoked. */
   statusOf(serial: string): string;
 }
 
-/** Starts pebble on the lab's last node, whose DNS server it asks. It refuses `blocked.example.org`, and a fifth of all nonces. `more`: its settings. */
+/**
+ * Starts pebble on the lab's last node, using that node's DNS server. It rejects `blocked.example.org` and a fifth
+ * of all nonces. `more`: additional settings.
+ */
 export async function startPebble(lab: Lab, more: object = {}): Promise<Pebble> {
   const folder = compiled("pebble", join(root, "e2e/pebble"), (go, to) =>
     buildQuickly(go, to, "github.com/letsencrypt/pebble/v2/cmd/pebble"),

@@ -21,13 +21,13 @@ import { setResolvConf, startDnsServer } from "../lab/dns.ts";
 import { takeOffline } from "../lab/offline.ts";
 import { eventually, requireStatus, until } from "../wait.ts";
 
-/** In the order into which `docker service update` brings them; another one would make it replace the tasks. */
+/** Sorted as `docker service update` sorts mounts; any other order would make it replace the tasks. */
 export const MOUNTS = [
   [resolve(root), "/creel"],
   [process.execPath, "/node"],
 ].sort(([a], [b]) => (a! < b! ? -1 : 1));
 
-/** Loads the image `site`, and has all names below example.org lead to the last node. Nothing outside the lab is asked. */
+/** Loads the image `site`, and resolves all subdomains of example.org to the last node. No DNS query leaves the lab. */
 export async function prepareSites(lab: Lab): Promise<void> {
   takeOffline(lab);
   const { name, address } = lab.nodes.at(-1)!;
@@ -73,7 +73,7 @@ export async function createSite(
   await settled(lab, name);
 }
 
-/** Resolves when the service runs as many tasks as it should, all of its present spec, and no others. */
+/** Resolves when the service runs exactly its desired number of tasks, all with the current spec. */
 export async function settled(lab: Lab, name: string, via = "node1"): Promise<void> {
   type Task = { DesiredState: string; Status: { State: string }; Spec: { ForceUpdate: number } };
   const rest = lab.rest(via);
@@ -100,7 +100,7 @@ export function proxiesOf(lab: Lab, node: string): HostProcess[] {
   return hostProcesses(lab, node).filter(({ command }) => /^\S+\/creel-proxy /.test(command));
 }
 
-/** What app.ts has seen of a request. */
+/** The request as app.ts received it. */
 export interface Seen {
   site: string;
   task: string;
@@ -124,12 +124,12 @@ export interface Question {
   port?: number | undefined;
   method?: string;
   headers?: Record<string, string>;
-  /** Parts are sent as they come. */
+  /** An iterable is streamed. */
   body?: string | AsyncIterable<string>;
   agent?: Agent;
 }
 
-/** Asks the node at `address` for a URL. */
+/** Requests a URL from the node at `address`. */
 export async function ask(
   address: string,
   url: string,

@@ -5,9 +5,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { ask } from "./sites.ts";
 
-/** Beyond this, a machine that is too slow gets fewer requests. */
+/** The limit on open requests, so that a slow machine gets fewer of them. */
 const MAX_OPEN = 300;
-/** The requests a second that are of all kinds. The others are plain ones, which cost this process much less. */
+/** The requests per second that use a mix of kinds. The rest are plain GETs, which cost this process much less. */
 const MIXED_RATE = 100;
 const PLAIN_CONNECTIONS = 60;
 
@@ -15,7 +15,7 @@ async function* slowly(): AsyncGenerator<string> {
   for (let i = 0; i < 10; i++) yield await delay(100, "0123456789");
 }
 
-/** Reads an answer that has a length. */
+/** Reads a response with a Content-Length. */
 async function answerOf(parts: AsyncIterator<Buffer>): Promise<string> {
   for (let text = ""; ; ) {
     const { done, value } = await parts.next();
@@ -27,13 +27,13 @@ async function answerOf(parts: AsyncIterator<Buffer>): Promise<string> {
 }
 
 /**
- * Requests to a site at a steady rate, none of which is sent twice: on standing and new connections, by HTTP/1.1 and HTTP/2, with
- * slow answers and slow uploads.
+ * Sends requests to a site at a steady rate, without retries: on persistent and new connections, over HTTP/1.1 and
+ * HTTP/2, with slow responses and slow uploads.
  */
 export class Visitors {
   total = 0;
   readonly failures: string[] = [];
-  /** What the test is doing, for the texts of failures. */
+  /** What the test is doing, for failure messages. */
   during = "the start";
   readonly #url: string;
   readonly #ca: string;
@@ -74,7 +74,7 @@ export class Visitors {
     for (const session of this.#sessions.values()) session.destroy();
   }
 
-  /** A GET every `pause` ms on one connection, and on the next if an answer closes it. Late ones are made up for. */
+  /** Sends a GET every `pause` ms on one connection, reconnecting if a response closes it. Catches up after delays. */
   async #keepAsking(address: string, host: string, pause: number): Promise<void> {
     let socket: TLSSocket | undefined;
     let parts: AsyncIterator<Buffer> | undefined;

@@ -94,7 +94,7 @@ export class TreeFixture {
     return container;
   }
 
-  /** What a container of an image sees. */
+  /** The tree as a container of the image sees it. */
   async treeOf(image: string, node = "node1", cli: Cli = this.docker(node)): Promise<Tree> {
     const { id, dir } = await this.start(image, node, cli);
     const tree = readTree(dir);

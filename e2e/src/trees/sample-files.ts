@@ -1,4 +1,4 @@
-/** The longest name of a file. */
+/** The maximum length of a file name. */
 const NAME_MAX = 255;
 
 const FILES = [

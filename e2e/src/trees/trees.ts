@@ -40,7 +40,7 @@ export function createRandomTree(dir: string): void {
   script("create", dir, SEED, COUNT);
 }
 
-/** The same with only files and directories, and names in UTF-8. */
+/** Like {@link createRandomTree}, with only regular files, directories and UTF-8 names. */
 export function createTextTree(dir: string): void {
   mkdirSync(dir, { recursive: true });
   script("create-text", dir, SEED, COUNT);

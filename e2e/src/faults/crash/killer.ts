@@ -35,7 +35,7 @@ export class Killer {
     return true;
   }
 
-  /** A new shim may have got its container since it was listed. Once it is stopped, it gets none. */
+  /** Stops the shim and checks its container again: a new shim may have been assigned one since it was listed. */
   #freeze(pid: number): void {
     process.kill(pid, "SIGSTOP");
     try {

@@ -13,7 +13,7 @@ export const SECOND_NETWORK = "crash-second";
 
 const CONTENT = "copied in";
 
-/** Ignores the errors for a container that is already connected, or no longer. */
+/** Ignores the errors for a container that is already connected or disconnected. */
 async function ignoreUnchanged(request: Promise<unknown>): Promise<void> {
   await request.catch((error) => {
     if (!(error instanceof RestError) || ![403, 404, 409].includes(error.status)) throw error;
