@@ -33,21 +33,21 @@ export interface BadRelease {
   disruption?: string;
 }
 
-/** What the suite needs to know of an application. Methods reject when a visitor would see an error, and never retry. */
+/** The suite's interface to an application. Methods reject when a visitor would see an error, and never retry. */
 export interface Application {
   /** Its folder in deploy/examples, and the name of production's stack. */
   name: string;
-  /** It is made of another example with `service create`, is visited at a published port, and has events of its own. */
+  /** Deploys another example with `service create`. It is reached at a published port, and has its own events. */
   withoutStack?: { example: string; port: number; healthPath: string };
   /** The compose files. They take the route's host from `${HOST}`. */
   files: string[];
   /** Other variables of the compose files. Environments do not read `.env`, and must not share a published port. */
   variables(environment: "production" | "staging" | "previews"): Record<string, string>;
-  /** Archives for `creel load` of the images that the project would pull. Installs what they are made of. */
+  /** Archives for `creel load` of the images that the project would pull. Installs their contents first. */
   images(): Promise<Buffer[]>;
   /** Turns a fresh copy of the example into good release number `version`: 1, 2, 3 and so on. */
   release(checkout: Checkout, version: number): void;
-  /** The images that a release would pull in addition, such as the next tag of someone else's image. */
+  /** Additional images that a release would pull, such as the next tag of a third-party image. */
   releaseImages?(version: number): Promise<Buffer[]>;
   /** What {@link Application.view} returns for a release, if that is not its number. */
   shownVersion?(version: number): number;
@@ -82,8 +82,9 @@ export interface Application {
     servesSite?: boolean;
   }[];
   /**
-   * A secret of the compose file that can take any new value, and a service that has it in /run/secrets. If it signs sessions,
-   * `loggedOut` matches the errors that visitors get when it changes. `use` rejects unless the site accepts the value.
+   * A compose secret that accepts any new value, and a service that mounts it in /run/secrets. If it signs
+   * sessions, `loggedOut` matches the errors that visitors get when it changes. `use` rejects unless the site
+   * accepts the value.
    */
   secret: {
     name: string;

@@ -4,10 +4,10 @@ import type { Visit, Write } from "./invariants.ts";
 import type { Visitor } from "./visitor.ts";
 
 const MAX_PAUSE_MS = 10_000;
-/** A slower visit has failed, even if it gets its responses in the end. */
+/** A visit that takes longer counts as failed, even if it completes. */
 const PATIENCE_MS = 60_000;
 
-/** Production's visitors, who view a page and write in turn, and the ledger of their acknowledged writes. */
+/** Production's visitors, who alternate between page views and writes, and the ledger of their acknowledged writes. */
 export class Audience {
   readonly visits: Visit[] = [];
   readonly ledger: Write[] = [];
@@ -46,7 +46,7 @@ export class Audience {
       .reduce((a, b) => Math.max(a, b));
   }
 
-  /** Visitors who have waited this long for a response give up, and come again. */
+  /** Makes visitors that have waited `ms` for a response abort it and try again. */
   reloadAfter(ms: number): void {
     for (const visitor of this.#byVisitor.keys()) if (Date.now() - visitor.waitingSince > ms) visitor.close();
   }

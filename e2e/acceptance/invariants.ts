@@ -27,7 +27,7 @@ export interface Write {
   acknowledged: number;
 }
 
-/** A period whose writes a restore has said that it drops. */
+/** A period whose writes a restore has reported as lost. */
 export interface LossWindow {
   volume: string;
   from: number;
@@ -58,14 +58,14 @@ export interface Alert extends Problem {
 /** In bytes, summed over the nodes. */
 export type Usage = Record<"disk" | "memory" | "Raft log", number>;
 
-/** Visitors see no errors except those of a declared disruption. */
+/** Invariant: visitors see no errors except those of a declared disruption. */
 export function failedVisits(visits: Visit[], allowed: Disruption[]): string[] {
   const isAllowed = (error: string): boolean => allowed.some(({ only }) => only?.test(error) ?? true);
   const errors = visits.flatMap(({ error }) => (error === undefined || isAllowed(error) ? [] : [error]));
   return counted(errors, visits.length);
 }
 
-/** After exit code 0, the requested version serves. */
+/** Invariant: after exit code 0, the requested version is served. */
 export function wrongVersions(visits: Visit[]): string[] {
   const wrong = visits
     .filter(
@@ -106,7 +106,7 @@ export function lostWrites(
 
 export const REPORT_WITHIN_MS = 90_000;
 
-/** Once all visits have failed for 90 s, `status` and an alert say so. */
+/** Invariant: once all visits have failed for 90 s, `status` and an alert report it. */
 export function unreportedOutages(visits: Visit[], samples: StatusSample[], alerts: Alert[]): string[] {
   const found = new Set<string>();
   for (const { at, problems } of samples) {
@@ -127,7 +127,10 @@ function firingAt(alerts: Alert[], time: number): Alert[] {
   return [...latest.values()].filter(({ State }) => State === "firing");
 }
 
-/** Lists what was reported after `since`, for a period in which nothing was broken. With `kinds`, only those count. */
+/**
+ * Lists the problems and alerts after `since`, for a period in which nothing was broken. `kinds` limits it to those
+ * kinds.
+ */
 export function falseAlarms(
   samples: StatusSample[],
   alerts: Alert[],
@@ -149,7 +152,10 @@ export function falseAlarms(
   return [...new Map(reported.map((problem) => [problem.ID, line(problem)])).values()];
 }
 
-/** An alert resolves 10 s after its problem, and four times later with each repetition (docs/monitor/alerts.md). */
+/**
+ * Invariant: an alert resolves 10 s after its problem ends. Each recurrence quadruples that delay
+ * (docs/monitor/alerts.md).
+ */
 export function staleAlerts(samples: StatusSample[], alerts: Alert[], now: number): string[] {
   return firingAt(alerts, now).flatMap(({ ID, Kind, at }) => {
     const listed = samples.map(({ problems }) => problems.some((problem) => problem.ID === ID));
@@ -164,7 +170,7 @@ export function staleAlerts(samples: StatusSample[], alerts: Alert[], now: numbe
   });
 }
 
-/** Production is the same before and after. */
+/** Invariant: production is the same before and after. */
 export function changes(before: Record<string, string>, after: Record<string, string>): string[] {
   return Object.keys({ ...before, ...after })
     .filter((key) => before[key] !== after[key])
@@ -179,7 +185,10 @@ export const GROWTH_SAMPLES = 24;
 const MIB = 2 ** 20;
 const TOLERANCE: Usage = { disk: 16 * MIB, memory: 32 * MIB, "Raft log": 2 * MIB };
 
-/** After the warm-up, the minimum must not rise from each third of the samples to the next. Steps and sawtooths pass. */
+/**
+ * Invariant: after the warm-up, the minimum usage does not rise in each successive third of the samples. One-time
+ * steps and sawtooth patterns pass.
+ */
 export function steadyGrowth(samples: Usage[]): string[] {
   if (samples.length < GROWTH_SAMPLES) return [];
   const length = Math.floor((samples.length - WARM_UP_SAMPLES) / 3);

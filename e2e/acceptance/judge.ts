@@ -14,7 +14,10 @@ import type { Finding } from "./known-failures.ts";
 import type { Monitor } from "./monitor.ts";
 import { Violation, type World } from "./world.ts";
 
-/** Runs a step, lets the cluster settle, and checks all invariants. `isIntact` is false if the next step cannot follow as is. */
+/**
+ * Runs a step, lets the cluster settle, and checks all invariants. `isIntact` is false if the next step needs a new
+ * cluster.
+ */
 export async function judgeStep(
   world: World,
   monitor: Monitor,
@@ -94,7 +97,7 @@ async function checkData(world: World): Promise<void> {
     // Later steps are not blamed for the same loss.
     world.lossWindows.push({ volume, from: first.acknowledged, to: last.acknowledged });
   }
-  // This also proves that the search for a second server can see the first.
+  // This also proves that the check for duplicate servers can detect a server at all.
   for (const { volume, nodes } of world.databases())
     if (nodes.length === 0) world.report("data", [`no server runs on ${volume}`]);
 }

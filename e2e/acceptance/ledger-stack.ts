@@ -1,4 +1,4 @@
-// A stack that stores each request on its volume, and a client that notes which ones it has acknowledged.
+// A stack that stores each request on its volume, and a client that records which ones were acknowledged.
 
 import { Project } from "../src/clients/project.ts";
 import { until } from "../src/wait.ts";
@@ -63,7 +63,7 @@ export class LedgerStack {
     await Promise.all(this.#requests);
   }
 
-  /** Waits until it accepts a write, and returns all that it has. */
+  /** Waits until it accepts a write, and returns all stored writes. */
   serves(ms: number = this.#world.deadlineMs): Promise<number[]> {
     return until(`${this.name} accepts writes`, () => this.#write(), ms, 1_000);
   }

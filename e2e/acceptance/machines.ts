@@ -1,4 +1,4 @@
-// What happens to a lab's machines, and what can be seen of them without asking Creel.
+// Injects faults into a lab's machines, and observes them independently of Creel.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -25,8 +25,8 @@ function daemonPid(lab: Lab, node: string): number {
 }
 
 /**
- * Powers a node off in order. On a host without systemd, it does what Creel's units would: it stops creeld, which learns the reason from
- * SIGPWR, and then the containers.
+ * Shuts a node down gracefully. On a host without systemd, it does what Creel's units would: it stops creeld, which
+ * learns the reason from SIGPWR, and then the containers.
  */
 export async function shutDown(
   lab: Lab,
@@ -51,9 +51,9 @@ export async function shutDown(
   await lab.kill(node);
 }
 
-/** A thawed container has this long to be killed: its shim looks at the lease twice a second. */
+/** The time allowed for a thawed container to be killed: its shim checks the lease twice a second. */
 const THAW_MS = 3_000;
-/** By the cgroups of nodes. */
+/** Until when each node counts as frozen, by its cgroup. */
 const frozenUntil = new Map<string, number>();
 
 /** Stops or resumes all of a node's processes. Its kernel keeps accepting connections, which is harder on others than a paused VM. */
@@ -76,7 +76,7 @@ export function setFrozen(lab: Lab, node: string, isFrozen: boolean): void {
 export const slowDisk = (lab: Lab, node: string, ms: number): Promise<Repair> =>
   injectIntoSyncs(lab, node, `delay_exit=${ms}ms`);
 
-/** Lets each of them fail with an I/O error. */
+/** Makes every fsync of a node's creeld fail with an I/O error. */
 export const failingDisk = (lab: Lab, node: string): Promise<Repair> =>
   injectIntoSyncs(lab, node, "error=EIO");
 
@@ -144,7 +144,7 @@ export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
   return [...containers.values()];
 }
 
-/** What Creel itself uses on the running nodes. The applications' volumes and processes do not count. */
+/** Creel's own resource usage on the running nodes, without the applications' volumes and processes. */
 export async function usageOf(lab: Lab): Promise<Usage> {
   const size = async (...args: string[]): Promise<number> => {
     // du exits with 1 if a file disappears, but still prints the total.

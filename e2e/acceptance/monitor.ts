@@ -38,7 +38,7 @@ export class Monitor {
     }
   }
 
-  /** By the REST route behind `creel status --json`, which costs far less CPU than starting the client. */
+  /** Uses the REST route behind `creel status --json`, which costs far less CPU than starting the client. */
   async #sampleStatus(): Promise<void> {
     const world = this.#world;
     const at = Date.now();
@@ -74,7 +74,7 @@ export class Monitor {
     }
   }
 
-  /** The nodes share this machine's disk, which may really be almost full. */
+  /** Ignores `disk-full` if this machine's disk, which the nodes share, really is almost full. */
   #counts({ Kind }: Problem): boolean {
     const { bavail, blocks } = statfsSync(this.#world.lab.dir);
     return Kind !== "disk-full" || bavail / blocks > 0.2;

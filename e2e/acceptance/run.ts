@@ -27,12 +27,12 @@ const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
 
 export interface RunOptions extends Settings {
   nodes: number;
-  /** The nodes are servers with this release, on which the package is installed. */
+  /** Runs the nodes as servers of this Debian release, with the package installed. */
   debian?: DebianRelease | undefined;
   steps: Iterable<Step>;
   /** Sets up no repository, for steps that need none. */
   withoutBackups?: boolean;
-  /** No step begins later than this after the first deployment. */
+  /** The time limit for starting steps, counted from the first deployment. */
   minutes?: number;
   /** Continues after a violation. */
   keepGoing?: boolean;

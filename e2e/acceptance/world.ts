@@ -36,7 +36,7 @@ export interface Settings {
   app: Application;
   /** Replaces Creel's default probation. */
   probation?: string;
-  /** Other tests share the CPU: deadlines are longer, and problems that pass by themselves are not false alarms. */
+  /** Other tests share the CPU: deadlines are longer, and transient problems are not false alarms. */
   busyMachine?: boolean;
 }
 
@@ -61,7 +61,7 @@ export class World {
   readonly production: Site;
   /** How long the site may take to recover, and `status` to clear. */
   readonly deadlineMs: number;
-  /** The nodes that visitors and the operator avoid, as after a change of the DNS. */
+  /** The nodes that visitors and the operator avoid, as after a DNS change. */
   readonly avoided = new Set<string>();
   /** The versions of production's completed deployments, oldest first. */
   readonly deployed: number[] = [];
@@ -69,9 +69,9 @@ export class World {
   /** When the cluster was restored after the loss of all nodes. Nothing could send an alert before that. */
   restoredAt = 0;
   readonly usage: Usage[] = [];
-  /** Those of the current step. */
+  /** The violations of the current step. */
   readonly violations: Violation[] = [];
-  /** What a registry would have: new machines get these too. */
+  /** The images that a registry would hold. Replacement machines get them too. */
   readonly images: Buffer[] = [];
   /** The addresses of production's name in the visitors' resolver, once they use DNS. */
   resolved: string[] = [];
@@ -103,7 +103,7 @@ export class World {
     return nodes[index % nodes.length]?.name ?? "node1";
   }
 
-  /** The address to which a visitor connects. With `followsDns`, nobody tells it which nodes to avoid. */
+  /** The address to which a visitor connects. With `followsDns`, it comes from DNS, regardless of `avoided`. */
   addressFor(visitor: number): string {
     return (
       (this.followsDns && this.resolved[visitor % this.resolved.length]) ||
@@ -231,7 +231,7 @@ export class World {
     return probation ? [target, `--probation=${probation}`] : [target];
   }
 
-  /** Runs a command after whose success `version` must serve. */
+  /** Runs a deployment command. Once it succeeds, `version` must be served. */
   async deploy(version: number, args = ["up", ...this.flags()], options?: CommandOptions): Promise<void> {
     this.audience.expected = undefined;
     await this.ok(args, options);
@@ -265,13 +265,13 @@ export class World {
     this.#project = this.#isolateNodes();
   }
 
-  /** Takes back a node that an event has started itself. */
+  /** Puts a node back in use after an event has started it directly. */
   booted(node: string): void {
     this.#project = this.#isolateNodes();
     this.avoided.delete(node);
   }
 
-  /** Nodes reach no other network, and do not see the checkout. A reboot undoes both. */
+  /** Cuts the nodes off from other networks, and hides the checkout from them. A reboot undoes both. */
   #isolateNodes(): Project {
     takeOffline(this.lab);
     return new Project(this.lab, this.app.name);

@@ -69,7 +69,7 @@ export const board: Application = {
       stops: /may have converted the data/,
       disruption: "the old Redis stops first (docs/deploy/zero-downtime.md)",
     },
-    // Without "trust proxy", Express takes every request for plain HTTP.
+    // Without "trust proxy", Express treats every request as plain HTTP.
     "redirect-loop": {
       apply: (checkout) =>
         checkout.replace(
@@ -85,7 +85,7 @@ export const board: Application = {
     const chunk = /statistics-[\w-]+\.js/.exec(assets.map(({ text }) => text).join())?.[0];
     assert.ok(chunk, "the page's script names no lazily loaded chunk");
     await visitor.request(`/assets/${chunk}`);
-    // The one switch to a new version can fall into a handshake. socket.io's client then reconnects.
+    // The cutover to a new version can interrupt one handshake. socket.io's client then reconnects.
     assert.ok(
       (await connects(visitor)) || (await connects(visitor)),
       "socket.io got 400 in two sessions in a row",

@@ -48,7 +48,7 @@ async function sshUrl(visitor: Visitor): Promise<string> {
 async function storedTokens(visitor: Visitor): Promise<string[]> {
   const commits = hasSsh(visitor) ? new Set(await fetchSubjects(await sshUrl(visitor))) : undefined;
   const titles = new Set<string>();
-  // The newest come first, so an issue that is created meanwhile makes one repeat, and hides none.
+  // The newest come first, so a concurrently created issue causes a duplicate, never a gap.
   for (let page = 1; ; page++) {
     const issues = await get<{ title: string }[]>(
       visitor,

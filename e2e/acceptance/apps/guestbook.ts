@@ -24,7 +24,7 @@ function client(
   };
 }
 
-/** An API behind an nginx that keeps its connections, and that no release changes. */
+/** An API behind an nginx with persistent upstream connections. Releases do not change the nginx. */
 export const guestbook: Application = {
   name: "guestbook",
   files: ["compose.yaml"],
@@ -62,7 +62,10 @@ export const guestbook: Application = {
   },
 };
 
-/** The same API, made with `service create`. Each request has a connection of its own, so that all replicas get some. */
+/**
+ * The same API, deployed with `service create`. Each request uses a new connection, so that all replicas get
+ * traffic.
+ */
 export const plain: Application = {
   ...guestbook,
   ...client("/v1", { connection: "close" }),

@@ -10,11 +10,11 @@ const PASSWORD = "correct-horse-battery";
 const API = "/?rest_route=/wp/v2";
 const PLUGIN = "mu-plugins/site.php";
 
-/** The nonce that the REST API wants with each visitor's cookie. */
+/** The nonce that the REST API requires with each visitor's cookie. */
 const nonces = new WeakMap<Visitor, string>();
 let lastLogin: Promise<unknown> = Promise.resolve();
 
-/** WordPress keeps a user's sessions in one row, so one of two simultaneous logins would be lost. */
+/** Serializes logins: WordPress keeps a user's sessions in one row, so one of two concurrent logins would be lost. */
 function inTurn<T>(logIn: () => Promise<T>): Promise<T> {
   const login = lastLogin.then(logIn, logIn);
   lastLogin = login;

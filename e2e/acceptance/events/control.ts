@@ -1,4 +1,5 @@
-// One fault hits two equal stacks on one node. The one with failover must not fare worse than the control.
+// Each fault hits two identical stacks on one node, one with failover and a control without. Failover must not do
+// worse.
 
 import { setTimeout as delay } from "node:timers/promises";
 import { onNode, standbyRefreshed } from "../../src/faults/disk-faults.ts";
@@ -18,9 +19,9 @@ const LABELS = { "creel.standby": "20s", "creel.failover": "2m" };
 const BEYOND_LEASE_MS = 65_000;
 /** Long enough for the standby copy to become too old, so that the lease is removed. */
 const BEYOND_MAX_LOSS_MS = 200_000;
-/** The two clients are not in step, and two services do not start at the same moment. */
+/** Tolerance, since the two clients are not synchronized and the two services do not start at the same moment. */
 const SLACK_MS = 3_000;
-/** After a power cut of all managers. */
+/** The wait after a power cut of all managers. */
 const BOOT_WAIT_MS = 600_000;
 
 interface Trial {
@@ -29,7 +30,7 @@ interface Trial {
   /** The nodes that are off afterwards. */
   off?: string[];
   isPinned?: boolean;
-  /** The old data cannot be read, so the loss that `plan failure` names is allowed. */
+  /** The old data cannot be read, so the data loss that `plan failure` predicts is allowed. */
   losesWrites?: boolean;
 }
 
@@ -68,7 +69,7 @@ export const TRIALS: Record<string, Trial> = {
       await nodeState(world.lab, world.node(), HOME, "down", world.deadlineMs);
       await world.ok(["failover", "promote", "--accept-loss", "labelled_db"]);
       await labelled.serves();
-      // it has stopped earlier than the control, for its last copy
+      // it was stopped earlier than the control, for its final copy
       await delay(20_000);
     },
   },
@@ -136,7 +137,7 @@ export async function besideControl(world: World, trial: Trial): Promise<void> {
   world.avoided.clear();
 }
 
-/** Both start on one node, since the others get the label of their constraint only afterwards. */
+/** Deploys both stacks on one node: the other nodes get the constraint's label only afterwards. */
 async function deploy(
   world: World,
   labelled: LedgerStack,

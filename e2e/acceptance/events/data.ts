@@ -7,13 +7,16 @@ import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
 import { dataRoot } from "../machines.ts";
 import type { World } from "../world.ts";
 
-/** What a continuous backup may lose, with some slack: a second, or a minute without its receiver (docs/data/point-in-time-recovery.md). */
+/**
+ * The data loss allowed for a continuous backup, with some slack: a second, or a minute without its WAL receiver
+ * (docs/data/point-in-time-recovery.md).
+ */
 export const WAL_LOSS_MS = { withReceiver: 5000, withoutReceiver: 70_000 };
 
 const continuousVolumes = ({ app }: World): string[] =>
   app.databases.filter((each) => each.hasContinuousBackup).map(({ volume }) => `${app.name}_${volume}`);
 
-/** Ends with writes that the backup does not have, and that are too old for a continuous backup to lose. */
+/** Runs a backup, then waits until there are newer writes that are too old for a continuous backup to lose. */
 export async function backUp(
   world: World,
   walLossMs = WAL_LOSS_MS.withReceiver,
@@ -74,7 +77,7 @@ async function expectMoved(world: World, from: string): Promise<void> {
     world.report("growth", [`${from} has kept its copy of ${volume}`]);
 }
 
-/** An outage that lasts long enough that it must be reported. */
+/** Causes an outage that is long enough that it must be reported. */
 export async function stopDatabase(world: World): Promise<void> {
   const service = `${world.app.name}_${world.database().service}`;
   await world.ok(["service", "scale", `${service}=0`]);

@@ -1,4 +1,4 @@
-// Disks and addresses that are absent while a machine runs.
+// Events in which a running machine lacks a disk or an address.
 
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
@@ -51,7 +51,10 @@ export async function powerCutAfterUp(world: World): Promise<void> {
   await faults.powerCutAfterFirstUp(world.lab, world.node(), node, () => crash(world, node));
 }
 
-/** A reboot as by `creel cluster reboot`, in which the node loses its network before creeld stops. It must not fail over. */
+/**
+ * A reboot like that of `creel cluster reboot`, in which the node loses its network before creeld stops. It must
+ * not fail over.
+ */
 export async function vpnStopsFirst(world: World): Promise<void> {
   const { lab } = world;
   const { node } = world.database();

@@ -1,11 +1,11 @@
-// Staging and previews, which come and go beside production.
+// Staging and previews, which are created and removed alongside production.
 import { processIds } from "../../src/faults/faults.ts";
 import type { Site } from "../application.ts";
 import { changes } from "../invariants.ts";
 import { Violation, type World } from "../world.ts";
 import { rotateSecret } from "./releases.ts";
 
-/** Written everywhere but in production. */
+/** Written to every environment except production. */
 const FOREIGN_TOKEN = "token0x";
 
 async function fingerprint({ app, lab, production }: World): Promise<Record<string, string>> {
@@ -54,7 +54,7 @@ async function tryOut(world: World, name: string, target: string, ci = false): P
   return site;
 }
 
-/** Names staging's secret and volume by the short names that production has too. */
+/** Refers to staging's secret and volume by short names, which also exist in production. */
 export function staging(world: World): Promise<void> {
   const target = "--environment=staging";
   return isolated(world, async () => {

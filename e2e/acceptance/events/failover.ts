@@ -1,4 +1,4 @@
-// Nodes die at night, and nobody types a command.
+// Unattended node failures: no operator runs a command.
 
 import { setTimeout as delay } from "node:timers/promises";
 import { nodeState } from "../../src/faults/faults.ts";
@@ -9,9 +9,9 @@ import type { World } from "../world.ts";
 /** How a node is lost. */
 export type Death = "kill" | "cut" | "freeze";
 
-/** Besides the TTL. */
+/** The time allowed for recovery, in addition to the DNS TTL. */
 const BACK_WITHIN_MS = 90_000;
-/** A visitor whose page hangs loads it again. */
+/** A visitor reloads a page that hangs for this long. */
 const RELOAD_MS = 15_000;
 
 interface Plan {
@@ -82,7 +82,7 @@ async function loseNode(world: World, node: string, death: Death): Promise<void>
 
 /** Waits until the plan says that the application would survive, and visitors use the node. */
 async function promiseFor(world: World, node: string): Promise<Plan> {
-  // this also ends the delay of a node that has failed before
+  // this also clears the hold-down of a node that has failed before
   await world.publishName();
   await until(
     `DNS has ${node}`,

@@ -27,7 +27,7 @@ export async function reboot(world: World, node = world.database().node): Promis
   world.timeline.print(`  shut down ${node}`);
   await shutDown(world.lab, node);
   await world.boot(node);
-  // as a load balancer does before it takes the node back
+  // check readiness, as a load balancer does before it sends traffic to the node again
   const { address } = world.lab.node(node);
   // Without a route there is no proxy, so the balancer checks the application's own port.
   const { port, healthPath = "/.creel/ready" } = world.app.withoutStack ?? {};

@@ -12,7 +12,7 @@ export async function release(world: World, ci = false): Promise<void> {
   await withBrowser(world, () => world.deploy(version, ["up", ...world.flags()], { ci }));
 }
 
-/** The release must be rejected or warned of. Then the team reverts its commit. */
+/** The release must be rejected or get a warning. Then the team reverts its commit. */
 export async function badRelease(world: World, bad: BadRelease, ci = false): Promise<void> {
   bad.apply(await world.checkOut(), world.version);
   await withBrowser(world, async () => {
@@ -63,7 +63,7 @@ export async function interruptedRelease(
   world.expectVersion();
 }
 
-/** The job outlasts the five minutes for which `up` waits without progress. */
+/** The job runs longer than `up`'s five-minute progress timeout. */
 export async function releaseDuringJob(world: World): Promise<void> {
   const seconds = 400;
   const hasFinished = (await world.app.startJob?.(world.production, seconds)) ?? assert.fail("no jobs");
@@ -73,7 +73,7 @@ export async function releaseDuringJob(world: World): Promise<void> {
   );
 }
 
-/** Enough deployments to judge growth. */
+/** Runs enough deployments to detect growing resource usage. */
 export async function manyReleases(world: World): Promise<void> {
   for (let i = 0; i < GROWTH_SAMPLES; i++)
     await world.deploy((await world.checkOut()).version, ["up", ...world.flags(PRODUCTION, "1s")]);

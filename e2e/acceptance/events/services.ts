@@ -5,7 +5,7 @@ import type { World } from "../world.ts";
 
 const WEB = "plain_web";
 const API = ["--network=plain", "--env=REDIS_URL=redis://plain_redis", "--env=RELEASE=1", "guestbook:1"];
-/** Like many entrypoint scripts, it outlives its server. */
+/** A wrapper that keeps running after its server exits, like many entrypoint scripts. */
 const WRAPPER =
   'eval "$PRELUDE"; node server.mjs & echo $! > /dev/shm/pid; trap exit TERM; busybox sleep 999999 & wait';
 const REMOVED_WITHIN_MS = 2_000;
@@ -30,7 +30,7 @@ export async function createServices(world: World): Promise<void> {
 
 export const update = (world: World): Promise<void> => updateWith(world);
 
-/** Deploys a good release with further options, which must exit with code 0 and stay. */
+/** Deploys a good release with additional options. It must exit with code 0 and not be rolled back. */
 async function updateWith(world: World, ...options: string[]): Promise<void> {
   const { version } = await world.checkOut();
   await world.deploy(version, ["service", "update", `--env-add=RELEASE=${version}`, ...options, WEB]);
@@ -71,7 +71,7 @@ export async function updateToLocalhost(world: World): Promise<void> {
   await world.deploy(world.version, ["service", "rollback", WEB]);
 }
 
-/** It converges, as in Swarm, but is not reported as well. */
+/** The service converges, as in Swarm, but must not be reported as healthy. */
 export async function createWithWrongPort(world: World): Promise<void> {
   const create = ["service", "create", "--name=wrong", "--publish=8081:3000", ...API];
   await expectOutput(world, create, 0, /Warning: wrong\.1 .*port 3000/);
@@ -105,7 +105,7 @@ async function expectExplained(world: World, service: string, cause: RegExp): Pr
   }
 }
 
-/** Enough connections to reach each replica that gets any. */
+/** Opens enough connections to reach each replica that receives traffic, and reports failures. */
 async function expectAllServed(world: World): Promise<void> {
   const visitor = world.production.visitor();
   const views = await Promise.allSettled(Array.from({ length: REQUESTS }, () => world.app.view(visitor)));

@@ -1,4 +1,4 @@
-// All that can happen to an application. A new feature adds a row.
+// The table of all events that can happen to an application. A new feature adds a row.
 
 import { randomFrom } from "../../src/random.ts";
 import type { Application } from "../application.ts";
@@ -53,9 +53,9 @@ export interface Event {
   run(world: World): Promise<void>;
   /** The errors that the manual allows visitors to see. Default: none. */
   disruption?: Disruption;
-  /** Something is broken meanwhile, so `status` and alerts may say so. A disruption implies this. */
+  /** The event breaks something, so `status` and alerts may report problems. A disruption implies this. */
   breaks?: boolean;
-  /** The kinds of problems that are false alarms even so. */
+  /** The kinds of problems that count as false alarms even then. */
   neverReports?: string[];
   /** A `background` event may be drawn together with a `foreground` one. */
   overlap?: "foreground" | "background";
@@ -214,7 +214,7 @@ function badReleases(app: Application): Event[] {
   });
 }
 
-/** An endless sequence, the same for the same seed and table. */
+/** An endless sequence of random steps, determined by the seed and the table. */
 export function* drawSteps(events: Event[], seed: number): Generator<Step> {
   const random = randomFrom(seed);
   const draw = (among: Event[]): Step => {

@@ -1,4 +1,5 @@
-// The parts of stand-in images: Debian's packages with their own libraries, so nothing is installed on the machine.
+// Building blocks for stand-in images: Debian packages with their own libraries, so nothing is installed on the
+// machine.
 import { createHash } from "node:crypto";
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";

@@ -2,7 +2,8 @@ import { buildImage } from "../../../tools/src/image.ts";
 import { distinct } from "../../src/database/programs.ts";
 import { debianFiles, script, text } from "./debian.ts";
 
-// As in the official image, the variables count only on an empty volume, and the port opens after the initialization.
+// As in the official image, the variables apply only to an empty volume, and the port opens after the
+// initialization.
 const ENTRYPOINT = `
 case $1 in -*) set -- mariadbd "$@" ;; esac
 [ "$1" = mariadbd ] || exec "$@"

@@ -7,7 +7,7 @@ const LABEL = ["cat", "/proc/self/attr/current"];
 const OWN = "/var/tmp/own.profile";
 const labelWith = (...options: string[]) => docker("run", "--rm", ...options, "busybox", ...LABEL);
 
-/** AppArmor, whose programs only the machine of the long run has. */
+/** AppArmor checks. Only the long run's machine has its programs. */
 export const apparmorChecks: Group = {
   name: "with AppArmor",
   afterEach: removeContainers,

@@ -14,7 +14,7 @@ const IP = "/usr/local/bin/ip";
 /** The dash has to be escaped in the names of units. */
 const MOUNT = "/mnt/late-disk";
 const MOUNT_UNIT = "mnt-late\\x2ddisk.mount";
-/** It stops slowly, so that units without an order would stop before it. */
+/** It stops slowly, so that units without an ordering dependency would stop before it. */
 const WRITER =
   "trap 'sleep 5; echo stop >> /data/log; exit' TERM; echo start >> /data/log; while :; do sleep 1; done";
 const WAIT_SECONDS = 300;
@@ -147,7 +147,10 @@ const conntrack: Check = {
   },
 };
 
-/** A cluster on wg0 with a service on a `nofail` disk. After the reboot, both are absent until a check brings them. */
+/**
+ * A cluster on wg0 with a service on a `nofail` disk. After the reboot, both are absent until a check brings them
+ * up.
+ */
 export const bootOrderChecks: Group = {
   name: "with a late VPN and a late disk",
   reboot: true,

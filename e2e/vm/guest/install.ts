@@ -7,7 +7,7 @@ import { assertLine, docker, FILES, inspect, ok, property, run } from "./tools.t
 
 const FILLER = "/var/tmp/filler";
 
-/** The machine is the one that the other checks are meant for. */
+/** Verifies that the machine has the kernel and cgroups that the other checks assume. */
 export const machineCheck: Check = {
   name: "the machine has Linux 6.1 and only one cgroup version",
   brief: true,
@@ -36,7 +36,8 @@ export const failedInstallChecks: Check[] = [
     name: "an installation on a full disk names the cause, leaves nothing, and succeeds once there is space",
     async check() {
       try {
-        // fallocate fails, but keeps all that it could get. With 10 MB, dpkg unpacks a part of the files.
+        // fallocate fails, but keeps the space that it has allocated. With 10 MB free, dpkg unpacks only some of
+        // the files.
         await run("fallocate", "--length", "1T", FILLER);
         await ok("truncate", "--size", "-10M", FILLER);
         await ok("sync", FILLER);

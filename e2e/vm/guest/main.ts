@@ -24,7 +24,7 @@ async function reboot(group: Group): Promise<never> {
   throw new Error(`the machine did not reboot: ${stderr}`);
 }
 
-/** Resets the machine as soon as the group's hook has ended, without writing what is in the page cache. */
+/** Resets the machine right after the group's `before` hook, without flushing the page cache. */
 async function losePowerAfter(group: Group): Promise<never> {
   writeFileSync(REBOOTED, group.name);
   await ok("sync");

@@ -6,7 +6,7 @@ import { docker, FILES, get, ok, until } from "./tools.ts";
 const STACK = "/var/lib/creel-check-ledger";
 const COMMITTED = `${STACK}.rows`;
 const URL = "http://10.0.2.15:8080/ledger";
-/** PostgreSQL creates its database under emulation. */
+/** Long, because PostgreSQL initializes its database under emulation. */
 const START_SECONDS = 900;
 
 /** Builds a version of e2e/stacks/ledger under the same tag as the last one, and deploys it. */
@@ -16,7 +16,10 @@ async function release(version: number): Promise<void> {
   await ok("creel", "up", "-d", "-p", "ledger", "-f", `${STACK}/compose.yaml`);
 }
 
-/** What Creel and a database have acknowledged is on the disk. A lab cannot show that, as its hosts keep the page cache. */
+/**
+ * Checks that what Creel and a database have acknowledged is on disk. A lab cannot show that, as its hosts keep the
+ * page cache.
+ */
 export const powerChecks: Group = {
   name: "after a power failure",
   reboot: "without power",
