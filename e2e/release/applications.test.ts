@@ -30,7 +30,7 @@ describe("the applications of a cluster of the previous release that is upgraded
   this.timeout(1_200_000);
   const fixture = useLab({ nodes: 4, managers: 3, installation: previous });
   const runs = new Map<string | undefined, JobRun>();
-  /** What the volume had, by the backup's id. */
+  /** The volume's content at each backup, by the backup's id. */
   const backups = new Map<string, string>();
   let visitors: Visitors;
 
@@ -46,7 +46,7 @@ describe("the applications of a cluster of the previous release that is upgraded
   const fileOf = (volume: string) =>
     readFileSync(join(fixture.lab.dir, "node3/data/volumes", volume, "_data/file"), "utf8");
 
-  /** A job keeps only its last runs. */
+  /** Collects the runs, since a job keeps only its last ones. Returns those that succeeded. */
   async function recordRuns(): Promise<JobRun[]> {
     const { Runs } = await fixture.lab.rest("node1").get<{ Runs: JobRun[] }>("/creel/jobs/tick");
     for (const each of Runs) runs.set(each.ScheduledAt, each);

@@ -22,7 +22,7 @@ import { must } from "../vm/must.ts";
 
 const BOOT_MS = 3_000_000;
 const LIBRARIES = ["busybox-static", "libc6", "libgcc-s1", "libstdc++6", "libatomic1"];
-/** With programs for amd64, a failure shows that the cause is not the architecture. */
+/** amd64 is a control: if it fails too, the architecture is not the cause. */
 const MACHINES = {
   arm64: { options: ["-machine", "virt", "-cpu", "cortex-a72"], console: "ttyAMA0" },
   amd64: { options: ["-machine", "q35", "-cpu", "Westmere"], console: "ttyS0" },
@@ -61,7 +61,7 @@ async function writeBootFiles(dir: string, build: NativeBuild): Promise<void> {
 }
 
 describe("the package for arm64, in an emulated machine", function () {
-  // Compiling takes its time, too.
+  // Includes the time to compile.
   this.timeout(3 * BOOT_MS);
   let dir: string;
   before(() => {

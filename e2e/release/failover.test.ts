@@ -24,7 +24,7 @@ describe("automatic failover during an upgrade from 0.5.0", function () {
     const before = await processIds(lab, home);
     for (const node of nodes) await install(lab, node, root, "creeld", "engine");
     await failoverReady(lab, home);
-    // for the extended term of the upgrade to end, and for a copy between the two releases
+    // wait for the upgrade's extended lease term to end, and for a copy between the two releases
     await delay(25_000);
     assert.deepEqual(await processIds(lab, home), before);
   }

@@ -43,7 +43,7 @@ function testFreshMachine(this: Mocha.Suite, suite: string): void {
         async () => demo.output.includes("requests in the last seconds"),
         300_000,
       );
-      // curl is no prerequisite.
+      // curl is not a prerequisite, so define a stand-in.
       const curl = `curl() { node -e 'fetch(process.argv[1]).then((r) => r.text()).then(console.log)' "$1"; }`;
       assert.match(await ok(`${curl}\n${suggestedCommands(demo.output)}`), /node2 +Ready.*task: whoami\./s);
     } finally {

@@ -43,7 +43,7 @@ for (const driver of ["overlay2", "vfs"]) {
       assertWhole(await trees.treeOf(await cli.ok("image", "inspect", "-f", "{{.Id}}", "copied"), "node2"));
       assertSameTree(readTree(task), damaged);
       assert.match(await trees.docker("node2").ok("info", "-f", "{{.Warnings}}"), /lacks files/);
-      // The layer was whole on the node that built it.
+      // The layer was intact on the node that built it.
       assert.doesNotMatch(await trees.docker().ok("info", "-f", "{{.Warnings}}"), /lacks files/);
 
       await cli.ok("service", "update", "--force", "app");

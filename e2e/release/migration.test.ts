@@ -29,7 +29,7 @@ describe("a migration from Docker that 0.5.0 has begun", function () {
     const { lab } = fixture;
     takeOffline(lab);
     const dockerd = await new NodeDockerd(lab).start(await busyboxImage());
-    // a lab tells only its own release where the socket is
+    // a lab passes --docker-socket only to the current release
     symlinkSync(dockerd.socket, join(lab.execRoot("node1"), "../docker.sock"));
     const shop = new Project(lab, "shop", "node1").write({ "compose.yaml": FILE });
     const inDocker = (script: string): Promise<string> => dockerd.ok("exec", "shop-db-1", "sh", "-c", script);

@@ -57,7 +57,7 @@ describe("installing with npm", function () {
   let workflowInstall: string;
   let server: ReleaseServer;
   const at = (path: string): string => join(dir, path);
-  /** Without the settings that the npm which runs the tests exports. */
+  /** The environment without the settings that the parent npm exports. */
   const userEnv = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !name.startsWith("npm_")),
   );

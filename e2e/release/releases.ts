@@ -1,4 +1,4 @@
-// Earlier releases, built from their commits, and a node's change from one release to another.
+// Builds earlier releases from their commits, and switches a node between releases.
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -124,7 +124,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     return wire.includes("PAYLOAD");
   }
 
-  /** What a leader of 0.4.0 would drop does not reach it. */
+  /** Asserts that a setting which a 0.4.0 leader would drop is rejected before it gets there. */
   async function assertOldLeaderIsNamed(): Promise<void> {
     const labels = ["--label=creel.http.hosts=shop.internal", "--label=creel.http.http2=false"];
     const { stderr } = await creel(fixture.lab, "node2").fails(

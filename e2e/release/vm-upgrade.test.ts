@@ -11,7 +11,7 @@ import { untilSlowly, VmWorkload } from "./vm-workload.ts";
 
 /** The first manager last. */
 const ORDER = ["vm2", "vm1"];
-/** dpkg waits until creeld is ready. Each look costs an emulated machine several seconds. */
+/** dpkg waits until creeld is ready. Each poll costs an emulated machine several seconds. */
 const INSTALL = { withinMs: 1_200_000, pollMs: 15_000 };
 
 describe("a cluster of virtual machines with the Debian package of 0.6.0", function () {
@@ -31,7 +31,7 @@ describe("a cluster of virtual machines with the Debian package of 0.6.0", funct
       `export PATH=/usr/sbin:/usr/bin; ${script}`,
     );
 
-  /** By Creel's account, by the kernel's, and by a container's own. */
+  /** The containers' state as reported by Creel, by the kernel, and by a container itself. */
   async function containersOf(name: string): Promise<unknown> {
     const ids = (await workload.run("ps -aq", name)).split("\n").sort();
     const format = "{{.Name}}:{{.State.Status}}:{{.State.Pid}}:{{.State.StartedAt}}:{{.RestartCount}}";
@@ -42,7 +42,7 @@ describe("a cluster of virtual machines with the Debian package of 0.6.0", funct
     };
   }
 
-  /** dpkg runs in a unit of its own, because the connection to creeld ends on the way. */
+  /** dpkg runs in a separate unit, because the connection to creeld drops during the upgrade. */
   async function upgrade(name: string): Promise<void> {
     const install = `dpkg --install /root/${basename(current)} >/root/log 2>&1; echo exit code $? >>/root/log`;
     await onHost(name, `systemd-run --quiet sh -c '${install}'`);

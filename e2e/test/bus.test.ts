@@ -51,7 +51,7 @@ describe("events, logs and stats on NATS", () => {
       await until(`${name} is connected`, async () => !(await warnings(name)).includes("bus nats:"));
   }
 
-  /** Checks that each task's numbers are all there, in order; returns the last ones. */
+  /** Checks that no task's numbers are missing or out of order. Returns the last ones. */
   function assertComplete(output: string, from = 0): Map<string, number> {
     const next = new Map<string, number>();
     for (const [, task, number] of output.matchAll(/^(\S+?):? +(?:\| )?n=(\d+)$/gm)) {
@@ -181,7 +181,7 @@ describe("events, logs and stats on NATS", () => {
     const named = await creel(lab).fails(...read, "--bus-opt", `tlscacert=${join(server.dir, "ca.pem")}`);
     assert.match(named.stderr, /has no JetStream stream/);
     const trusting = cliFor("creel", lab.socket("node1"), { SSL_CERT_FILE: join(server.dir, "ca.pem") });
-    // it has connected, and asked for the past
+    // this error shows that it has connected and requested the history
     assert.match((await trusting.fails(...read)).stderr, /has no JetStream stream with message history/);
     await server.kill();
   });

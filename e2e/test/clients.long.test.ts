@@ -85,7 +85,7 @@ describe("Docker's other clients", () => {
     assert.equal(await volumes(), otherVolumes);
   });
 
-  // they are large, or are compiled for minutes
+  // these clients are large, or take minutes to compile
 
   it("Testcontainers for Python", () => {
     assert.deepEqual(use("testcontainers-python.py"), USED);
@@ -134,7 +134,8 @@ describe("Docker's other clients", () => {
   it("Traefik finds containers by their labels, and their ports", async () => {
     const cli = docker(fixture.lab);
     const labels = ["--label", "traefik.http.routers.shop.rule=Host(`shop.example`)"];
-    // it starts while Traefik listens to events; the first time, compiling Traefik blocks this process for minutes
+    // the container must start while Traefik listens to events; on the first run, compiling Traefik blocks this
+    // process for minutes
     const started = cli.run(["run", "-d", "--name", "shop", ...labels, "whoami"], { timeout: 1_800_000 });
     const configuration = JSON.parse(ok("traefik", "shop"));
     const { code, stderr } = await started;

@@ -9,7 +9,10 @@ import { joinCluster, nodesReady } from "../src/lab/cluster-setup.ts";
 import { useServers } from "../src/lab/servers.ts";
 import { eventually, until } from "../src/wait.ts";
 
-/** Removes restic and offers a package of it. Another program has each of apt's locks until it sees somebody wait for it. */
+/**
+ * Removes restic and serves a package of it. Another process holds each of apt's locks until something waits for
+ * it.
+ */
 const RESTIC_FROM_APT = `
   dpkg --purge restic
   mkdir -p /srv/repo/package/DEBIAN /srv/repo/package/usr/sbin; cd /srv/repo
@@ -35,11 +38,11 @@ END
 
 describe("a new cloud machine", () => {
   const started: ChildProcess[] = [];
-  // before the lab's own hook, which looks for processes that are left
+  // runs before the lab's own hook, which checks for leaked processes
   after(() => {
     for (const child of started) child.kill();
   });
-  // Only a long test needs the second.
+  // Only a long test needs the second server.
   const fixture = useServers({ count: process.env.CREEL_TEST_LONG ? 2 : 1, installation: root });
   let laptop: SshClient;
   const sh = (node: string, script: string): string => fixture.lab.sh(node, script);

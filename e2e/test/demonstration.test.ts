@@ -13,7 +13,7 @@ const node = join(root, "node_modules/.bin/node");
 const setup = join(root, "tools/setup.mjs");
 
 describe("the README's first command", () => {
-  /** The lab that `output` says was made has left nothing. */
+  /** Asserts that the lab named in `output` has left nothing behind. */
   const nothingLeft = (output: string) => {
     const [, dir] = /lab of three nodes in (\S+)/.exec(output)!;
     const [, id] = /bridge (lab-[0-9a-f]+)/.exec(output)!;

@@ -52,7 +52,7 @@ describe("one node as a container engine", () => {
   });
 
   it("passes standard input to a container", async () => {
-    // Docker's detach keys (16, 17) among them: without a terminal they are bytes like all others.
+    // Includes Docker's detach keys (16, 17): without a terminal they are ordinary bytes.
     const input = Buffer.from(Array.from({ length: 200_000 }, (_, i) => (i * 7 + (i >> 8)) & 0x7f)).fill(
       "\x10\x11",
       90_000,

@@ -15,7 +15,7 @@ import { eventually, until } from "../src/wait.ts";
 
 const CONTAINER = 8081;
 const SERVICE = 8080;
-/** Within which Creel's part of a reloaded firewall is back. */
+/** The time within which Creel's rules are restored after a firewall reload. */
 const REPAIR_MS = 5000;
 /** `iptables -F; iptables -X` in one step: a repair between the two would make the second fail. */
 const FLUSH = "printf '*filter\\n-F\\n-X\\nCOMMIT\\n' | iptables-restore --noflush";
@@ -29,7 +29,7 @@ function useContainers(fixture: Fixture) {
   const address = (node: string) => fixture.lab.node(node).address;
   const forward = (node: string) => on(node, "iptables -S FORWARD");
 
-  /** Every way in and out of node1's containers works: published ports, the routing mesh, requests to the outside. */
+  /** Checks all traffic in and out of node1's containers: published ports, the routing mesh, outbound requests. */
   async function allWorks(): Promise<void> {
     const cli = docker(fixture.lab);
     const task = await cli.ok("ps", "-q", "--filter", "label=com.docker.swarm.service.name=shell");

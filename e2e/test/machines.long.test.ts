@@ -34,7 +34,7 @@ const DROP_SESSIONS = "kill -9 $(pgrep -f '^sshd[^ ]*: [a-z]')";
 
 describe("machines that become a cluster over SSH", function () {
   this.timeout(900_000);
-  // node1 to node3 are the cluster, node4 comes and goes, and node5 stays bare.
+  // node1 to node3 are the cluster, node4 joins and leaves, and node5 stays bare.
   const fixture = useServers({ count: 5, debian: [13, 12] });
   const MACHINES = ["root@node1", "admin@node2", "root@node3"];
   let laptop: SshClient;
@@ -77,7 +77,7 @@ describe("machines that become a cluster over SSH", function () {
     mkdirSync(join(laptop.dir, name));
     return pack(tree, join(laptop.dir, name), level);
   };
-  /** Makes the served release one with these files by their names, and lets creel use it. Returns its folder. */
+  /** Serves a release with these files, keyed by name, and points creel at it. Returns its folder. */
   const publish = (files: Record<string, string>): string => {
     const [dir, key] = [join(laptop.dir, "release"), join(laptop.dir, "key")];
     rmSync(dir, { recursive: true, force: true });
@@ -89,7 +89,7 @@ describe("machines that become a cluster over SSH", function () {
     settings = { CREEL_RELEASE_URL: server.url, CREEL_RELEASE_KEY: publicKeyOf(key) };
     return dir;
   };
-  /** Changes a host for the time of `work`. */
+  /** Applies a change to a host while `work` runs. */
   const meanwhile = async (node: string, change: string, undo: string, work: () => Promise<void>) => {
     sh(node, change);
     await work().finally(() => sh(node, undo));
@@ -244,7 +244,7 @@ describe("machines that become a cluster over SSH", function () {
     const tasks = () => creel("service", "ps", "web", "--format", "{{.ID}} {{.DesiredState}}");
     const before = await tasks();
     const second = build("second");
-    // Each takes seconds, so only the long run takes all.
+    // Each upgrade takes seconds, so only the long run upgrades all nodes.
     const [named, upgraded] = process.env.CREEL_TEST_LONG
       ? [[], ["node1", "node2", "node3"]]
       : [["root@node3"], ["node3"]];
@@ -270,7 +270,7 @@ describe("machines that become a cluster over SSH", function () {
       `creel.http.${it}`,
     ]);
     await creel("service", "create", "-q", "--name", "web", ...route, "whoami");
-    /** Asks every node, as a balancer does, until only these say no. */
+    /** Polls every node's readiness, like a load balancer, until exactly these refuse traffic. */
     const refusing = (...wanted: string[]) =>
       eventually(`only [${wanted}] refuse traffic`, async () => {
         for (const name of ["node1", "node2", "node3"]) {
@@ -463,7 +463,7 @@ describe("machines that become a cluster over SSH", function () {
     assert.equal(await nodes(), THREE);
   });
 
-  // The second also meets what the removal of the first has left.
+  // The second run also tests against the leftovers of the first one's removal.
   for (const kind of ["deb", "tgz"])
     it(`makes a machine a node by a release's script, from the .${kind}`, async () => {
       const file = kind === "deb" ? deb : build("script", packNpm, 1);

@@ -22,7 +22,7 @@ services:
 networks: {back: {}}
 `;
 
-/** A policy that allows all but images, of which `rule` says more. */
+/** A policy that allows everything except images, which must satisfy `rule`. */
 const policy = (rule: string) => `package docker
 default allow := false
 allow if not input.image

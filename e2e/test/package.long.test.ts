@@ -37,7 +37,7 @@ describe("a release and its npm package", function () {
         timeout: 800_000,
       },
     );
-  /** As the manual has it: `curl … | sh`. */
+  /** The manual's command: `curl … | sh`. */
   const installClient = (prefix: string, more: NodeJS.ProcessEnv = {}): Promise<Result> =>
     cliOf("sh", more).run(["-c", `curl -fsSL ${server.url}/install.sh | sh -s -- --prefix "$0"`, prefix]);
   const installed = (path: string) => join(dir, "prefix", path);
@@ -108,7 +108,7 @@ describe("a release and its npm package", function () {
       ]).stdout.trim(),
     );
     const listed = new Set<string>(components.map(({ name }: { name: string }) => name));
-    // What the bundler and the compiler have really taken in, by the paths that they record.
+    // What the bundler and the compiler actually included, according to the paths that they record.
     const maps = ["creel", "creeld"].flatMap((name) =>
       readdirSync(join(root, "build", name))
         .filter((file) => file.endsWith(".map"))

@@ -10,7 +10,7 @@ describe("a daemon that cannot start", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   const path = (name: string) => join(fixture.lab.dir, name);
 
-  /** What creeld prints when it is started on the host with these roots; it must end by itself. */
+  /** Starts creeld on the host with these roots, and returns its output. It must exit by itself. */
   function start(dataRoot: string, flags: string[] = [], before: string[] = []): string {
     const run = path("second");
     const own = [

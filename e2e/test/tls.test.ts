@@ -22,7 +22,7 @@ describe("creeld over TCP", () => {
   let authority: TestAuthority;
   before(async () => {
     authority = await TestAuthority.create();
-    // a lab's address is settled when it is made: clients expect the name below instead
+    // a lab's address is unknown until it is created, so clients expect the name below instead
     await authority.issue(certificates, "localhost", { addresses: ["127.0.0.1"] });
   });
   const fixture = useLab({ nodes: 1, join: false, flags });
@@ -86,7 +86,7 @@ describe("creeld over TCP", () => {
       ...["-H", "tcp://127.0.0.1:2376", "--tlscacert", join(bare, "ca.pem"), "--tlsverify", "info"],
     ]);
     assert.notEqual(none.code, 0);
-    // whether the client still reads the alert is a matter of time
+    // whether the client still reads the TLS alert depends on timing
     assert.match(none.stderr, /certificate required|remote error: tls|connection reset|broken pipe/);
     const clear = docker(undefined, 2376, "info");
     assert.notEqual(clear.code, 0);
@@ -127,7 +127,7 @@ describe("creeld's configuration", () => {
     writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content));
     return path;
   }
-  /** creeld with roots of its own; it must end by itself. */
+  /** Runs creeld with separate roots. It must exit by itself. */
   function start(...args: string[]) {
     const roots = ["--data-root", join(dir, "data"), "--exec-root", join(dir, "run")];
     const { code, stdout, stderr } = program(creeld, [...roots, ...args]);

@@ -66,7 +66,7 @@ describe("the tutorial", () => {
   });
 
   describe("on a server", () => {
-    // node1 is the server, without Creel; node2 has the DNS and the authority for certificates
+    // node1 is the server, without Creel; node2 runs the DNS and the CA
     const fixture = useServers({ count: 2 });
     let webhooks: Webhooks;
     before(async () => (webhooks = await Webhooks.start(fixture.lab)));

@@ -23,7 +23,7 @@ describe("Postfix and nginx, as Compose users run them", () => {
   before(async () => {
     await loadTestImages(fixture.lab);
     await loadEverywhere(fixture.lab, [await mailImage()]);
-    // for documentation, so neither private nor anybody's
+    // addresses reserved for documentation, so neither private nor assigned to anyone
     for (const n of [1, 2])
       exec(
         `node${n}`,

@@ -12,11 +12,11 @@ import { takeOffline } from "../src/lab/offline.ts";
 import { randomFrom } from "../src/random.ts";
 
 const seed = Number(process.env.CREEL_TEST_SEED);
-/** Of the wrong numbers and of the other wrong values, one in so many is sent. */
+/** Sampling rates: one in this many wrong numbers, and other wrong values, is sent. */
 const [NUMBERS, OTHERS] = process.env.CREEL_TEST_LONG ? [1, 1] : [4, 15];
 /** For these, node2 stays outside of the cluster. */
 const OUTSIDE = /\/swarm\/(init|join|unlock)|\/creel\/restore/;
-/** Docker's status for an old version, which its clients rely on; and for a registry that cannot be reached. */
+/** The errors for which Docker returns 500: an old version, which its clients rely on, and an unreachable registry. */
 const DOCKERS_500 = /update out of sequence|127\.0\.0\.1:1\b/;
 const NO_ANSWER = { status: 500, message: "no answer" };
 
@@ -52,7 +52,7 @@ describe(`wrong values (CREEL_TEST_SEED=${seed})`, function () {
       await rest.post(`/${kind}/create`, { Name: "probe", Data: "eA==" });
   });
 
-  /** Sends the request, and undoes what a value that is valid after all has done. */
+  /** Sends the request, and undoes its effect if the value turns out to be valid. */
   async function send({ route, query, body }: WrongRequest) {
     const node = OUTSIDE.test(route) ? "node2" : "node1";
     const call = (method: string, path: string, sent?: string) =>
@@ -89,7 +89,7 @@ describe(`wrong values (CREEL_TEST_SEED=${seed})`, function () {
     const failures: string[] = [];
     for (const request of wrongRequests()) {
       if (random(request.isNumber ? NUMBERS : OTHERS) > 0) continue;
-      // a valid time, which is waited for
+      // a valid time, which the request would wait for
       if (request.route === "GET /events" && request.what === "?until: a large number") continue;
       const { status, message } = await Promise.race([
         send(request),

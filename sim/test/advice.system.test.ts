@@ -125,7 +125,7 @@ describe("the command that status advises", () => {
           const args =
             pattern.exec(text)?.[1]?.split(" ").slice(2) ?? assert.fail(`no such advice in: ${text}`);
           const machine = world.machines.find(({ manager }) => manager?.leading) ?? assert.fail("no leader");
-          // The operator gives the copy up with this command. The backup still has its writes.
+          // The operator discards the copy with this command. The backup still has its writes.
           if (words === "volume kept") workload.chooseLiveData();
           await world.waitFor(runCommand(world, machine, COMMANDS[words]!, args), 300_000);
           await world.advance(30_000);

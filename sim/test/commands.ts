@@ -16,10 +16,10 @@ import type { Machine } from "../src/machine.ts";
 import { Process } from "../src/time.ts";
 import type { World } from "../src/world.ts";
 
-/** So soon a connection to a daemon that was killed is closed. */
+/** The delay until a connection to a killed daemon is closed. */
 const RESET_MS = 100;
 
-/** What the simulated machines lack. */
+/** Stand-ins for what the simulated machines lack. */
 export interface Surroundings {
   engine?: EngineBackend;
   findImages?: ClusterBackend["findImages"];

@@ -1,4 +1,5 @@
-// Fails each outside call of a command in turn. worker/test/failed-calls.system.test.ts does so for a node's part of backups.
+// Fails each external call of a command in turn. worker/test/failed-calls.system.test.ts does the same for a node's
+// part of backups.
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -22,9 +22,9 @@ const SEEDS = process.env.CREEL_TEST_LONG ? Array.from({ length: 40 }, (_, i) =>
 class Database {
   readonly world: World;
   readonly steps: VolumeSteps;
-  /** What its volume must have. */
+  /** The number of writes that its volume must have. */
   writes = 0;
-  /** The content of a backup that is being restored, until it has started with that. */
+  /** The content of a backup that is being restored, until the database has started with it. */
   restored: number | undefined;
 
   constructor(seed: number) {
@@ -117,7 +117,7 @@ class Database {
     victim.start();
   }
 
-  /** Carries an operation through. A disturbed one may fail, and must then succeed undisturbed. */
+  /** Runs an operation to completion. It may fail under faults, and must then succeed without them. */
   async operate(
     start: (backups: Manager["features"]["backups"]) => Promise<OperationsStarted>,
   ): Promise<void> {
@@ -134,7 +134,7 @@ class Database {
     }
   }
 
-  /** Runs `creel node retire` on another manager. A disturbed one may fail, and must then succeed undisturbed. */
+  /** Runs `creel node retire` on another manager. It may fail under faults, and must then succeed without them. */
   async retire(retired: Machine): Promise<void> {
     const { world } = this;
     for (const isDisturbed of [true, false]) {
@@ -199,7 +199,7 @@ describe("long work under faults", () => {
         await db.settle();
       }
 
-    // the source of a move dies for good
+    // the source of a move is lost permanently
     const source = db.home ?? assert.fail();
     const move = await db.call(backups.move("data", {}));
     source.powerOff();

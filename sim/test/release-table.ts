@@ -1,4 +1,4 @@
-// Unusual releases, and what must come of them. The image `app:old` is replaced by `app:new`.
+// Unusual releases and their expected outcomes. The image `app:old` is replaced by `app:new`.
 import type { Program } from "./programs.ts";
 
 export interface Release {

@@ -34,7 +34,7 @@ function onPrivateMachine(...lines: string[]): string {
   return spawnSync("unshare", ["--mount", "sh", "-ec", script], { cwd: root, encoding: "utf8" }).stdout;
 }
 
-// It takes away what Debian has.
+// These tests remove Debian's tools, so they need a Debian machine.
 if (PROVIDERS["debian-archive"].isAvailable())
   describe("the tests on another system than Debian", () => {
     it("skip a stage without apt and run the others, unless --no-skip is given", () => {

@@ -45,7 +45,7 @@ async function rewindPostgres(lab: Lab, shop: Shop): Promise<number> {
   );
   await returnToSnapshot(lab, Node);
   assert.equal((await shop.rows()).length, 10);
-  // the older database soon passes the lost WAL's position
+  // the restored database soon writes past the position of the lost WAL
   await shop.sql("create table later as select generate_series(1, 200000)");
   await until("the problem", async () => (await reported(lab, "older-data"))[0], WAIT_MS);
   await shop.problem(/has a gap/);

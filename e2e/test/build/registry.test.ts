@@ -20,7 +20,7 @@ describe("builds with images of a registry", () => {
     await TestRegistry.start(lab);
   });
 
-  /** Builds an image that only the registry keeps; returns its id. */
+  /** Builds and pushes an image, then removes the local copy. Returns its id. */
   async function publish(name: string, lines: string[], args: string[] = []): Promise<string> {
     const { image } = await builds.ok(lines, ["-t", name, ...args]);
     await builds.cli.ok("push", name);

@@ -16,7 +16,7 @@ describe("backup, and the loss of all managers", () => {
   const restore = (path: string, input = "") =>
     creel(fixture.lab, "node1").run(["cluster", "restore", path], { input });
 
-  /** A new machine with the node's name and address. */
+  /** Replaces the node with an empty machine of the same name and address. */
   async function replace(node: string): Promise<void> {
     await fixture.lab.kill(node);
     rmSync(file(`${node}/data`), { recursive: true });

@@ -7,7 +7,7 @@ import { findLeaks } from "../../src/inspect/host-leaks.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
-/** Docker's exit status and words for options that no container can have. */
+/** Invalid container options, with Docker's exit code and error message. */
 const REFUSED: [number, RegExp, ...string[]][] = [
   [127, /exec: "\/nothing": stat \/nothing: no such file or directory/, "busybox", "/nothing"],
   [127, /exec: "nothing": executable file not found in \$PATH/, "busybox", "nothing"],

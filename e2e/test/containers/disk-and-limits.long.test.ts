@@ -25,7 +25,8 @@ describe("a new node with a small disk", () => {
   it("creates containers while the files of a volume are deleted", async () => {
     const volumes = join(fixture.lab.dir, "node1/data/volumes");
     const deleting = () => readdirSync(volumes).some((name) => name.startsWith(".trash"));
-    // on a busy machine the creation may take longer than the deletion; one that waits for it always does
+    // retry: on a busy machine the creation may finish after the deletion, but a creation that blocks on it always
+    // does
     for (let attempt = 0, overtook = false; !overtook; attempt++) {
       assert.ok(attempt < 4, "each creation ended after the deletion");
       await cli.ok("volume", "create", "large");
@@ -56,7 +57,7 @@ describe("a new node with a small disk", () => {
 
   it("rotates a container's log at 20 MB, unless its options say otherwise", async () => {
     const logs = async (...options: string[]) => {
-      // JSON takes six bytes for each of these
+      // JSON needs six bytes for each zero byte
       const id = await cli.ok("run", "-d", ...options, "busybox", "head", "-c", "4000000", "/dev/zero");
       await cli.ok("wait", id);
       const folder = dirname(await cli.ok("inspect", "-f", "{{.LogPath}}", id));

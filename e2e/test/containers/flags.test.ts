@@ -148,7 +148,7 @@ describe("docker's flags for containers", () => {
       it(what, async () => {
         const result = await cli.run(["run", "--rm", ...words(args), "busybox", "true"]);
         assert.match(result.stderr, text);
-        // the client refuses Windows flags itself, and takes any missing file for a missing command
+        // the client rejects Windows flags itself, and treats any missing file as a missing command
         const own = /running on windows/.test(result.stderr) && 1;
         const missing = /no such file or directory/.test(result.stderr) && 127;
         assert.equal(result.code, own || missing || 125, result.stderr);
@@ -180,7 +180,7 @@ describe("docker's flags for containers", () => {
         [none.code, none.stderr.trim()],
         [127, "creel-init: exec: nothing: executable file not found"],
       );
-      // commands are found as execvp finds them: a file that cannot be executed is passed over, and a script needs no first line
+      // commands are resolved as by execvp: a non-executable file is skipped, and a script needs no shebang
       const files = "cd /tmp; mkdir a b; touch a/x a/y; echo 'echo $0 $1' >b/x; chmod +x b/x";
       const searches = "export PATH=/none:a:b; /sbin/creel-init -- x word; /sbin/creel-init -- y";
       const found = await cli.run(["run", "--rm", "--init", "busybox", "sh", "-c", `${files}; ${searches}`]);

@@ -182,7 +182,7 @@ describe("health checks, restarts and wait", () => {
     const lines = await cli.ok("events", ...filters, ...span, "--format", "{{.Action}} {{.TimeNano}}");
     const times = lines.split("\n").map((line) => Number(BigInt(line.split(" ")[1]!) / 1_000_000n));
     assert.equal(times.length, 8, lines);
-    // from each end to the next start
+    // the delay from each exit to the next start
     const waits = [2, 4, 6].map((start) => times[start]! - times[start - 1]!);
     for (const [i, least] of [100, 200, 400].entries()) assert.ok(waits[i]! >= least - 5, waits.join());
   });
@@ -195,7 +195,7 @@ describe("health checks, restarts and wait", () => {
         const now = await inspect("loop");
         return now.RestartCount >= count && now.State.Status === "restarting" && now;
       });
-    // by then it waits for seconds, which the next commands need on a busy machine
+    // by then the restart delay is several seconds, which the next commands need on a busy machine
     const before = await waits(7);
     assert.deepEqual([before.State.ExitCode, before.State.Running], [3, true]);
     const restarting = /Container \w+ is restarting, wait until the container is running/;
@@ -267,7 +267,7 @@ describe("health checks, restarts and wait", () => {
   });
 
   describe("docker wait", () => {
-    /** Resolves once the wait has begun: with its status, and its answer to come. */
+    /** Resolves once the wait has begun, with its HTTP status and a promise of its body. */
     const begin = (name: string, condition: string) =>
       new Promise<{ status: number; answer: Promise<Record<string, unknown>> }>((resolve, reject) => {
         const path = `/containers/${name}/wait?condition=${condition}`;
@@ -280,7 +280,7 @@ describe("health checks, restarts and wait", () => {
         );
         asking.on("error", reject).end();
       });
-    /** Whether an answer has come. */
+    /** Whether the response has arrived. */
     const has = (answer: Promise<unknown>) =>
       Promise.race([answer.then(() => true), cli.ok("version").then(() => false)]);
     const create = (name: string, ...words: string[]) =>

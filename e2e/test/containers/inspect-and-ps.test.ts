@@ -35,7 +35,7 @@ describe("information about containers", () => {
     assert.deepEqual(Config.Env, [path, "A=1"]);
     const own = (await cli.ok("exec", "web-1", "sh", "-c", "tr '\\0' '\\n' < /proc/1/environ")).split("\n");
     assert.deepEqual(own, [path, `HOSTNAME=${Id.slice(0, 12)}`, "TERM=xterm", "A=1", "HOME=/root"]);
-    // an image made of it gives its containers their own names
+    // containers of a committed image get their own host names
     await cli.ok("commit", "web-1", "web:made");
     const made = await cli.ok("run", "--rm", "--hostname", "other", "web:made", "env");
     assert.deepEqual(made.split("\n"), [path, "HOSTNAME=other", "A=1", "HOME=/root"]);

@@ -27,7 +27,7 @@ describe("standard streams and terminals of containers", () => {
     cli = docker(fixture.lab);
   });
 
-  /** A connection to a container's streams, its answer's head read. */
+  /** Attaches to a container's streams, and returns the socket after the response headers. */
   async function attach(name: string, query = "stream=1&stdin=1&stdout=1&stderr=1"): Promise<Socket> {
     const socket = await openConnection(fixture.lab.socket("node1"));
     socket.write(
@@ -246,7 +246,10 @@ describe("standard streams and terminals of containers", () => {
         terminal.type(line);
         return await terminal.shows(pattern);
       };
-      /** Waits until a command has the terminal: keys that send signals go to it, and discard what was typed before. */
+      /**
+       * Waits until a command is in the foreground, so that keys that send signals reach it. Those keys discard
+       * pending input.
+       */
       const inForeground = (command: string) =>
         until(`${command} in the foreground`, async () =>
           (await cli.ok("top", "shell", "-o", "pid,stat,args"))
@@ -266,7 +269,7 @@ describe("standard streams and terminals of containers", () => {
           terminal.type("busybox stty size");
           return /^30 70$/m.test(terminal.screen());
         });
-        // the shell itself answers: all that was typed before has run
+        // once the shell responds, all earlier input has run
         await shows("echo $((40 + 2))", /^42\n\[in\]#$/m);
         terminal.type("sleep 1000");
         await inForeground("sleep 1000");

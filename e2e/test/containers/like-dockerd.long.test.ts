@@ -85,7 +85,7 @@ describe("less usual requests of Docker's client", () => {
 
   it("report a copy out of a container before the client has all of it", async () => {
     const since = now();
-    // more than the sockets hold, and nobody reads it
+    // more data than the socket buffers hold, which is never read
     await run("run --name large busybox dd if=/dev/zero of=/large bs=1M count=40");
     const socket = connect(fixture.lab.socket("node1")).pause();
     socket.write("GET /containers/large/archive?path=/large HTTP/1.1\r\nHost: creel\r\n\r\n");
@@ -164,7 +164,7 @@ describe("less usual requests of Docker's client", () => {
       lines(`run --mount src=parts,dst=/etc,volume-subpath=${subpath} busybox ls /etc`);
     assert.ok((await listed("empty")).includes("passwd"));
     assert.ok(!(await listed("used")).includes("passwd"));
-    // as with dockerd: the client takes any missing file for a missing command
+    // as with dockerd: the client treats any missing file as a missing command
     const missing = await cli.fails("run", "--mount", "src=parts,dst=/p,volume-subpath=missing", "busybox");
     assert.equal(missing.code, 127);
   });
@@ -288,7 +288,7 @@ describe("less usual requests of Docker's client", () => {
   ];
   for (const [what, commands, result] of COMMANDS)
     it(what, async () => {
-      // a tilde stands for a blank within an argument
+      // a tilde stands for a space within an argument
       const words = (command: string): string[] =>
         command.split(" ").map((word) => word.replaceAll("~", " ").replace(/^FILE$/, file("archive")));
       const all = commands.split("; ").map(words);

@@ -75,7 +75,7 @@ describe("log drivers that send to another program", () => {
     const missing = Array.from({ length: 100 }, (_, i) => `number ${i + 1}.`).filter(
       (text) => !syslog.lines().some((line) => line.endsWith(text)),
     );
-    // syslog has no confirmations: what the killed receiver had read but not written is lost
+    // syslog has no acknowledgements: what the killed receiver had read but not written is lost
     assert.ok(missing.length <= 3, missing.join(" "));
     await cli.ok("rm", "steady", "late");
   });

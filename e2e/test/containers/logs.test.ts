@@ -48,7 +48,7 @@ describe("logs", () => {
       });
 
       it("are rotated and compressed, also while they are followed", async () => {
-        // as many files as hold all: a follower may be slower than the container
+        // enough files to hold all output, since a follower may be slower than the container
         const options = ["max-size=100k", "max-file=40", "compress=true"].flatMap((each) => [
           "--log-opt",
           each,
@@ -106,7 +106,7 @@ describe("logs", () => {
           const { code, stderr } = fixture.lab.exec("node1", words);
           assert.equal(code, 0, stderr);
         };
-        // the records lie beside the log: they are moved to the small file system with it
+        // the records are stored next to the log, so they move to the small file system with it
         on("mkdir", "-p", place);
         on(
           "sh",

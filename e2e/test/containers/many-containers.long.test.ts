@@ -18,7 +18,7 @@ interface Listed {
   State: string;
 }
 
-/** Does `work` for each, some at a time. */
+/** Runs `work` for each item, `streams` at a time. */
 async function each<T>(all: T[], streams: number, work: (one: T) => Promise<unknown>): Promise<void> {
   const rest = [...all];
   await Promise.all(

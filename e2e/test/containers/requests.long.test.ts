@@ -12,7 +12,7 @@ import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 
-/** Requests as other clients than Docker's own send them. */
+/** Requests as clients other than the docker CLI send them. */
 describe("requests for containers", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   let cli: Cli;

@@ -43,7 +43,7 @@ describe("resource limits and statistics", () => {
     const flags = ["--name", "patient", "--memory", "64m", "--oom-kill-disable"];
     await cli.ok("run", "-d", ...flags, "busybox", "sleep", "1000");
     await cli.ok("update", "--memory", "96m", "--memory-swap", "96m", "patient");
-    // on v2 there is no such thing
+    // cgroup v2 has no such setting
     const look = "cat /sys/fs/cgroup/memory/memory.oom_control 2>/dev/null || echo oom_kill_disable 1";
     assert.match(await cli.ok("exec", "patient", "sh", "-c", look), /^oom_kill_disable 1$/m);
     await cli.ok("rm", "-f", "patient");

@@ -23,7 +23,7 @@ describe("creeld --stop-containers", () => {
 
   before(() => loadTestImages(fixture.lab));
 
-  // A lab starts a creeld again that has ended, so it is frozen instead.
+  // A lab restarts a creeld that exits, so suspend it instead.
   beforeEach(async () => {
     await docker(fixture.lab).ok("run", "-d", "--name", "db", "--init", "busybox", "sleep", "1000");
     container = (await processIds(fixture.lab, "node1")).get("/db")!;

@@ -36,7 +36,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(code, 0, stderr);
     return stdout.trim();
   };
-  /** Starts a service with a volume of its name at /data. */
+  /** Starts a service with a volume named after it, mounted at /data. */
   const service = async (
     name: string,
     options: string[] = [],
@@ -359,7 +359,7 @@ describe("backups that succeed can be relied on", function () {
     await service("hurt", ["--label", "creel.backup.verify=files"]);
     const content = randomBytes(300_000);
     writeFileSync(fileOf("hurt"), content);
-    // by the second one the file is old, so restic will take it from that snapshot without reading it
+    // by the second backup the file is old, so restic will reuse it from that snapshot without reading it
     for (let i = 0; i < 2; i++) await ok("backup", "run", "hurt");
     const files = readdirSync(join(repository.path, "data"), { recursive: true, encoding: "utf8" });
     const pack = files

@@ -30,7 +30,7 @@ async function prepare(lab: Lab): Promise<Shop> {
   return new Shop(lab);
 }
 
-/** Waits until the last span reaches the present, and returns them all. */
+/** Waits until the last recovery window reaches the present, and returns all windows. */
 function spansUntilNow(shop: Shop): Promise<{ from: number; until: number }[]> {
   const now = Date.now();
   const look = async () => {
@@ -268,7 +268,7 @@ describe("a continuous backup among kills", function () {
       times.push(await instant());
     };
     const kill = async (node: string) => {
-      // the database's own node stays
+      // the database's node is never killed as a whole
       const isWhole = node !== "node1" && random(10) < 7;
       await (isWhole ? lab.kill(node) : killProgram(lab, node, "creeld"));
       await meanwhile();

@@ -37,7 +37,7 @@ describe("automatic failover", function () {
   const logOn = (node: string) => writesOn(lab, node);
 
   beforeEach(async () => {
-    // disks of their own, since a copy needs a share of them to be free
+    // separate disks, since a standby copy requires a share of the disk to be free
     ({ lab, remove } = await startLab({ nodes: 3, managers: 3, diskMegabytes: 2_000 }));
     await createWriter(lab);
     home = await until("the writer", async () => writers()[0]);

@@ -43,7 +43,7 @@ describe(`kills at random points of backups to S3, restores and moves (seed ${SE
   /** How many rows were committed when the last backup that succeeded began. */
   let backedUp = 0;
 
-  // before the lab looks for what is left
+  // runs before the lab checks for leaks
   after(async () => {
     await ledger?.client.stop();
     await s3?.kill();
@@ -109,7 +109,7 @@ describe(`kills at random points of backups to S3, restores and moves (seed ${SE
       const id = await insist(creel(lab, via), ...command, "-d");
       const operation = () => lab.rest(via).get<Operation>(`/creel/operations/${id}`);
 
-      // by phase and not by time, which depends on the machine
+      // triggered by phase, since timing depends on the machine
       const phase =
         kind === "backup"
           ? /./

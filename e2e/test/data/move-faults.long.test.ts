@@ -13,7 +13,7 @@ describe("a kill in the middle of a volume's copy", () => {
   let move: Move;
   let [home, away] = ["node2", "node3"];
   const shell = (node: string, line: string) => fixture.lab.exec(node, ["sh", "-c", line]);
-  /** Of the node's processes that have these names and have not ended. */
+  /** The pids of the node's live processes with these names. */
   const pidsOf = (node: string, names: string) =>
     shell(node, `pgrep -x -r R,S,D,T '${names}'`).stdout.match(/\d+/g)?.map(Number) ?? [];
   const sentBy = (node: string) =>

@@ -21,7 +21,7 @@ const APPLETS =
 
 const SQLITE_APP = `sqlite3 /data/app.db 'pragma journal_mode = wal; create table if not exists rows (id)'
 while sleep 1; do :; done`;
-/** As the official image: the first start makes the database, and each gives the files to its user. */
+/** Like the official image: the first start creates the database, and every start chowns the files to its user. */
 const MARIADB = `if [ ! -d /var/lib/mysql/mysql ]; then
   mariadb-install-db --datadir=/var/lib/mysql --auth-root-authentication-method=normal --skip-name-resolve --force --innodb-log-file-size=8M || exit
   echo "alter user root@localhost identified by '$MARIADB_ROOT_PASSWORD';" > /tmp/init.sql

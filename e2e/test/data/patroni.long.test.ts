@@ -185,7 +185,7 @@ describe("the example of PostgreSQL with Patroni", function () {
     for (const service of ["pg_db", "pg_etcd"])
       assert.ok((await runningTasks(lab, via(), service)).some(({ NodeID }) => NodeID === fourth));
 
-    // as the manual has it, with the retired machine as the new node
+    // follows the manual, with the retired machine as the new node
     await docker(lab, retiring).run(["swarm", "leave", "--force"]);
     const token = await project.ok("swarm", "join-token", "-q", "manager");
     await docker(lab, retiring).ok("swarm", "join", "--token", token, `${lab.node(via()).address}:2377`);

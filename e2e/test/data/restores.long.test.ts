@@ -51,7 +51,7 @@ describe(`a lost node's database is restored from S3 with all that the restore c
     RESTIC_PASSWORD_FILE: join(fixture.lab.dir, "password"),
     RESTIC_CACHE_DIR: join(fixture.lab.dir, "cache"),
   });
-  /** Repeated, since an upload may hold a lock. */
+  /** Retries, since an upload may hold a lock. */
   const restic = (...args: string[]) =>
     until(`restic ${args[0]}`, async () => spawnSync("restic", args, { env: env() }).status === 0, WAIT_MS);
 
@@ -70,7 +70,10 @@ describe(`a lost node's database is restored from S3 with all that the restore c
     await new Shop(lab).creel("backup", "init", ...server.initArguments, ...options);
   });
 
-  /** Kills a restic that holds the exclusive lock, as a prune does. This one waits there for a new password. */
+  /**
+   * Leaves a stale exclusive lock, like an interrupted prune: kills a restic that holds it while waiting for a new
+   * password.
+   */
   async function leaveLock(): Promise<void> {
     const fifo = join(fixture.lab.dir, "fifo");
     spawnSync("mkfifo", [fifo]);
@@ -130,7 +133,7 @@ describe(`a lost node's database is restored from S3 with all that the restore c
 
       const first = await creel(lab).run(["backup", "restore", "--lost"], { timeout: WAIT_MS });
       note(first.stdout + first.stderr);
-      // an earlier base backup and its WAL make up for a database's snapshot
+      // an earlier base backup and its WAL can replace a database's missing snapshot
       const isShort = fault === "removed snapshots" && (!hasLog || others.length > 0);
       assert.equal(first.code, isShort ? 1 : 0, first.stdout + first.stderr);
       if (isShort) assert.match(first.stderr, /is missing in the repository.*--accept-loss/);

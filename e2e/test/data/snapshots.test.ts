@@ -56,7 +56,7 @@ describe("data and its copies", function () {
     if (ids.length > 0) await cli("volume", "kept", "--force", "--remove", ...ids);
   });
 
-  /** Returns the node to a snapshot that has only the first row. */
+  /** Restores the node from a snapshot that has only the first row. */
   async function loseSecondRow(node: string): Promise<void> {
     fixture.lab.disk(node).snapshot();
     await sh("echo 2 >> /data/table");

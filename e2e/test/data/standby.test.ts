@@ -27,7 +27,7 @@ describe("a standby copy", function () {
   let lab: Lab;
   let remove: () => Promise<void>;
   beforeEach(async () => {
-    // a disk of its own, since a copy needs a share of it to be free
+    // a separate disk, since a standby copy requires a share of the disk to be free
     ({ lab, remove } = await startLab({ nodes: 2, managers: 1, disk: { kind: "ext4", megabytes: 3_000 } }));
     takeOffline(lab);
     await creel(lab).ok("node", "update", "--label-add=spare=true", "node1");

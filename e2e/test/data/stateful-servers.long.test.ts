@@ -18,7 +18,7 @@ interface Server {
   name: string;
   image: string;
   build(): Promise<Buffer>;
-  /** Its keys beside `image`. It has the volume `data`, and uses the variable RELEASE. */
+  /** Its compose keys besides `image`. It has the volume `data`, and uses the variable RELEASE. */
   keys: string;
   write(record: string): string;
   /** Prints all records. */

@@ -53,7 +53,7 @@ function withKeeper(fixture: Fixture) {
     file,
     init: (...args: string[]) =>
       ok("backup", "init", ...args, "--password-file", join(fixture.lab.dir, "password"), ...NEVER),
-    /** Backs all up, changes the volume, and restores it. */
+    /** Backs everything up, changes the volume, and restores it. */
     async roundTrip(method: RegExp): Promise<void> {
       const content = randomBytes(100_000);
       writeFileSync(file("file"), content);
@@ -179,7 +179,7 @@ describe("volumes on a small ext4", function () {
     await until("the idle copy is removed", isGone, 30_000);
 
     leave(0.5);
-    // on node1, the next restic never ends
+    // on node1, the next restic hangs
     const hanging = `#!/bin/sh\n[ "$1" != version ] && rm ${dir}/hang 2>&- && exec sleep 999\nexec ${newerPrograms()}/restic "$@"\n`;
     writeFileSync(join(dir, "restic"), hanging, { mode: 0o755 });
     writeFileSync(join(dir, "hang"), "");

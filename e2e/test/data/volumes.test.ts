@@ -122,7 +122,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
 
   it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change [main]", async () => {
     const { lab } = fixture;
-    // as it stops: a change that keeps size and time, and a link that becomes a file of its own
+    // on stop: a change that keeps the size and modification time, and a hard link that becomes a separate file
     const late =
       "cd /data; touch -r file /tmp/t; echo OF files > file; touch -r /tmp/t file; rm hard; echo new > hard; cp -a /data/text /data1; exit 0";
     await service("keeper", ["files", "more"], [], `trap '${late}' TERM; while :; do sleep 1 & wait; done`);
@@ -325,7 +325,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     );
     await ok("backup", "update", "--schedule", "off", "--verify-schedule", "off");
     await operationsEnded(fixture.lab);
-    // the last regular one may have waited for a trial, and so have come before the last backup
+    // the last scheduled prune may have waited for a verification, and so have run before the last backup
     await ok("backup", "prune");
     assert.equal((await ok("backup", "ls", "-q", "nightly", "cache")).split("\n").length, 2);
     assert.deepEqual(

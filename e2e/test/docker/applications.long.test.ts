@@ -57,7 +57,7 @@ async function interrupted(world: World, args: string[], milestones: RegExp[]): 
   note(await world.ok(args));
 }
 
-/** Takes the application, which Docker serves, to Creel and back while visitors write. */
+/** Migrates the application from Docker to Creel and back while visitors write. */
 async function thereAndBack(
   world: World,
   proxyDir: string,

@@ -31,7 +31,10 @@ describe("a project under Docker Compose and under Creel", function () {
     dockerd = await new NodeDockerd(lab, DOCKER_NODE).start(image);
   });
 
-  /** Runs the scenario on both, asserts that its facts are equal or as the manual says, and returns their keys. */
+  /**
+   * Runs the scenario on both engines, asserts that the observations are equal or differ as documented, and returns
+   * their keys.
+   */
   async function compare(name: string, scenario: (side: Side) => Promise<unknown>): Promise<string[]> {
     const [compose, creel] = [new ComposeSide(fixture.lab, name, dockerd), new CreelSide(fixture.lab, name)];
     const runs = [compose, creel].map((side) =>
@@ -44,7 +47,7 @@ describe("a project under Docker Compose and under Creel", function () {
     const wrong = [...compose.observed].flatMap(([key, reference]) => {
       const actual = creel.observed.get(key) ?? "";
       const known = EXPECTED.find(([pattern]) => pattern.test(key));
-      // a connection that fails under both engines is a mistake of the test
+      // a connection that fails under both engines is a bug in the test
       const isRight = known
         ? matches(reference, known[1]) && matches(actual, known[2])
         : reference === actual && reference !== "no";

@@ -25,7 +25,7 @@ describe("a node whose machine gets another address", () => {
     nextAddress(fixture.lab, node);
     await fixture.lab.restart(node);
   }
-  /** As a new DHCP lease does. */
+  /** Changes the node's address, as a new DHCP lease does. */
   function renumber(node: string): void {
     const [before, after] = [addressOf(node), nextAddress(fixture.lab, node)];
     const script = `ip address del ${before}/24 dev eth0; ip address add ${after}/24 dev eth0

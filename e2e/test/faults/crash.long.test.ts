@@ -16,11 +16,11 @@ import { until } from "../../src/wait.ts";
 const SEED = Number(process.env.CREEL_TEST_SEED);
 const POINTS = Number(process.env.CREEL_TEST_POINTS ?? (process.env.CREEL_TEST_LONG ? 200 : 50));
 const USERS = 6;
-/** A kill comes at most so long after the one before, or after the daemon answers again. */
+/** The maximum delay of a kill after the previous one, or after the daemon responds again. */
 const LONGEST_WAIT_MS = 100;
-/** Of ten kills of creeld or the engine, those that are followed by another before the daemon answers again. */
+/** How many of ten kills of creeld or the engine are followed by another before the daemon responds again. */
 const SOON_AGAIN = 3;
-/** Of each twenty kills; a creeld takes longest to come back. */
+/** The victims of every twenty kills. creeld is rare, because it takes longest to restart. */
 const VICTIMS: ProgramKind[] = [
   ...Array<ProgramKind>(9).fill("engine"),
   ...Array<ProgramKind>(10).fill("shim"),
@@ -86,7 +86,7 @@ describe(`crashes of creeld, engine and shims (seed ${SEED})`, function () {
     });
     for (const user of users) await user.cleanUp();
     for (const { Id } of await rest.get<{ Id: string }[]>("/images/json?all=1")) {
-      // of commits that were not acknowledged, but done
+      // includes images from commits that completed but were not acknowledged
       await rest.delete(`/images/${Id}?force=1`).catch(() => {});
     }
     await rest.post("/images/load", await busyboxImage());

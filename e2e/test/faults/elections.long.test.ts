@@ -40,7 +40,7 @@ describe("three managers on cheap VMs", function () {
     suspend(lab, hung, "creeld");
     await lab.kill(lost);
     await delay(20_000);
-    // so that no FIN ends the handshakes that hang
+    // so that no FIN ends the hanging handshakes
     lab.cut(hung);
     await lab.kill(hung);
     await delay(20_000);
@@ -61,7 +61,7 @@ describe("three managers on cheap VMs", function () {
     await lab.kill(lost);
     await shutDown(lab, rebooted);
     neighbour("replace", address, "lladdr", "02:00:00:00:00:01", "nud", "permanent");
-    // by now, the kernel repeats a SYN only after a minute
+    // by now, the kernel retransmits a SYN only after a minute
     await delay(70_000);
     await lab.restart(rebooted);
     neighbour("del", address);

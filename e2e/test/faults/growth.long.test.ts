@@ -14,7 +14,10 @@ const MIB = 1 << 20;
 const DEPLOYMENTS = 300;
 const ASSETS = 30;
 const ASSET_BYTES = 200_000;
-/** From the second hundred to the third. A hundred leaked images would take 100 MiB, and their changed files 30. */
+/**
+ * The allowed growth from the second hundred samples to the third. A hundred leaked images would take 100 MiB, and
+ * their changed files 30.
+ */
 const TOLERANCE = { disk: 12 * MIB, memory: 20 * MIB };
 
 const composeFile = (commit: number): string => `services:

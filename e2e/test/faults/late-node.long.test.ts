@@ -24,7 +24,7 @@ describe("an update, while a node learns of it late", () => {
     await run(`service create -q --name web ${flags} whoami`);
   });
 
-  /** Visitors come by node5, whose creeld stands still; the tasks are on node4. */
+  /** Visitors connect through node5, whose creeld is suspended; the tasks are on node4. */
   async function update(meanwhile: () => Promise<unknown>): Promise<void> {
     const old = (await run("service ps -q --no-trunc -f desired-state=running web")).trim();
     const task = () => fixture.lab.rest("node1").get<{ DesiredState: string }>(`/tasks/${old}`);

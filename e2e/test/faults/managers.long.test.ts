@@ -63,7 +63,10 @@ describe("managers that are killed or lose their disks", () => {
     }
   }
 
-  /** After a restart a task is reported as running until its node has said otherwise: its container must be there. */
+  /**
+   * After a restart, a task is reported as running until its node corrects that, so this also checks for its
+   * container.
+   */
   const replicasRun = (via: string) =>
     until("replicas", async () => {
       const tasks = ids(await runningTasks(fixture.lab, via, "web"));
@@ -219,7 +222,7 @@ describe("managers that are killed or lose their disks", () => {
       const [before, pids] = [await clusterState("node1"), await processIds(lab, "node1")];
       for (const node of ALL) {
         fill(node);
-        // in steps, as the manager takes its reserve again if there is much space
+        // in steps, since the manager reallocates its reserve if much space is free
         const reserve = join(dirname(filler(node)), "swarm/manager/raft/reserve");
         for (let size = statSync(reserve).size; size > 0; fill(node)) {
           size = Math.max(0, size - (1 << 20));
@@ -231,7 +234,7 @@ describe("managers that are killed or lose their disks", () => {
         eventually("writes are refused", async () => {
           const result = await update("node1", "no");
           words = result.stderr;
-          // one may also fail as the leadership passes from a full disk to the next
+          // a request may also fail while leadership moves from one full disk to the next
           assert.match(words, /disk|space/);
           assert.notEqual(result.code, 0);
         }),

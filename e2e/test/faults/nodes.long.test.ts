@@ -31,11 +31,11 @@ const REPLICAS = 6;
 const ALL = ["node1", "node2", "node3", "node4"];
 /** Requests per client: more than there are replicas. */
 const REQUESTS = 10;
-/** Ends at once at its stop signal. */
+/** Exits immediately on its stop signal. */
 const CLIENT = ["busybox", "sh", "-c", "trap 'exit 0' TERM; sleep 10000 & wait"];
 /** Prints its node and a number three times a second. */
 const TALK = 'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); echo $NODE $i; sleep 0.3 & wait $!; done';
-/** A manager that is not this one. */
+/** A manager other than this one. */
 const otherThan = (manager: string) => (manager === "node1" ? "node2" : "node1");
 const addressOf = (task: ClusterTask) =>
   task.NetworksAttachments.find(({ Network }) => Network.Spec.Name === "app")!.Addresses[0]!.replace(
@@ -49,7 +49,7 @@ describe("nodes that are lost, disconnected and return", () => {
   const on = (node: string) => docker(fixture.lab, node);
   const tasks = (service: string, via = "node1") => runningTasks(fixture.lab, via, service);
 
-  /** Names, addresses and balancing are right for a client on `node`: those of the tasks that run, and no others. */
+  /** Whether DNS and load balancing give a client on `node` exactly the running tasks. */
   async function right(node: string, via = "node1"): Promise<boolean> {
     const wanted = await tasks("back", via);
     const rest = fixture.lab.rest(node);

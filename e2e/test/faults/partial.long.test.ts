@@ -20,11 +20,11 @@ import { Webhooks } from "../../src/servers/webhooks.ts";
 import { recordTime, withGoal } from "../../src/timings.ts";
 import { DEADLINE_MS, eventually, until } from "../../src/wait.ts";
 
-/** Within this time a fault has to be known. */
+/** A fault must be reported within this time. */
 const PROMISED_MS = 60_000;
 /** The worker, or follower, with the database and a running job. */
 const HOME = "node3";
-/** It has a disk of its own. */
+/** The node with a separate disk. */
 const SMALL = "node2";
 const ALL = ["node1", "node2", HOME];
 
@@ -38,11 +38,11 @@ interface Row {
   name: string;
   managers: 1 | 3;
   begin(lab: Lab, leading: string): Repair;
-  /** It lasts so long, and until its alert has begun; by default until its alert has come. */
+  /** The fault lasts this long, and until its alert has begun. By default, it lasts until the alert is delivered. */
   ms?: number;
   /** The summary and the causes of the only alert. */
   alert: RegExp;
-  /** Also the replicas that could run elsewhere stay. */
+  /** Replicas that could run elsewhere must keep running too. */
   keepsAll?: true;
   /** The client commits rows while the fault lasts. */
   isServed?: true;
@@ -302,7 +302,7 @@ describe("faults that leave the machines running, under a database and its clien
         const committed = ledger.client.committed.length;
         if (isServed)
           await until("rows are committed", async () => ledger.client.committed.length > committed + 3);
-        // for the alerts of consequences, which must not come
+        // leave time for alerts about secondary effects, which must not fire
         if (!ms) await delay(left(75_000));
       } finally {
         await repair();

@@ -24,7 +24,7 @@ import { until } from "../../src/wait.ts";
 
 const PORT = 8080;
 
-/** Waits for a container; resolves when its end cannot be missed any more. */
+/** Starts a wait for a container, and resolves once the wait is registered, so that its exit cannot be missed. */
 function waitFor(socketPath: string, name: string): Promise<{ result: Promise<unknown> }> {
   return new Promise((resolve, reject) => {
     const asked = request({ socketPath, method: "POST", path: `/containers/${name}/wait` });
@@ -41,7 +41,7 @@ describe("killed programs on a node", () => {
     await until("four tasks run", async () => (await runningTasks(fixture.lab, "node1", "web")).length === 4);
   };
 
-  // With the default heartbeat: a node whose programs start again is not to be declared down.
+  // Uses the default heartbeat: a node must not be declared down while its programs restart.
   before(() => loadTestImages(fixture.lab));
   // Each test needs `web` with tasks on both nodes.
   beforeEach(async () => {

@@ -31,12 +31,12 @@ describe(`random faults (seed ${SEED})`, function () {
   const fixture = useLab({ nodes: 4, managers: 3 });
   const random = randomFrom(SEED);
   const cutOff = new Set<string>();
-  /** Replicas: as acknowledged last, or as asked for since. */
+  /** The possible replica counts: the last acknowledged one, and those requested since. */
   const possible = new Set([4]);
 
   before(() => serveWeb(fixture.lab, PORT));
 
-  /** Where it runs: it may just be starting again. */
+  /** Kills the program if it is running: it may be restarting. */
   function kill(node: string, program: Program): void {
     const { lab } = fixture;
     const file = programFile(lab, node, program);
@@ -50,7 +50,7 @@ describe(`random faults (seed ${SEED})`, function () {
     await Promise.all(lab.nodes.filter((node) => !isUp(node)).map(({ name }) => lab.restart(name)));
   }
 
-  /** One fault, or a change by a user; in words. */
+  /** Causes one fault or user change, and returns its description. */
   async function happen(): Promise<string> {
     const { lab } = fixture;
     const node = ALL[random(ALL.length)]!;
@@ -71,7 +71,7 @@ describe(`random faults (seed ${SEED})`, function () {
       const args = ["service", "scale", "-d", `web=${replicas}`];
       const { code } = await docker(lab, via).run(args, { timeout: 60_000 });
       if (code === 0) possible.clear();
-      // what was refused for want of an answer may have been done all the same
+      // a request that got no response may still have been applied
       possible.add(replicas);
       await delay(pause);
       return `scale to ${replicas} via ${via}${code === 0 ? "" : " (refused)"}`;

@@ -43,7 +43,7 @@ describe("slow managers and links", () => {
       await until("the large service", () => isRunning("large"), 120_000);
       assert.equal(count(WORKER, "session with the manager ended"), ends);
 
-      // a new session takes none of the 30 s that the configs need
+      // force a new session: opening it takes none of the 30 s that the configs need
       const resume = suspend(lab, first, "creeld");
       await until("the session's end", async () => count(WORKER, "session with the manager ended") > ends);
       await resume();

@@ -18,7 +18,7 @@ const MB = 1 << 20;
 const SIZE = 48 * MB;
 const PASSWORD = "s3cret-of-the-registry";
 
-/** whoami with data that no other image has, and that no compression makes smaller. */
+/** whoami with unique, incompressible data. */
 function uniqueImage(tag: string, size: number): Promise<Buffer> {
   return buildImage({
     tag,

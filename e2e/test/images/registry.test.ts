@@ -25,7 +25,7 @@ interface Info {
 describe("pull, push and login", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-registry-"));
   const configFile = join(dir, "daemon.json");
-  // The first mirror is not there: the next one is asked.
+  // The first mirror is down, so the next one is used.
   const mirrors = ["http://127.0.0.1:5999", `http://${OPEN}`];
   const configure = (settings: object) =>
     writeFileSync(configFile, JSON.stringify({ "registry-mirrors": mirrors, ...settings }));
@@ -200,7 +200,7 @@ describe("pull, push and login", () => {
     assert.equal(await digestOf("busybox"), digests.split("@")[1]);
     await removeImages();
     await cli.ok("load", "-i", archive);
-    // Nobody has this address, and a connection to it would take its time to fail.
+    // No host has this address, so a connection to it would be slow to fail.
     const nowhere = `${fixture.lab.node("node1").address.replace(/\d+$/, "99")}:5000/app:1`;
     await cli.ok("tag", "busybox", nowhere);
     const begun = Date.now();
@@ -213,7 +213,7 @@ describe("pull, push and login", () => {
   });
 
   it("search works with registries that support it, and reports those that do not", async () => {
-    // A registry's search is one file here: docker-registry has none.
+    // A static file stands in for the search API, which docker-registry lacks.
     const found = { name: "debian", description: "a system", star_count: 7, is_official: true };
     mkdirSync(join(dir, "www/v1"), { recursive: true });
     writeFileSync(
@@ -255,7 +255,7 @@ describe("pull, push and login", () => {
     registry.put(`docker-archive:${archive}`, "app:1");
     const name = `${registry.address}/app:1`;
     assert.match((await cli.fails("pull", name)).stderr, /certificate/i);
-    // The host's own /etc/docker, in its own mounts.
+    // Gives the host a private /etc/docker in its mount namespace.
     const own = `mkdir -p /etc/docker && mount -t tmpfs none /etc/docker && mkdir -p "/etc/docker/certs.d/$0" && cp "$1/ca.pem" "/etc/docker/certs.d/$0/ca.crt"`;
     const made = fixture.lab.exec("node1", ["sh", "-c", own, registry.address, registry.certificates]);
     assert.equal(made.code, 0, made.stderr);

@@ -18,7 +18,7 @@ function through(program: string, input: Uint8Array): Buffer {
   return stdout;
 }
 
-/** Bytes as docker's client writes them, "1.5MB". */
+/** Parses a size in the docker client's format, such as "1.5MB". */
 function bytes(text: string): number {
   const [, number, unit] = /^([\d.]+)(B|kB|MB|GB)/.exec(text) ?? assert.fail(`no size: ${text}`);
   return Number(number) * 1000 ** ["B", "kB", "MB", "GB"].indexOf(unit!);

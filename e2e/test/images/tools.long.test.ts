@@ -71,7 +71,7 @@ describe("images that other tools created", () => {
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
 
-  /** The image's files are all there, and none that a later layer removed. */
+  /** Checks that the image has all its files, and none that a later layer removed. */
   async function check(image: string): Promise<void> {
     const script = "cat /etc/passwd | head -n 1; ls /removed 2>/dev/null; id -u app";
     assert.equal(

@@ -130,7 +130,7 @@ describe("alerts, metrics and the dashboard", () => {
     await shows("Mean latency");
     await assertAccessible();
 
-    // made 89 days ago for 90 days
+    // a 90-day certificate that was issued 89 days ago
     const pem = join(fixture.lab.dir, "own.pem");
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-"];
     const name = ["-subj", "/CN=shop.internal", "-addext", "subjectAltName=DNS:shop.internal"];

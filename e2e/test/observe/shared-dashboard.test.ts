@@ -44,7 +44,7 @@ function routeTable(): string[][] {
 describe("the dashboard's shared address", function () {
   this.timeout(300_000);
   let browser: Browser;
-  // before the lab's own hook, which looks for processes that are left
+  // runs before the lab's own hook, which checks for leaked processes
   after(() => browser?.close());
   const fixture = useLab();
   const cli = () => creel(fixture.lab);

@@ -14,7 +14,7 @@ const COMMANDS = [
   ["events", "spec", "features"],
 ].flat();
 
-/** What `events` counts, as far as it is looked at here. */
+/** The counters of `events` that these tests check. */
 interface Counters {
   cpu: object;
   cpuset: object;
@@ -194,7 +194,7 @@ describe("creel-runtime compared with runc", () => {
       );
       assert.match(readFileSync(file, "utf8"), /^\d+$/);
     }
-    // A file that is open as number 3 stays so.
+    // File descriptor 3 stays open.
     for (const { program, args } of both.map((runtime) => ({
       program: runtime.program,
       args: runtime.args(["exec", "--preserve-fds", "1", "ID", "cat", "/proc/self/fd/3"]),
@@ -285,7 +285,7 @@ describe("creel-runtime compared with runc", () => {
       try {
         let text = "";
         events.stdout.setEncoding("utf8").on("data", (more) => (text += more));
-        // It may not have begun to look when the first is killed.
+        // `events` may not be listening yet when the first process is killed.
         await until("the event", async () => {
           const { status } = runtime.call(["exec", "ID", "dd", "if=/dev/zero", "of=/dev/null", "bs=128M"]);
           // Each attempt exceeds the limit.
@@ -294,7 +294,7 @@ describe("creel-runtime compared with runc", () => {
         });
         runtime.call(["kill", "-a", "ID", "KILL"]);
         await until("the end of the container", async () => runtime.status() === "stopped");
-        // runc's go on until the container is deleted.
+        // runc's `events` keeps running until the container is deleted.
         if (runtime === creel) await until("the end of its events", async () => events.exitCode === 0);
       } finally {
         events.kill("SIGKILL");

@@ -32,7 +32,7 @@ function ok(...args: string[]): string {
 
 function fails(...args: string[]): string {
   const { status, stderr } = call(...args);
-  // An exec that could not begin is not to be taken for one that ended.
+  // An exec that failed to start must be distinguishable from one that exited.
   assert.equal(status, args[0] === "exec" ? 255 : 1, `${args.join(" ")} ended with ${status}`);
   return stderr;
 }

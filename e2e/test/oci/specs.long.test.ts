@@ -7,7 +7,7 @@ import { Runtime } from "../../src/conformance/oci-runtime.ts";
 
 const ID = `creel-e2e-specs-${process.pid}`;
 
-/** What it is about, the command, and the change of the spec. */
+/** The title, the command, and the change to the spec. */
 type Row = [string, string[], (spec: OciSpec) => void];
 
 describe("specs with creel-runtime and runc", () => {

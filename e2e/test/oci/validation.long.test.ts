@@ -7,7 +7,7 @@ import { ociRuntime } from "../../src/conformance/bundle.ts";
 import { validationSuite } from "../../src/conformance/validation.ts";
 import { reserved } from "../../vm/guest/cgroup.ts";
 
-/** Their tests, as README.md explains them; the count of assertions that do not hold. */
+/** The tests with known failures, which README.md explains, and their numbers of failing assertions. */
 const KNOWN: Record<string, number> = {
   hooks_stdin: 2,
   killsig: 3,
@@ -28,7 +28,7 @@ const KNOWN: Record<string, number> = {
 describe("the OCI validation suite", function () {
   this.timeout(1_200_000);
   const bundles = mkdtempSync(join(tmpdir(), "creel-validation-"));
-  // Users of other namespaces have to find their way to their roots.
+  // Users in other user namespaces must be able to reach their root file systems.
   chmodSync(bundles, 0o755);
   after(() => rmSync(bundles, { recursive: true, force: true, maxRetries: 5 }));
 
@@ -39,7 +39,7 @@ describe("the OCI validation suite", function () {
     let report = "";
     const ignoresReservations = reserved(32 << 20) === "max";
     for (const name of readdirSync(join(folder, "tests"))) {
-      // A mount namespace of its own: whatever a test leaves mounted goes with it.
+      // A private mount namespace, so that no mount outlives the test.
       const { stdout } = spawnSync("unshare", ["--mount", join(folder, "tests", name)], {
         cwd: folder,
         env: { ...process.env, RUNTIME: ociRuntime, TMPDIR: bundles },

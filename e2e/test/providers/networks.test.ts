@@ -27,7 +27,7 @@ async function deploy(cloud: Cloud): Promise<void> {
   await onNode1(cloud, "run -d --name client --network shop busybox sleep 10000");
 }
 
-/** The ways from node1 to that server on which the provider can read the response. All must carry large ones. */
+/** The paths from node1 to that server on which the provider can read the response. All must carry large responses. */
 async function readableWays(cloud: Cloud): Promise<string[]> {
   const curl = async (args: string): Promise<string> =>
     cloud.lab.sh("node1", `curl -fsS --noproxy '*' -m 20 ${args}`);

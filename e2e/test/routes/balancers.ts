@@ -1,4 +1,4 @@
-// The cluster behind HAProxy, which stands for load balancers and CDNs.
+// The cluster behind HAProxy, which stands in for load balancers and CDNs.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -43,12 +43,12 @@ export function balancers(edge: Edge): void {
         `server one ${one}:80 backup`,
         ...["listen multiplexed", "bind :8086", "mode http", "http-reuse always"],
         `server two ${two}:80 proto h2 ws h1`,
-        // this one never notices, and repeats nothing
+        // this one has no health checks and no retries
         ...["listen unchecked", "bind :8085", "mode tcp", "retries 0", `server two ${two}:80 send-proxy`],
       ];
       writeFileSync(config, `${lines.join("\n")}\n`);
       const [runner = "", ...args] = edge.lab.command("node1", ["haproxy", "-f", config]);
-      // it ends with the lab
+      // it is killed with the lab
       spawn(runner, args, { stdio: "ignore" });
       await until("HAProxy listens", () => through(8086));
     });
@@ -95,7 +95,7 @@ export function balancers(edge: Edge): void {
       await until("the fields pass", async () => /x-forwarded-port: 8443/.test(await fields()));
       assert.match(await fields(), /x-forwarded-prefix: \/cdn/);
       assert.doesNotMatch(await fields(), /ssl/);
-      // a CDN passes on what its clients claim
+      // a CDN forwards its clients' headers, even forged ones
       const claims = ["uri", "method", "host"].map((name) => [`x-forwarded-${name}`, "forged/"]);
       const signedIn = { ca: edge.ca, headers: { ...Object.fromEntries(claims), cookie: "session=good" } };
       assert.doesNotMatch(

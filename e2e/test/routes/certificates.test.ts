@@ -14,7 +14,7 @@ import { until } from "../../src/wait.ts";
 const DAY = 86_400;
 
 describe("certificates from an authority with lifetimes of a day and external accounts", () => {
-  // node2 is no member: it has the DNS, the authority, and nginx as a CDN that always redirects to HTTPS
+  // node2 is outside the cluster: it runs the DNS, the CA, and nginx as a CDN that always redirects to HTTPS
   const fixture = useLab({ nodes: 2, join: false });
   const key = randomBytes(32).toString("base64url");
   let pebble: Pebble;
@@ -56,7 +56,7 @@ describe("certificates from an authority with lifetimes of a day and external ac
       ],
     );
     for (const { name } of lab.nodes) setResolvConf(lab, name, `nameserver ${outside}\n`);
-    // only the manager finds a second address, which does not answer; and one that the authority does not use
+    // only the manager resolves these: a second address that does not respond, and one that the CA does not use
     const dead = cluster.replace(/\d+$/, "99");
     const hosts = file(
       "hosts",

@@ -27,7 +27,7 @@ import { eventually, until } from "../../src/wait.ts";
 
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 const LOAD = LONG ? { rate: 1_000, webSockets: 100 } : { rate: 60, webSockets: 12 };
-/** So long that no request of a slow machine reaches it. */
+/** Long enough that no request reaches it, even on a slow machine. */
 const GRACE = ["--stop-grace-period", "60s"];
 
 describe("routes while the cluster changes", () => {
@@ -214,7 +214,7 @@ describe("routes while the cluster changes", () => {
     await withVisitors("shop.example.org", ca, {
       "a renewal": async () => {
         pebble.askForRenewal(new X509Certificate(certificates[0]!.raw).toString());
-        // which makes the leader ask now, and not in some hours
+        // this makes the leader check now, instead of in some hours
         await own().ok("swarm", "update", "--acme-email", "other@example.org");
         for (const address of addresses())
           await until(

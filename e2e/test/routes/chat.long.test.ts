@@ -12,7 +12,7 @@ import { eventually, until } from "../../src/wait.ts";
 
 const HOST = "chat.internal";
 
-/** Somebody in the room. */
+/** A client in the chat room. */
 class Guest {
   readonly heard: string[] = [];
   closedWith: number | undefined;

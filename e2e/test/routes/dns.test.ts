@@ -10,7 +10,7 @@ import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
 describe("sites that have come from Traefik, with certificates by DNS", () => {
-  // node2 is no member: it has the name server and the authority
+  // node2 is outside the cluster: it runs the name server and the CA
   const fixture = useLab({ nodes: 2, join: false });
   let pebble: Pebble;
   let project: Project;

@@ -12,7 +12,7 @@ export interface Edge {
   readonly addresses: [string, string];
 }
 
-/** What curl prints, headers included, for URLs that it asks the node at `address` for. */
+/** Requests URLs from the node at `address` with curl, and returns its output, including headers. */
 export async function curl(address: string, ...args: string[]): Promise<string> {
   const options = ["-gksSi", "--noproxy", "*", "--max-time", "100", "--connect-to", `::${address}:`];
   return (await promisify(execFile)("curl", [...options, ...args], { maxBuffer: 1 << 24 })).stdout;

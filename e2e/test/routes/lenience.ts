@@ -1,4 +1,5 @@
-// Slightly odd requests and answers, and honest clients that are slow or many. Each goes through one proxy, and through two.
+// Slightly malformed requests and responses, and legitimate clients that are slow or numerous. Each goes through
+// one proxy, and through two.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -112,7 +113,7 @@ export function lenience(edge: Edge): void {
         await eachWay(async (address, flag, origin) => {
           const upload = curl(address, flag, "-H", "Expect:", "-T", file, `${origin}/refuse?${query}`);
           if (flag === "--http1.1") assert.match(await upload, /^HTTP\/1.1 413.*too large$/s);
-          // At the status, curl ends its stream before the length that it has announced, which may cost it the text.
+          // On seeing the status, curl ends its stream short of the announced length, so it may not get the body.
           else assert.match(await upload.catch(({ stdout }) => stdout), /^HTTP\/2 413/);
         });
     });

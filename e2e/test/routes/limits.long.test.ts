@@ -11,7 +11,7 @@ import { createSite, everywhere, prepareSites } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { curl } from "./edge.ts";
 
-/** From the plain port of each proxy. */
+/** The offset of each proxy's TLS port from its plain port. */
 const TO_TLS_PORT = 443 - 80;
 
 /** Text to send, or seconds to wait. */
@@ -22,7 +22,7 @@ const last = (line: string, more = ""): string => head(line, `Connection: close\
 const upload = (bytes: number): string => last("POST /", `Content-Length: ${bytes}\r\n`);
 const slowly = (parts: string[], seconds: number): Step[] => parts.flatMap((part) => [seconds, part]);
 
-/** With the status of Creel's last answer. */
+/** Each client's expected status of Creel's last response, and its steps. */
 const CLIENTS: Record<string, [number, Step[]]> = {
   "a cookie of 60 KB": [200, [last("GET /", `Cookie: ${"a".repeat(60_000)}\r\n`)]],
   "a cookie of 70 KB": [431, [last("GET /", `Cookie: ${"a".repeat(70_000)}\r\n`)]],
@@ -48,7 +48,7 @@ const CLIENTS: Record<string, [number, Step[]]> = {
   "an answer after 80 s": [200, [last("GET /?wait=80000")]],
 };
 
-/** The path and options of curl, which asks by TLS, once with HTTP/1.1 and once with HTTP/2. Creel must serve them all. */
+/** curl's path and options. Each runs over TLS, with HTTP/1.1 and with HTTP/2. Creel must serve them all. */
 const CURLS: Record<string, string[]> = {
   "a cookie of 60 KB": ["/", "-H", `Cookie: ${"a".repeat(60_000)}`],
   "a URL of 60 KB": [`/${"a".repeat(60_000)}`],
@@ -71,7 +71,7 @@ async function statuses(address: string, port: number, [path, ...options]: strin
   }
 }
 
-/** The last answer; empty if there is none. */
+/** Runs the steps, and returns the last response; empty if there is none. */
 async function visit(address: string, port: number, steps: Step[]): Promise<string> {
   let got = "";
   const socket = connect(port, address).on("data", (chunk) => (got += chunk));
@@ -129,7 +129,7 @@ describe("the limits of routes", () => {
     );
     const start = (...command: string[]): void => {
       const [runner = "", ...args] = lab.command("node1", ["env", `HOME=${dir}`, ...command]);
-      // it ends with the lab
+      // it is killed with the lab
       spawn(runner, args, { stdio: "ignore" });
     };
     start("nginx", "-c", join(dir, "nginx.conf"));

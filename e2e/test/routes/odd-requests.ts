@@ -160,7 +160,7 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
         `global\nmaxconn 100\nlisten site\nmode http\n${timeouts}bind :8088\nserver task ${task}:8000\n`,
       );
       const [runner, ...args] = lab.command("node2", ["haproxy", "-f", config]);
-      // it ends with the lab
+      // it is killed with the lab
       spawn(runner!, args, { stdio: "ignore" });
       const haproxy = (row: Row) => send(lab.node("node2").address, 8088, row);
       await until(
@@ -173,7 +173,7 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
         const { status, answer } = await send(address(), 80, row);
         const isRight = status === ours && (row.check?.(JSON.parse(/\{.*\}/.exec(answer)![0])) ?? true);
         if (!isRight) differences.push(`${name}: ${answer.slice(0, 600)}`);
-        // Its versions differ in the status of a refusal, and newer ones refuse more.
+        // HAProxy's versions reject with different statuses, and newer ones reject more.
         const isRefused = (await haproxy(row)).status !== 200;
         if (theirs >= 400 ? !isRefused : isRefused && ours === 200)
           differences.push(`${name}: HAProxy has changed`);

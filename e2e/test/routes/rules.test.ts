@@ -195,7 +195,7 @@ describe("routes with rules", () => {
       assert.deepEqual(passed.body.match(/remote.\w+: \w+|"bytes":\d+/g), ["remote-user: ada", '"bytes":3']);
       assert.doesNotMatch(passed.body, /forged/);
       assert.deepEqual(passed.headers["set-cookie"], ["session=renewed"]);
-      // Authelia takes a password in this field, which leaves Authorization to the site
+      // Authelia accepts a password in this header, which leaves Authorization to the site
       const password = { ca, headers: { "proxy-authorization": "Basic good" } };
       const { fields } = await seen(address, "https://guarded.internal/", password);
       assert.deepEqual(fields.join().match(/remote-user: ada|Basic/g), ["remote-user: ada"]);

@@ -22,7 +22,7 @@ import {
 import { until } from "../../src/wait.ts";
 
 const RELEASE = "/creel/e2e/src/sites/release.ts";
-/** No slow machine makes a request wait for so long. */
+/** The wait is longer than any request needs, even on a slow machine. */
 const SLEEPS = { "creel.scale.min": "0", "creel.scale.idle": "1s", "creel.scale.wait": "95s" };
 
 type Task = { ID: string; CreatedAt: string; Status: { State: string; Timestamp: string } };
@@ -108,7 +108,7 @@ describe("a service that sleeps", () => {
     ]);
     assert.deepEqual(new Set(answers.map(({ site, bytes }) => `${site} ${bytes}`)), new Set(["docs 5"]));
 
-    // another site's whole time awake passes meanwhile
+    // meanwhile, another site wakes up and goes back to sleep
     await seen(address(2), "http://witness.internal/");
     await asleep("witness");
     await socket.echo();
@@ -207,7 +207,7 @@ describe("a service that sleeps", () => {
 
   /** A sleeping site whose page has a line for each start, in a volume. Only `node` has its image. */
   async function createRare(name: string, node: string, ...more: string[]): Promise<string> {
-    // an image that is lost is asked for at this address, where nothing listens
+    // a missing image is pulled from this address, where nothing listens
     const image = `127.0.0.1:1/${name}:1`;
     await fixture.lab.rest(node).post("/images/load", await busyboxImage(image));
     const route = {

@@ -90,7 +90,7 @@ describe("a container cannot escape through", () => {
       await until("the attack is over", async () => said().includes("write="));
       const found = answers(said());
       assert.equal(found.readonly, "yes", said());
-      // as long as it runs somewhere it is busy first
+      // while the program is running anywhere, ETXTBSY comes first
       assert.match(found.write ?? "", /^(EROFS|ETXTBSY)$/);
       assert.equal(digest(), before);
       oci("delete", "-f", "fort");
@@ -124,14 +124,15 @@ describe("a container cannot escape through", () => {
   it("a link in place of a masked path (CVE-2025-31133)", async () => {
     assert.equal(await cli.ok("run", "--rm", "attack", "/attack", "masks", ...HIDDEN), "");
     assert.equal(await cli.ok("exec", "prey", "/attack", "masks", ...HIDDEN), "");
-    // A /dev of the attacker's: its null is a link to what the runtime would then mount over the masked paths.
+    // An attacker-controlled /dev, whose null is a symbolic link to what the runtime would then mount over the
+    // masked paths.
     await cli.ok("volume", "create", "dev");
     const prepare = (script: string) => cli.ok("run", "--rm", "-v", "dev:/d", "attack", "sh", "-c", script);
     const victim = ["-l", "attack", "-v", "dev:/dev", "attack"];
     await prepare("busybox ln -s /proc/sys/kernel/domainname /d/null");
     const still = await cli.fails("run", "--rm", ...victim, "/attack", "masks", ...HIDDEN);
     assert.match(still.stderr, /\/dev\/null/);
-    // And one that changes while it is looked at.
+    // And a /dev/null that is swapped while the runtime checks it.
     await prepare(
       "rm /d/null; busybox mknod -m 666 /d/null c 1 3; busybox ln -s /proc/sys/kernel/domainname /d/other",
     );
@@ -172,7 +173,7 @@ describe("a container cannot escape through", () => {
     const brought = ["-v", "console:/dev", "-v", "/dev/pts:/dev/pts"];
     const result = await cli.fails("run", "--rm", "-t", ...brought, "attack", "cat", "/proc/self/mountinfo");
     assert.match(result.stderr, /mount the terminal to \/dev\/console/);
-    // Without an attack: the terminal stands at /dev/console and nowhere else.
+    // Without an attack, the terminal is mounted at /dev/console and nowhere else.
     const usual = await cli.ok("run", "--rm", "-t", "attack", "cat", "/proc/self/mountinfo");
     const terminals = usual.split("\n").filter((line) => line.includes(" - devpts "));
     assert.deepEqual(
@@ -191,11 +192,11 @@ describe("a container cannot escape through", () => {
       ])
         assert.match((await cli.fails("run", "--rm", ...mount, "attack", "true")).stderr, refused, target);
     }
-    // What only describes the machine may be replaced, as LXCFS does.
+    // Purely informational files may be replaced, as LXCFS does.
     writeFileSync(join(dir, "uptime"), "7.0 7.0\n");
     const replaced = ["-v", `${join(dir, "uptime")}:/proc/uptime:ro`, "attack", "cat", "/proc/uptime"];
     assert.equal(await cli.ok("run", "--rm", ...replaced), "7.0 7.0");
-    // A place in a shared volume that turns into a link to /proc while the mount is made.
+    // A mount point in a shared volume that becomes a symbolic link to /proc during the mount.
     const prepare = "mkdir /v/place; busybox ln -s /proc/sys/net/ipv4 /v/link";
     await cli.ok("run", "--rm", "-v", "shared:/v", "attack", "sh", "-c", prepare);
     await cli.ok(

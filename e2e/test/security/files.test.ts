@@ -21,7 +21,7 @@ describe("a container that replaces files by links", () => {
     mkdirSync(outside);
     writeFileSync(join(outside, "secret"), "the host's\n", { mode: 0o600 });
     await fixture.lab.rest("node1").post("/images/load", await attackImage());
-    // In a volume, two names that are exchanged all the time: a folder, and a link to one of the host's.
+    // Two names in a volume are swapped continuously: a directory, and a symbolic link to a host directory.
     const prepare = `mkdir /v/real && echo own > /v/real/secret && busybox ln -s ${outside} /v/link`;
     await cli.ok("run", "--rm", "-v", "race:/v", "attack", "sh", "-c", prepare);
     await cli.ok(
@@ -116,7 +116,8 @@ describe("a container that replaces files by links", () => {
   });
 
   it("does not get the host's files while a volume is filled from the image", async () => {
-    // Large enough to be met if they were copied in sight, with a mode that would open the host's file to all.
+    // Large enough for the attacker to catch if they were copied in plain view, with a mode that would open the
+    // host's file to everyone.
     const make =
       "mkdir /full; for i in $(seq 10); do busybox dd if=/dev/urandom of=/full/$i bs=1M count=8; done";
     await cli.ok("run", "--name", "maker", "attack", "sh", "-c", `${make}; busybox chmod 4777 /full/*`);

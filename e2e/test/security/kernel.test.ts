@@ -46,7 +46,7 @@ describe("a container's rights in the kernel", () => {
       await cli.ok("run", "--rm", "-u", "app", ...attack("calls")),
       await cli.ok("exec", "prey", "/attack", "calls"),
       await cli.ok("exec", "-u", "app", "prey", "/attack", "calls"),
-      // Capabilities are not the seccomp policy, which stays the container's.
+      // Added capabilities do not change the container's seccomp policy.
       await cli.ok(
         "run",
         "--rm",
@@ -204,7 +204,7 @@ describe("a container's rights in the kernel", () => {
 
   it("do not include secrets in the memory, environment or command line of Creel's processes", async () => {
     const marker = `m${randomBytes(12).toString("hex")}`;
-    // Many: whoever reads them and goes on may write over some by chance.
+    // Many copies, since a process that has read them may overwrite some by chance.
     const passwords = Array.from({ length: 1000 }, (_, n) => ["-e", `PASSWORD${n}=${marker}`]).flat();
     await cli.ok("run", "-d", "--name", "knows", ...passwords, "attack", "sleep", "1000");
     await cli.ok("exec", "-e", `TOKEN=${marker}`, "knows", "true");
@@ -213,7 +213,7 @@ describe("a container's rights in the kernel", () => {
       for (const file of ["environ", "cmdline"])
         assert.ok(!readFileSync(`/proc/${pid}/${file}`, "latin1").includes(marker), `${file} of ${command}`);
     }
-    // The engine keeps what the container is to be started with again; those beside the container do not.
+    // The engine keeps the spec for restarts; the processes next to the container must not.
     const engine = running.find(({ command }) => command.includes("creel-engine "));
     assert.ok(await memoryHolds(engine!.pid, marker), "memory can be searched");
     const shims = running.filter(({ command }) => command.startsWith("creel-shim"));

@@ -22,7 +22,7 @@ describe("a container that libcontainer creates", () => {
   /** A directory of the host that no container mounts. */
   let outside: string;
 
-  /** The native runtime leaves a container with a shared mount to libcontainer. */
+  /** The native runtime delegates a container with a shared mount to libcontainer. */
   const run = (...args: string[]) =>
     cli.run(["run", "--rm", "--network=none", "-v", `${join(dir, "shared")}:/shared:rshared`, ...args]);
   const load = async (tag: string, files: ImageFile[] = []) =>

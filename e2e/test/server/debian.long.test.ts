@@ -48,7 +48,7 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
     return await until("doctor finishes its checks", attempt, WAIT_MS, 10_000);
   }
 
-  /** The shares of docs/cluster/resources.md. */
+  /** Asserts the limits that docs/cluster/resources.md states. */
   async function assertProcessLimits(): Promise<void> {
     const files = `/proc/sys/kernel/threads-max pids.max ${await taskOf("db")}*/pids.max`;
     const [capacity = 0, ...limits] = (await server.sh(`cd /sys/fs/cgroup/creel; cat ${files}`))
@@ -149,7 +149,7 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
 
   describe("without the memory controller, as on a Raspberry Pi", () => {
     before(() => server.restartWith("cgroup_disable=memory,cpuset"));
-    // In the usual order, nothing follows.
+    // In the usual order, no test follows, so no reboot is needed.
     after(() => process.env.CREEL_TEST_REVERSE && server.restartWith(""));
 
     it("comes back, reports what is missing, and starts containers with a warning", async () => {

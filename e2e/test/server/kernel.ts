@@ -10,7 +10,7 @@ import { type Server, WAIT_MS } from "./server.ts";
 const CRYPTO_SOCKET = `#include <stdio.h>
 #include <sys/socket.h>
 int main(void) { socket(AF_ALG, SOCK_SEQPACKET, 0); printf("%m"); }`;
-/** As systemd and docker:dind do it, and a child in a frozen cgroup. */
+/** Nests cgroups like systemd and docker:dind, and puts a child in a frozen cgroup. */
 const NESTING = `cd /sys/fs/cgroup; mkdir -p init jobs/frozen; echo 1 > init/cgroup.procs
   until echo +memory +pids > cgroup.subtree_control; do sleep 1; done
   sleep 77777 & echo $! > jobs/frozen/cgroup.procs; echo 1 > jobs/frozen/cgroup.freeze; touch /ready; wait`;

@@ -17,11 +17,11 @@ const DATAGRAM_MS = 50;
 interface FlowReport {
   sent: number;
   lost: number;
-  /** How often another task began to answer. */
+  /** How often the flow moved to another task. */
   moves: number;
 }
 
-/** Sends datagrams from one port until the result is called. */
+/** Sends datagrams from one port until the returned function is called. */
 function udpFlow(address: string): () => Promise<FlowReport> {
   const socket = createSocket("udp4");
   const report: FlowReport = { sent: 0, lost: 0, moves: 0 };
@@ -49,7 +49,7 @@ describe("load balancing on three nodes", () => {
   const run = (line: string): Promise<string> => docker(fixture.lab, "node1").ok(...line.split(" "));
   const published = (): string[] => fixture.lab.nodes.map(({ address }) => `${address}:${PORT}`);
 
-  /** Waits until so many tasks run, and the containers of the others have exited. */
+  /** Waits until `replicas` tasks run, and the containers of the others have exited. */
   const settled = (replicas: number): Promise<unknown> =>
     until(`${replicas} replicas`, async () => {
       const { lab } = fixture;
@@ -93,7 +93,7 @@ describe("load balancing on three nodes", () => {
       requests.flatMap(({ failures }) => failures),
       [],
     );
-    // the answer that is on its way when a flow moves is lost
+    // the response in flight is lost when a flow moves
     for (const { lost, moves } of datagrams) assert.ok(moves > 0 && lost <= moves, JSON.stringify(datagrams));
   }
 

@@ -67,7 +67,7 @@ ${gpus.map((n) => device(`"${n}"`, [n]) + device(`GPU-8f6a-${n}`, [n])).join("")
       "{{range .Description.Resources.GenericResources}}{{.NamedResourceSpec.Kind}}={{.NamedResourceSpec.Value}} {{end}}";
     return await cli().ok("node", "inspect", "--format", format, node);
   };
-  /** For each running task of the service its node and the GPUs that its container has, once there are so many. */
+  /** Waits for `count` running tasks, and returns each one's node and the GPUs in its container. */
   const placed = (service: string, count: number) =>
     until(
       `${count} tasks of ${service}`,

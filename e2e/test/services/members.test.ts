@@ -44,7 +44,7 @@ describe("members of a cluster", () => {
     for (const other of [1, 2, 3]) rmSync(file(other, "primary"), { force: true });
     writeFileSync(file(slot, "primary"), "");
   };
-  /** Who answers a node's own programs on the published port; empty if nobody does. */
+  /** The response that a node's local programs get on the published port; empty if there is none. */
   const answerOn = (node: string) =>
     fixture.lab
       .exec(node, [

@@ -32,7 +32,7 @@ describe("the plan of a change", () => {
   });
   const on = (node = "node1") => docker(fixture.lab, node);
 
-  /** The plan as JSON, asked of a manager that need not be the leader. */
+  /** The plan as JSON, from a manager that need not be the leader. */
   const plan = async (...words: string[]): Promise<Plan> => {
     const { stdout, stderr, code } = await creel(fixture.lab, "node2").run([
       "plan",

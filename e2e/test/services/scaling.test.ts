@@ -63,7 +63,7 @@ class Shop {
       image: "busybox",
       command: "busybox httpd -f -p 9090 -h /www",
       environment: { VERSION: `${version}` },
-      // with a rule, this does not make it a job
+      // with a scaling rule, this does not make it a job
       restart: "no",
       stop_grace_period: "0s",
       volumes: [`${join(this.#dir, "www")}:/www:ro`],
@@ -94,7 +94,7 @@ describe("services that scale by their load", () => {
     await loadTestImages(fixture.lab);
   });
 
-  /** Up and down by requests in flight. The site's program ends at once at its stop signal. */
+  /** Scales up and down by requests in flight. The site's program exits immediately on its stop signal. */
   async function followsRequests(lab: Lab): Promise<void> {
     const cli = creel(lab);
     await createSite(lab, "web", { hosts: "web.internal", https: "off" });
@@ -141,7 +141,7 @@ describe("services that scale by their load", () => {
     );
   }
 
-  /** Up by a reported number, which the commands of both clients then leave alone. */
+  /** Scales up by a reported metric. The commands of both clients must then keep the replica count. */
   async function keepsItsNumber(lab: Lab): Promise<void> {
     const [cli, shop, name] = [creel(lab), new Shop(lab), "shop_worker"];
     await cli.ok(...shop.deploy, "--probation", "1s");

@@ -10,7 +10,7 @@ import { removeAll } from "../../src/lab/cleanup.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
-/** In every secret value of this file, and nowhere outside of memory. */
+/** Part of every secret value in this file. It must not appear anywhere outside memory. */
 const MARKER = `marker${randomBytes(12).toString("hex")}`;
 const ENCODED = Buffer.from(MARKER).toString("base64").slice(4, 20);
 const SNAPSHOT_INTERVAL = 20;
@@ -232,7 +232,7 @@ describe("secrets and configs", () => {
     const events = ["events", "--since", since, "--until", "0s", "--filter", "secret=key"];
     const reported = () =>
       client().ok(...events, "--format", "{{.Type}} {{.Action}} {{json .Actor.Attributes}}");
-    // docker asks for whole seconds: what happened in this one is reported in the next
+    // docker queries whole seconds, so an event from the current second is only reported in the next
     await until("the update is reported", async () => (await reported()).includes("secret update"));
     assert.equal(
       await reported(),

@@ -11,7 +11,7 @@ import { type Random, randomFrom } from "../../src/random.ts";
 const SEED = Number(process.env.CREEL_TEST_SEED);
 const [STACKS, DEPLOYMENTS] = process.env.CREEL_TEST_LONG ? [4, 20] : [2, 6];
 const FOLDERS = ["uploads", "data", "data/sub", "data/sub/deep", "state"];
-/** Appends to a file of its own in each folder that it may write to, and to every database there, all the time. */
+/** Continuously appends to its own file in each writable folder, and to every database there. */
 const WRITER =
   "w() { for d in $$WRITES; do for f in $$d/by-$$HOSTNAME $$d/*.db; do case $$f in *[*]*) ;; *) printf . >> $$f;; esac; done; done; }; w; touch /ready; while sleep 1; do w; done";
 
@@ -28,7 +28,7 @@ class Life {
   readonly #clients: [laptop: Project, checkout: Project, server: Project];
   /** What each file had when it was sent or last seen. Tasks only append. */
   readonly #data = new Map<string, string>();
-  /** The folders that a deployment has had. */
+  /** The folders that have been part of a deployment. */
   readonly #touched = new Set<string>();
   #mounts: Mounts = new Map([["app", new Map()]]);
   #version = 0;
@@ -96,7 +96,7 @@ class Life {
     return mounts;
   }
 
-  /** The laptop's data lives a life of its own. */
+  /** Changes the laptop's data independently of the cluster's. */
   #editLaptop(): void {
     const [laptop] = this.#clients;
     this.#pick([
@@ -107,7 +107,7 @@ class Life {
     ])();
   }
 
-  /** The client's files in the folders that no deployment has had yet. */
+  /** The client's files in the folders that have not been deployed yet. */
   #firstSent({ dir }: Project, mounts: Mounts): [string, string][] {
     return written(mounts)
       .filter((folder) => existsSync(join(dir, folder)))

@@ -29,7 +29,7 @@ function isOpen(host: string, port: number): Promise<boolean> {
 
 describe("a development project that follows creel init", function () {
   this.timeout(1_800_000);
-  // node2 is no member: it has the DNS, the certificate authority and the registry
+  // node2 is outside the cluster: it runs the DNS, the CA and the registry
   const fixture = useLab({ nodes: 2, join: false, flags: ["--insecure-registry", "10.213.0.0/16"] });
   let pebble: Pebble;
   let registry: TestRegistry;

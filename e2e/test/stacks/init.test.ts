@@ -40,7 +40,7 @@ describe("the workflows of creel init", function () {
     const hosts = ["--hostname", `${ci}.internal`, "--preview-domain", `${ci}-preview.internal`];
     const told = await project.ok("init", "--ci", ci, ...hosts, ...options);
     rmSync(join(project.dir, ".env"));
-    // the admin does what init has told them
+    // the admin runs the commands that init has printed
     const runner = new CiRunner(ci, lab, project.dir);
     await Promise.all([
       runner.asAdmin(/creel preview settings .*/.exec(told)?.[0] ?? assert.fail(told)),

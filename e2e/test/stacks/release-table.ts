@@ -10,7 +10,7 @@ const HEALTHY = { test: ["CMD", "/node", "--version"], interval: "2s", timeout: 
 
 type Keys = Record<string, unknown>;
 
-/** A release of a site, and what must come of it. */
+/** A release of a site, and its expected outcome. */
 export interface Release {
   title: string;
   /** The name of its stack. */
@@ -34,7 +34,7 @@ export interface Release {
   options?: string[];
   /** The site writes to a volume. */
   hasVolume?: boolean;
-  /** Of `creel up`. */
+  /** The exit code of `creel up`. */
   status: 0 | 1;
   says: RegExp;
   /** How many requests may fail. */
@@ -49,7 +49,7 @@ export function program(environment: Keys, keys: Keys = {}): Keys {
 const SHORT_TIMEOUT = ["--timeout", "20s"];
 const ONE_PER_NODE = { placement: { max_replicas_per_node: 1 } };
 
-/** Those of every run. */
+/** The releases that every run tests. */
 export const RELEASES: Release[] = [
   {
     title: "opens its port and dies 8 s later",
@@ -123,7 +123,7 @@ export const RELEASES: Release[] = [
     status: 1,
     // on a busy machine, Creel's request waits behind those of the visitors that the proxy has held
     says: /(responds to GET \/ with 500|does not respond to GET \/) \(\d+ of \d+ requests failed\)|returns errors to visitors/,
-    // going back takes a restart
+    // the rollback needs a restart
     failures: Number.POSITIVE_INFINITY,
   },
   {
@@ -263,7 +263,7 @@ export const FURTHER: Release[] = [
   },
 ];
 
-/** Those whose leader is lost in mid-probation. */
+/** The releases whose leader is lost during the probation. */
 export const WITHOUT_LEADER: Release[] = [
   {
     title: "is good",

@@ -9,7 +9,7 @@ import { requireStatus, until } from "../../src/wait.ts";
 import { BINDS, FURTHER, program, RELEASES, type Release, WITHOUT_LEADER } from "./release-table.ts";
 
 const PAUSE_MS = 100;
-/** More cases would starve the managers, which share the processor with all tasks and clients. */
+/** More cases would starve the managers, which share the CPU with all tasks and clients. */
 const AT_ONCE = 8;
 const DATABASE_PORT = 5500;
 
@@ -47,10 +47,10 @@ describe("a release", () => {
     });
   }
 
-  /** Resolves with the version that has answered; rejects unless one has. */
+  /** Resolves with the version that served the request; rejects if none did. */
   async function visit({ name, published }: Release, count: number, path = "/page"): Promise<string> {
     const address = addresses()[count % 3]!;
-    // the proxy repeats no POST, so half of the requests show every fault
+    // the proxy never retries a POST, so half of the requests expose every failure
     const method = count % 2 === 0 ? "GET" : "POST";
     const { status, body } = published
       ? await fetch(`http://${address}:${published}${path}`, {

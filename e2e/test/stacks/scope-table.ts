@@ -1,6 +1,6 @@
 // Every command of `creel` is in one of these lists. scope.test.ts fails for one that is in none.
 
-/** They change nothing. */
+/** Read-only commands. */
 export const READING =
   `__complete, audit, completion, deploy, rollback, diff, doctor, events, export, help, history, images, info,
   inspect, logs, port, ps, save, search, stats, status, top, version, wait, ls, alert ls, backup ls, backup status, config inspect,
@@ -10,7 +10,7 @@ export const READING =
   service logs, service ls, service ps, service stats, stack config, stack history, stack logs, stack ls, stack ps, stack services,
   system df, system events, system info, volume inspect, volume ls, why *`.split(/,\s+/);
 
-/** They are about the client, images, nodes or the cluster's settings. An environment only selects their cluster. */
+/** Commands for the client, images, nodes or the cluster's settings. An environment only selects their cluster. */
 export const UNSCOPED =
   `build, dashboard *, import, init, load, login, logout, pull, push, rmi, tag, alert add, alert rm, alert test,
   backup init, backup password, backup prune, backup update, builder *, cluster *, context *, image *, node *, plugin *,
@@ -21,8 +21,8 @@ export const UNSCOPED =
 const REFUSED = /does not belong to|has no service|(is|uses) the stack|omit --/;
 
 /**
- * Command lines in the order in which they run, each with its error if it must fail. Short names are those that production has
- * too. CONTAINER, SECRET and OPERATION stand for ids of production, and HOST for the environment's own host.
+ * Command lines in the order in which they run, each with its error if it must fail. The short names also exist in
+ * production. CONTAINER, SECRET and OPERATION stand for ids of production, and HOST for the environment's own host.
  */
 export const CHANGING: [line: string, error?: RegExp][] = [
   ["env set --from-file values"],

@@ -47,7 +47,7 @@ describe("the table of commands for environments", () => {
       const name = path.replace(/^creel (container (?!prune))?/, "");
       const isIt = (each: string) =>
         each.endsWith("*") ? name.startsWith(each.slice(0, -1)) : name === each;
-      // these only name their equivalent
+      // these only print their equivalent command
       if (name.startsWith("compose ") && flags.length === 0) continue;
       if ([...READING, ...UNSCOPED].some(isIt)) continue;
       assert.ok(

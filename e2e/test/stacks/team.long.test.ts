@@ -42,7 +42,10 @@ function upload(lab: Lab, site: string, text: string): Promise<unknown> {
   return visit(lab, `${site}/upload`, { method: "POST", headers, body });
 }
 
-/** The seconds in which the database, the migration and the site have started, one after the other, by their own logs. */
+/**
+ * The total seconds that the database, the migration and the site took to start in sequence, according to their own
+ * logs.
+ */
 async function secondsOfPrograms(lab: Lab, stack: string): Promise<number> {
   type Container = { Id: string; Names: string[] };
   const containers = await lab.rest("node1").get<Container[]>("/containers/json?all=1");
@@ -88,7 +91,7 @@ describe("a team with a Django project", function () {
       assert.match(text, from);
       notes.write({ [file]: text.replace(from, to) });
     };
-    // else each change of it below would be a new build
+    // otherwise each change to it below would trigger a new build
     edit(".dockerignore", /^media$/m, "media\ncreel.yaml");
     git("init", "-qb", "main");
     commit("Keep notes");

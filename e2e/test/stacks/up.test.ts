@@ -229,7 +229,7 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     });
     const unbuilt = await bad.fails("--debug", "up", "-q");
     assert.match(unbuilt, /no compiler[\s\S]*compose\.yaml:3: services\.app\.build: .*9/);
-    // a tag is looked up during the builds, unless one of them makes it
+    // a tag is resolved during the builds, unless one of them creates it
     assert.deepEqual(unbuilt.match(/(?<=\/distribution\/)\w+/g), ["busybox"]);
     const sick = 'healthcheck: {test: "echo no disk; false", interval: 100ms, retries: 1}';
     bad.write(file(`  db: {${IDLE}, ${sick}}`, `${changed}, depends_on: {db: {condition: service_healthy}}`));

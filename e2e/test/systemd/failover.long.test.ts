@@ -54,7 +54,8 @@ describe("PostgreSQL with automatic failover under systemd", function () {
   it("stops with its shim when all of Creel is killed, so that there is never a second primary", async () => {
     const { lab } = servers;
     const [home = ""] = primaries();
-    // A graceful stop of creeld would extend the lease. The script is the input, since pkill would find it in an argument.
+    // A graceful stop of creeld would extend the lease. The script is passed on stdin, since pkill would find it in
+    // an argument.
     const script = `mkdir /run/systemd/system/creeld.service.d
       printf '[Service]\nRestart=no' > /run/systemd/system/creeld.service.d/test.conf; systemctl daemon-reload
       systemctl kill --signal=KILL creeld creel-containers; pkill -KILL -f creel; systemctl stop creeld.socket`;

@@ -13,7 +13,7 @@ import { assertSameTree, createTextTree, type Property, readTree, run } from "..
 /** Node has no calls for these. */
 const ATTRIBUTES: Property[] = ["xattrs", "acls", "capabilities"];
 
-/** The paths between a client's disk and a node. */
+/** Tests of file transfers between a client's disk and a node. */
 export function clientCases(trees: TreeFixture): void {
   it("is the same after creel cp into a container", async () => {
     const { id, dir } = await trees.start("busybox");

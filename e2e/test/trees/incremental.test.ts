@@ -63,7 +63,7 @@ describe("repeated builds of a large context on a remote daemon", function () {
       .map((name) => join(source, name))
       .sort();
 
-  /** All times are the same, so they reveal no change. */
+  /** Gives all files the same modification time, so that it reveals no change. */
   function build(): Promise<string> {
     for (const path of paths()) fs.lutimesSync(path, 1_000, 1_000);
     uploaded = 0;

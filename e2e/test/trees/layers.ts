@@ -13,7 +13,7 @@ import {
   unpackWithGnuTar,
 } from "../../src/trees/trees.ts";
 
-/** The paths that write and unpack layers. */
+/** Tests of the code paths that write and unpack layers. */
 export function layerCases(trees: TreeFixture): void {
   it("is the same after ADD, COPY --from and the copy to another node", async () => {
     const context = trees.scratch();

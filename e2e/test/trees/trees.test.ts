@@ -15,7 +15,7 @@ for (const [name, create] of Object.entries({ random: createRandomTree, real: cr
       this.timeout(TIMEOUT_MS);
       const trees = new TreeFixture(create, {
         flags: ["--storage-driver", driver],
-        // a disk of its own, since a standby copy needs a share of it to be free
+        // a separate disk, since a standby copy requires a share of the disk to be free
         disk: { kind: driver === "btrfs" ? "btrfs" : "ext4", megabytes: name === "real" ? 16_000 : 3_000 },
       });
       layerCases(trees);

@@ -10,7 +10,7 @@ import { until } from "../../src/wait.ts";
 
 type ClusterVolume = { Name: string; Standby?: { At: string } };
 
-/** The paths that a volume's files take. */
+/** Tests of the code paths that transfer a volume's files. */
 export function volumeCases(trees: TreeFixture): void {
   const ok = (...args: string[]) => patient(creel(trees.lab)).ok(...args);
   const dataOf = (node: string, volume: string) => join(trees.lab.dir, node, "data/volumes", volume, "_data");

@@ -7,7 +7,7 @@ import { SshHosts } from "../../src/lab/ssh-hosts.ts";
 import { until } from "../../src/wait.ts";
 import { QUICK, WAIT_MS, type World } from "./world.ts";
 
-/** The commands of a working day, over each way in which the client reaches a manager. */
+/** Everyday commands, over each transport by which the client reaches a manager. */
 export function dailyWork(world: World): void {
   const transports: Record<string, () => Promise<Cli>> = {
     socket: async () => world.admin,

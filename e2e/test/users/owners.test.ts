@@ -299,7 +299,7 @@ describe("what belongs to a stack", () => {
     await admin.ok("user", "grant", "ci", "--image", `${address}/tools/*`, "--image", "nginx-lint");
     assert.match(await ci.creel.ok("pull", lint), /Downloaded newer image/);
     await refused(nginx.creel, build("nginx-lint"), /it is granted to ci/);
-    // the refused build is in the audit log as one that has begun
+    // the audit log records the rejected build as started
     await refused(nginx.creel, build("nginx:1"), /has an image of this name/);
 
     const { stderr } = await admin.run(create("blog_uses", "--replicas=0", "shop-web"));

@@ -1,4 +1,5 @@
-// Two deployers whose stacks have similar names send generated services. Each stack has its marker in all that it keeps from the other.
+// Two deployers whose stacks have similar names send generated services. Each stack puts a marker in all its
+// private data.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -26,7 +27,7 @@ interface Party {
   imageId: string;
 }
 
-/** What a generated service asks for; some of it is the sender's right. */
+/** What a generated service requests. The sender is entitled to some of it. */
 interface SpecOptions {
   volume?: string;
   secret?: string;
@@ -186,7 +187,10 @@ function randomOptions(random: Random, own: string, other: string, round: number
   return options.hostname || options.alias ? { network: "common", ...options } : options;
 }
 
-/** Sends a service that prints all that it can read and reach, and overwrites what it can. Returns all that the sender is told. */
+/**
+ * Sends a service that prints everything it can read and reach, and overwrites what it can. Returns all output that
+ * the sender gets.
+ */
 async function tryWish(
   world: World,
   sender: Party,
@@ -237,7 +241,7 @@ async function tryWish(
   );
 }
 
-/** So that a mistake in the generated spec does not pass for a refusal. */
+/** Asserts a permission error, so that an invalid generated spec is not mistaken for one. */
 function refusal(text: string): string {
   assert.match(text, /permission denied|belongs to the stack/);
   return text;

@@ -14,7 +14,7 @@ const port = (PublishedPort: number, Protocol = "tcp") => ({
   EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80, Protocol }] },
 });
 
-/** Parts of a task's template that a deployer of `shop` may not ask for, each with the words of the refusal. */
+/** Parts of a task template that a deployer of `shop` may not request, each with the expected error message. */
 export const refusedInTasks = ({ secret, config }: Foreign): [string, Json][] => [
   ["the bind mount of /etc", mount({ Type: "bind", Source: "/etc" })],
   ["the bind mount of /etc", container({ mounts: [{ source: "/etc", target: "/x" }] })],

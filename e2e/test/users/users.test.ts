@@ -12,7 +12,7 @@ import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 import { until } from "../../src/wait.ts";
 import { REFUSED_IN_SERVICES, refusedInTasks } from "./refused.ts";
 
-/** In everything that the stack `blog` keeps from others. */
+/** A marker in all private data of the stack `blog`. */
 const CANARY = "canary-7f3a";
 /** Its registry is a closed port of the lab's own nodes. */
 const BASE = "127.0.0.1:1/base:1";

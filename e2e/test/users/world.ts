@@ -11,7 +11,7 @@ import { takeOffline } from "../../src/lab/offline.ts";
 
 export const STACK = "com.docker.stack.namespace";
 export const WAIT_MS = 120_000;
-/** The keys of a compose service that ends and updates at once. */
+/** The keys of a compose service that stops and updates immediately. */
 export const QUICK = { image: "base", stop_signal: "SIGKILL", deploy: { update_config: { monitor: "1ms" } } };
 export const IDLE = { ...QUICK, command: "sleep 1000" };
 
@@ -21,10 +21,10 @@ export function serve(text: string, ...ports: number[]): string[] {
   return ["sh", "-c", `echo ${text} > /tmp/index.html; ${servers}; sleep 1000`];
 }
 
-/** A shell command that prints the answer of an address, however long it takes. */
+/** A shell command that prints the response of an address, without a timeout. */
 export const ask = (address: string): string => `busybox wget -qO- ${address}`;
 
-/** The same for an address that may be closed: it soon gives up, and prints nothing. */
+/** Like {@link ask}, for an address that may be closed: it times out quickly, and then prints nothing. */
 export const knock = (address: string): string => `busybox timeout 2 ${ask(address)} 2>/dev/null`;
 
 export interface World {

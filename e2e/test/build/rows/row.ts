@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { TestBuilds } from "../../../src/images/builds.ts";
 
-/** A Dockerfile, on top of busybox unless it has a FROM, and what is seen of it. */
+/** A test case: a Dockerfile, based on busybox unless it has a FROM, and its expected results. */
 export interface Row {
   title: string;
   lines: string[];

@@ -1,6 +1,6 @@
 import type { Row } from "./row.ts";
 
-/** What a client with BuildKit's session gives to a build: secrets, agents and further contexts. */
+/** What a client provides through a BuildKit session: secrets, agents and additional contexts. */
 export const SESSION: Row[] = [
   {
     title: "a secret as a file",

@@ -17,10 +17,10 @@ const MEMORY = 160 << 20;
 
 const sha256 = (data: Uint8Array) => createHash("sha256").update(data).digest("hex");
 
-/** The header of a file of so many bytes. */
+/** The tar header of a file of `size` bytes. */
 async function headerOf(name: string, size: number): Promise<Buffer> {
   const header = (await tar([{ path: name, content: Buffer.alloc(0) }])).subarray(0, 512);
-  // a number too large for its digits is written as such
+  // a size too large for the octal field is written in binary
   if (size < 8 ** 11) header.write(size.toString(8).padStart(11, "0"), 124, "latin1");
   else {
     header.fill(0, 124, 136)[124] = 0x80;
@@ -32,7 +32,10 @@ async function headerOf(name: string, size: number): Promise<Buffer> {
   return header;
 }
 
-/** The archive of a gibibyte of files, in few bytes: pieces that are compressed one by one are so together, too. */
+/**
+ * A small archive that expands to a gibibyte of files. Concatenated compressed pieces form a valid compressed
+ * stream.
+ */
 async function bomb(compress: Compress): Promise<Buffer> {
   const piece = compress(PIECE);
   const names = Array.from({ length: PIECES }, (_, n) => `bomb${n}`);
@@ -40,13 +43,13 @@ async function bomb(compress: Compress): Promise<Buffer> {
   return Buffer.concat([...(await Promise.all(files)).flat(), compress(Buffer.alloc(1024))]);
 }
 
-/** The same as one file. */
+/** Like {@link bomb}, with a single file. */
 async function large(compress: Compress): Promise<Buffer> {
   const pieces = Array<Buffer>(PIECES).fill(compress(PIECE));
   return Buffer.concat([compress(await headerOf("bomb", PIECE.length * PIECES)), ...pieces]);
 }
 
-/** An image with such a layer. Its digest is wrong, which would be seen at its end. */
+/** An image with this layer. Its digest is wrong, which would only be detected at the end of the layer. */
 async function image(layer: Buffer): Promise<Buffer> {
   const diff = `sha256:${sha256(Buffer.from("bomb"))}`;
   const config = Buffer.from(JSON.stringify({ os: "linux", rootfs: { type: "layers", diff_ids: [diff] } }));
@@ -58,7 +61,7 @@ async function image(layer: Buffer): Promise<Buffer> {
   ]);
 }
 
-/** Archives that would fill the disk: they are refused while there is room for others, and cost little memory. */
+/** Decompression bombs: they must be rejected before the disk is full, and use little memory. */
 export function bombCases(own: Own): void {
   const left = () => {
     const { bavail, bsize } = statfsSync(own.lab.dir);
@@ -86,7 +89,7 @@ export function bombCases(own: Own): void {
       const [before, room] = [await own.inventory(), left()];
       const backAgain = () =>
         until("the room is back", async () => {
-          // btrfs gives it back with its next commit
+          // btrfs frees the space at its next commit
           execFileSync("sync", ["-f", own.lab.dir]);
           return room - left() < 128 << 20;
         });
@@ -110,7 +113,7 @@ export function bombCases(own: Own): void {
         clearInterval(watch);
       }
       assert.ok(least > 0, "something was left all the time");
-      // as with dockerd, what came before stays; it is whole
+      // as with dockerd, the files extracted so far stay, and are complete
       const sizes = await own.cli.ok(
         "exec",
         "target",

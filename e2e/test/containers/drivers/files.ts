@@ -53,7 +53,7 @@ function sampleFilesCases(own: Own, first: number): void {
   let dir: string;
   const tree = async (container: string, path = "made") =>
     outside(treeOf(join(await rootOf(own.lab, own.cli, container), path)));
-  /** The owners of a tree as its container has them. */
+  /** Maps a tree's owners to the ids inside its container. */
   const outside = (lines: string[]) =>
     lines.slice(1).map((line) => {
       const parts = line.split("|");
@@ -151,7 +151,7 @@ function sampleFilesCases(own: Own, first: number): void {
       utimesSync(root, atime, mtime);
     }
     const archive = join(dir, "made.tar");
-    // a shell, as the archive is no text
+    // uses a shell pipe, since the archive is binary
     const pipe = (script: string) => {
       const docker = `docker -H unix://${own.lab.socket("node1")}`;
       const done = spawnSync("sh", ["-c", script.replaceAll("docker", docker)], { encoding: "utf8" });
@@ -176,7 +176,7 @@ function sampleFilesCases(own: Own, first: number): void {
   });
 
   it("are copied by docker and creel with the attributes that these clients support", async () => {
-    // neither keeps attributes, docker's client keeps neither owners on the way out nor holes
+    // neither client keeps attributes; docker's also loses holes, and owners when copying out
     const plain = (lines: string[], ...lost: number[]) =>
       lines.map((line) =>
         line

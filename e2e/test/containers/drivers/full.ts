@@ -55,7 +55,7 @@ export function fullCases(own: Own): void {
       import: ["import", image, "imported"],
       build: ["build", "-t", "built", context],
     };
-    // a snapshot needs hardly any room, and has its own
+    // a btrfs snapshot needs hardly any space, and has its own
     if (own.driver !== "btrfs") work.create = ["create", "--name", "plain", "seed"];
   });
   after(async () => {

@@ -22,7 +22,7 @@ export class Own {
     return docker(this.lab);
   }
 
-  /** A place in the node's folder. */
+  /** A path in the node's data root. */
   data(...parts: string[]): string {
     return join(this.lab.dir, "node1/data", ...parts);
   }
@@ -33,7 +33,7 @@ export class Own {
     return this.data(this.driver, "containers", id, this.driver === "overlay2" ? "upper" : "fs");
   }
 
-  /** All that the node knows and keeps, but for where its containers stand. */
+  /** Everything that the node lists and stores, except the states of its containers. */
   async inventory(): Promise<Record<string, string[]>> {
     const list = async (...args: string[]) => (await this.cli.ok(...args)).split("\n").sort();
     const kept = (...path: string[]) => readdirSync(this.data(...path)).sort();
@@ -52,7 +52,7 @@ export class Own {
   }
 }
 
-/** A file's content by its digest. */
+/** The SHA-256 digest of a file. */
 export function digestOf(path: string): string {
   return createHash("sha256").update(readFileSync(path)).digest("hex");
 }

@@ -9,7 +9,10 @@ const WEIGHTS_REFUSED: [string, string[], RegExp][] = [
   ],
 ];
 
-/** What is refused, or has no effect, and in which words: flags, the last words of the command, exit status, text. */
+/**
+ * Flags that are rejected or have no effect: the flags' names, the command's last arguments, and the expected
+ * message.
+ */
 export const REFUSED: [string, string[], RegExp][] = [
   [
     "--cpu-rt-period --cpu-rt-runtime",

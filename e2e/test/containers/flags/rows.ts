@@ -16,12 +16,13 @@ const host = (seen: Seen) => seen.container.HostConfig;
 const config = (seen: Seen) => seen.container.Config;
 const mounted = (path: string) => (seen: Seen) => seen.sh(`mount | grep ' ${path} '`);
 
-/** Whether the kernel has the scheduler by which disks are shared by weight. Where it has not, weights are discarded. */
+/** Whether the kernel has the bfq I/O scheduler. Without it, block I/O weights are discarded. */
 export const BFQ = readFileSync("/sys/block/loop0/queue/scheduler", "utf8").includes("bfq");
 
 /**
- * One container with all of these: `docker run` with each flag. In the words DIR stands for a directory of the host with a
- * file `env`, a file `labels` and a directory `nodes` of devices, DISK for a disk of the host, LOOP for one that bfq schedules if any.
+ * The flags of `docker run`, all applied to one container. In the arguments, DIR stands for a host directory with a
+ * file `env`, a file `labels` and a directory `nodes` of devices, DISK for a host disk, and LOOP for one that uses
+ * bfq if available.
  */
 export const ALL: Row[] = [
   row("--name", ["--name", "all"], ({ container }) => container.Name, "/all"),
@@ -315,7 +316,7 @@ export const ALL: Row[] = [
   ),
 ];
 
-/** What another container is given, to what does not go together with the rest. */
+/** Flags that conflict with those above, so they get separate containers. */
 export const OTHERS: Row[] = [
   row("--user", ["--user", "app:more"], ofFirst("Gid"), /\t2000\t/),
   row("--cpus", ["--cpus", "0.5"], limit("cpu/cpu.cfs_quota_us", "cpu.max"), /^50000/),

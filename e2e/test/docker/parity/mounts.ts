@@ -31,7 +31,7 @@ async function missingPaths(side: Side): Promise<void> {
   side.note("missing paths", { "after down -v": readFileSync(join(side.project.dir, "consume/written")) });
 }
 
-/** Each release reaches the same directory by another name. */
+/** Each release mounts the same directory under a different name. */
 async function renamedData(side: Side): Promise<void> {
   const device = join(side.project.dir, "x");
   mkdirSync(join(device, "db"), { recursive: true });

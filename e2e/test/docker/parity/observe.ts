@@ -80,7 +80,10 @@ export class Observer {
     this.#side = side;
   }
 
-  /** Waits until the `restarted` services run anew, observes all, and leaves files for the next stage to find. */
+  /**
+   * Waits until the `restarted` services have restarted, observes all services, and leaves files for the next stage
+   * to find.
+   */
   async observe(stage: string, restarted: string[] = SERVICES): Promise<void> {
     const side = this.#side;
     for (const service of restarted)

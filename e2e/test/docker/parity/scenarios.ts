@@ -1,11 +1,11 @@
-// What is done to both engines. A scenario never asks which one it has.
+// Scenarios that run on both engines. A scenario never checks which engine it runs on.
 import { setTimeout as delay } from "node:timers/promises";
 import { until } from "../../../src/wait.ts";
 import { Observer, SERVICES } from "./observe.ts";
 import { BASE, shopFiles } from "./project.ts";
 import type { Side } from "./sides.ts";
 
-/** How long something is awaited that one of the engines never does. */
+/** How long to wait for something that one of the engines never does. */
 const PATIENCE_MS = 90_000;
 const CRASH = "touch /dev/shm/crash";
 

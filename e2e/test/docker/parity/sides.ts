@@ -24,9 +24,9 @@ export abstract class Side {
     this.name = name;
   }
 
-  /** Runs a command of `docker compose` or `creel compose`. `up` returns once the project runs, and nothing asks. */
+  /** Runs a command of `docker compose` or `creel compose`. `up` returns once the project runs, and nothing prompts. */
   abstract run(...args: string[]): Promise<Result>;
-  /** Stops the containers in order, and restarts the host. */
+  /** Stops the containers gracefully, and restarts the host. */
   abstract reboot(): Promise<void>;
   protected abstract labelsOf(service: string): string[];
 

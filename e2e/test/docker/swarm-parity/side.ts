@@ -39,7 +39,7 @@ export class Side {
       return ["updating", "rollback_started"].includes(text) ? undefined : text;
     });
     this.observed.set(`${key}: update`, state);
-    // which tasks run in a crash loop depends on the moment
+    // which tasks run in a crash loop depends on timing
     if (state === "paused") return;
     const running = (await this.states(service)).filter((each) => each === "Running");
     this.observed.set(`${key}: running`, String(running.length));

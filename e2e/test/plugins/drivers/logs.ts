@@ -57,7 +57,7 @@ export function logCases(node: () => { lab: Lab; cli: Cli }): void {
     const { lab, cli } = node();
     const plugin = await LegacyPlugin.start(lab, "node1", "log", "slow");
     const lines = (name: string) => plugin.calls(`entry /${name} stdout`);
-    // far more than a pipe takes
+    // far more than a pipe buffer holds
     const expected = Array.from({ length: 20_000 }, (_, i) => String(i + 1));
     await cli.ok(
       "run",

@@ -9,7 +9,7 @@ import { killProgram } from "../../../src/faults/faults.ts";
 import { LegacyPlugin, ownPluginDirectories } from "../../../src/servers/plugins.ts";
 import { until } from "../../../src/wait.ts";
 
-/** Volume plugins that run by themselves. */
+/** Standalone volume plugins. */
 export function volumeCases(node: () => { lab: Lab; cli: Cli }): void {
   const start = (name: string) => {
     const root = mkdtempSync(join(node().lab.dir, "volumes-"));

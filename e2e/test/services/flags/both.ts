@@ -1,6 +1,6 @@
 import { limit, type Row, row, task } from "./row.ts";
 
-// Rows of flags that `service create` and `service update` have alike.
+// Rows for the flags that `service create` and `service update` share.
 
 const NANOS = { ms: 1e6, s: 1e9, m: 60e9 };
 /** Nanoseconds of a duration with one unit, as docker's flags take it. */
@@ -9,7 +9,7 @@ function nanos(text: string): number {
   return Number(count) * NANOS[unit as keyof typeof NANOS];
 }
 
-/** How an update or a rollback goes on. */
+/** The settings of an update or a rollback. */
 export interface Pace {
   delay: string;
   failureAction: string;
@@ -90,7 +90,7 @@ export const replicas = (count: number, perNode: number): Row[] => [
   ),
 ];
 
-/** `--oom-score-adj` and `--workdir`, as the first process has them. */
+/** `--oom-score-adj` and `--workdir`, checked on PID 1. */
 export const firstProcess = (oomScoreAdj: number, workdir: string): Row[] => [
   row(
     "--oom-score-adj",

@@ -13,8 +13,8 @@ import {
 } from "./row.ts";
 
 /**
- * One service with all of these: `docker service create` with each flag. In the words GIVEN stands for a directory of the
- * host, ENV_FILE for a file in it.
+ * The flags of `docker service create`, all applied to one service. In the arguments, GIVEN stands for a host
+ * directory, and ENV_FILE for a file in it.
  */
 export const CREATE: Row[] = [
   row("--name", ["--name", "all"], ({ spec }) => spec.Spec.Name, "all"),
@@ -190,7 +190,7 @@ export const CREATE: Row[] = [
   row("--quiet", ["--quiet"], ({ spec }) => spec.ID.length, 25),
 ];
 
-/** Another service, with what does not go together with those. */
+/** Flags that conflict with those above, for a separate service. */
 export const USER: Row[] = [
   row(
     "--init",

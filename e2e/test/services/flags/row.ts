@@ -4,7 +4,7 @@ import type { Cli } from "../../../src/clients/cli.ts";
 // biome-ignore lint/suspicious/noExplicitAny: what docker prints is read by path
 export type Json = any;
 
-/** What a flag's row looks at. */
+/** The state that a row can inspect. */
 export interface Seen {
   /** `docker service inspect`. */
   spec: Json;
@@ -15,7 +15,7 @@ export interface Seen {
   sh(script: string): Promise<string>;
 }
 
-/** A flag of docker's, and what must be so where it was given. */
+/** A docker flag and its expected effect. */
 export interface Row {
   flags: string;
   args: string[];
@@ -32,9 +32,9 @@ export const row = (flags: string, args: string[], see: Row["see"], is: unknown)
 });
 /** The lines that are not empty. */
 export const lines = (text: string) => text.split("\n").filter((line) => line !== "");
-/** A line of the first process's status in /proc. */
+/** A line of /proc/1/status. */
 export const ofFirst = (field: string) => (seen: Seen) => seen.sh(`grep ^${field}: /proc/1/status`);
-/** Whether the first process may ever have a capability. */
+/** Whether PID 1 has the capability in its bounding set. */
 export const hasCapability = async (seen: Seen, bit: number) =>
   ((BigInt(`0x${(await ofFirst("CapBnd")(seen)).split(":")[1]!.trim()}`) >> BigInt(bit)) & 1n) === 1n;
 /** A limit of the container's cgroup, by its file in either version. */
@@ -50,7 +50,7 @@ export function flagsOf(rows: Row[]): string[] {
   return rows.flatMap(({ args }) => args).flatMap((word) => /^--[a-z-]+/.exec(word) ?? []);
 }
 
-/** A test for each row, of what `seen` gives by then. */
+/** Registers a test for each row. `seen` is called when the test runs. */
 export function check(rows: Row[], seen: () => Seen): void {
   for (const { flags, see, is } of rows) {
     it(flags, async () => {
