@@ -48,7 +48,7 @@ export class CommittedStream implements AsyncIterable<Committed>, AsyncIterator<
     });
   }
 
-  /** The consumer has left its loop. */
+  /** Called when the consumer exits its loop. */
   return(): Promise<IteratorResult<Committed>> {
     return Promise.resolve({ done: true, value: undefined });
   }

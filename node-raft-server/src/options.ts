@@ -9,13 +9,16 @@ export interface RaftOptions {
   id: number;
   /** The members of a new group, including this node. Ignored if there is a log. */
   bootstrap?: Peer[];
-  /** With `bootstrap`: the state machine's state that the new group begins with, and the index at which its log begins. */
+  /**
+   * With `bootstrap`: the initial state of the new group's state machine, and the index at which its log
+   * begins.
+   */
   state?: { index: LogIndex; data: Uint8Array };
   /** The members of the group that this node joins. Ignored if there is a log. */
   join?: Peer[];
   transport: (inbound: Inbound) => Transport;
   clock: Clock;
-  /** Gets the log of raft-rs: its warnings, and the rest at the level `debug`. */
+  /** Receives the log messages of raft-rs: warnings as such, the rest at level `debug`. */
   logger?: Logger;
   /** Default 100. */
   tickMs?: number;
@@ -42,7 +45,10 @@ export interface RaftOptions {
   windowBytes?: number;
   /** With less free disk space, the node transfers its leadership, and rejects proposals once it has no reserve; default 32 MiB. */
   minFreeBytes?: number;
-  /** Disk space that is held for the log in case others fill the disk, at most a twentieth of it; default none. */
+  /**
+   * Disk space that is reserved for the log in case other programs fill the disk, at most 5% of it; default
+   * none.
+   */
   reserveBytes?: number;
   /** How long `promote` waits for a learner to catch up; default 30,000. */
   promoteTimeoutMs?: number;

@@ -1,7 +1,7 @@
 import { type Clock, elapsed } from "@creel/shared";
 import type { Stall } from "./types.ts";
 
-/** Shorter delays are normal. The native side reports writes by the same two numbers. */
+/** Shorter delays are normal. The native side uses the same two constants to report slow writes. */
 const MIN_STALL_MS = 250;
 const RECENT_WRITES = 4;
 const MEMORY_MS = 30_000;
@@ -16,7 +16,10 @@ function nthLongest(delays: number[], n: number): number {
   return ms < MIN_STALL_MS ? 0 : Math.round(Math.min(ms, MAX_TIMEOUT_MS));
 }
 
-/** Adapts the election timeout to the slowest member. With a fixed one, slow members would hold one election after another. */
+/**
+ * Adapts the election timeout to the slowest member. With a fixed timeout, slow members would cause repeated
+ * elections.
+ */
 export class Pace {
   /** The timeout while no member is slow. */
   minimumMs: number;

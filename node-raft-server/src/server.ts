@@ -53,7 +53,7 @@ class Server implements RaftServer {
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
   #ticks = 0;
-  /** The part of a tick that is due while the election timeout is stretched. */
+  /** Accumulates fractions of a tick while the election timeout is extended. */
   #partialTick = 0;
   #idleTicks = 0;
   #isQuiesced = false;
@@ -299,8 +299,8 @@ class Server implements RaftServer {
   }
 
   /**
-   * A learner only answers, so nobody would find it at a new address. If it has missed its promotion, the group may have no
-   * majority without it.
+   * A learner never initiates messages, so the others would not discover its new address. If it has missed
+   * its promotion, the group may have no quorum without it.
    */
   #announce(): void {
     const { id, role, leader, peers, removed } = this.status();

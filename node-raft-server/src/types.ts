@@ -26,7 +26,7 @@ export interface PeerProgress {
   snapshot: boolean;
 }
 
-/** For how long a member is repeatedly held up: by a write to its log, and while its process gets no CPU. */
+/** The duration of a member's recurring stalls: in log writes, and from CPU starvation. */
 export interface Stall {
   diskMs: number;
   cpuMs: number;
@@ -91,9 +91,12 @@ export interface RaftServer {
   /** Starts an election without waiting for the election timeout. */
   campaign(): void;
   status(): RaftStatus;
-  /** The slow members among this one and those that have sent it messages. */
+  /** The stalls of slow members, among this node and those that have sent it messages. */
   stalls(): (Stall & { id: number })[];
-  /** Raises the election timeout to this many ticks. It is never shorter than the options say, and longer while a member is slow. */
+  /**
+   * Raises the election timeout to `ticks`. It is never shorter than the configured timeout, and is longer
+   * while a member is slow.
+   */
   setElectionTicks(ticks: number): void;
   /** Calls `listener` when role, leader, term, members or disk state change. Returns a function that unsubscribes. */
   onStatus(listener: (status: RaftStatus) => void): () => void;
@@ -101,7 +104,7 @@ export interface RaftServer {
   receive(from: number, message: Uint8Array): boolean;
   /** Resolves when the server has stopped, with the error if it has failed. */
   readonly closed: Promise<CreelError | undefined>;
-  /** That error, from the moment of the failure. */
+  /** The error with which `closed` resolves, available as soon as the server fails. */
   readonly failure: CreelError | undefined;
   stop(): Promise<void>;
 }
@@ -110,7 +113,7 @@ export interface RaftServer {
 export interface Inbound {
   /** Delivers a message from the node `from`; returns false if it was dropped. */
   deliver(from: number, message: Uint8Array, stall?: Stall): boolean;
-  /** To be sent with each message of this node. */
+  /** This node's current stall, which is sent with each message. */
   stall?(): Stall | undefined;
   /** A message to that node was lost. */
   unreachable(id: number): void;
@@ -122,7 +125,10 @@ export interface Inbound {
 export interface Transport {
   /** Never blocks and may drop messages. Calls `Inbound.snapshotSent` for each snapshot. `to.address` may be empty. */
   send(to: Peer, message: Uint8Array, snapshot: boolean): void;
-  /** Tells a node where this one is, without a message. For transports whose addresses can change. */
+  /**
+   * Announces this node's address to a peer, without a Raft message. For transports whose addresses can
+   * change.
+   */
   announce?(to: Peer): void;
   close(): void;
 }

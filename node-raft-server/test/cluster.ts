@@ -17,7 +17,7 @@ import {
 
 export type Extra = Partial<RaftOptions> & { manual?: boolean };
 
-/** A node and a state machine that remembers what it was given. */
+/** A node with a state machine that records everything it applies. */
 export class TestNode {
   raft!: RaftServer;
   /** Entries as text, a snapshot's lines first. */
@@ -105,7 +105,7 @@ export class TestNode {
   }
 }
 
-/** Nodes that are stopped, and their files removed, at the end. */
+/** A set of test nodes. Teardown stops them and removes their files. */
 export class TestCluster {
   readonly dir = mkdtempSync(join(raftTmpdir(), "creel-raft-"));
   readonly nodes: TestNode[] = [];
@@ -116,7 +116,7 @@ export class TestCluster {
     return node;
   }
 
-  /** `count` nodes that begin together. */
+  /** Bootstraps a new group of `count` nodes. */
   async bootstrap(count: number, extra: Extra = {}): Promise<TestNode[]> {
     const nodes = Array.from({ length: count }, (_, i) => this.node(i + 1));
     for (const node of nodes) await node.bind();
@@ -141,7 +141,7 @@ export class TestCluster {
   }
 }
 
-/** Waits until it holds, a minute at most. */
+/** Waits up to a minute for `holds` to return true. */
 export async function until(what: string, holds: () => boolean): Promise<void> {
   const deadline = Date.now() + 60_000;
   while (!holds()) {

@@ -1,4 +1,4 @@
-// Proposes numbers without end, and prints each once it is acknowledged. Killed by its parent.
+// Proposes numbers in an endless loop, and prints each once it is acknowledged. Killed by its parent.
 import { writeSync } from "node:fs";
 import { systemClock } from "@creel/shared";
 import { openRaft } from "../src/mod.ts";

@@ -5,7 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
-/** Runs the proposer until it has acknowledged `count`, then kills it; what it found at its start, what it acknowledged. */
+/**
+ * Runs the proposer until it has acknowledged `count` entries, then kills it. Returns the entries that it
+ * found at startup and those that it acknowledged.
+ */
 async function run(dir: string, count: number): Promise<{ found: string[]; acknowledged: string[] }> {
   const child = spawn(process.execPath, [join(import.meta.dirname, "crash.child.ts"), dir], {
     stdio: ["ignore", "pipe", "inherit"],

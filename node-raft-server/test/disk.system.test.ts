@@ -33,7 +33,7 @@ describe("on a full disk", () => {
     for (const node of nodes) await node.bind();
     const bootstrap = nodes.map((n) => n.peer);
     await Promise.all(nodes.map((n) => n.start({ bootstrap })));
-    // Bytes that no compression makes smaller, until the disk is full.
+    // Proposes incompressible data until the disk is full.
     const piece = () => crypto.getRandomValues(Buffer.alloc(60_000));
     let code = "none";
     for (let i = 0; i < 500 && code !== "disk_full"; i += 1) {

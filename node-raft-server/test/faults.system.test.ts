@@ -1,4 +1,5 @@
-// Random cuts, losses, restarts and snapshots under load; afterwards all nodes agree and nothing acknowledged is lost.
+// Random partitions, message loss, restarts and snapshots under load. Afterwards all nodes must agree, and no
+// acknowledged entry may be lost.
 import { strict as assert } from "node:assert";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +10,7 @@ import { until } from "./cluster.ts";
 
 const IDS = [1, 2, 3];
 
-/** A network in memory that drops chosen messages. */
+/** An in-memory network that drops selected messages. */
 class Network {
   readonly inbound = new Map<number, Inbound>();
   readonly cut = new Set<string>();

@@ -27,7 +27,7 @@ describe("a new group from the last node of an old one", () => {
     await last.raft.propose(Buffer.from("5"));
     assert.deepEqual(last.state, ["1", "2", "3", "4", "5"]);
 
-    // one of the others comes back with the old log: nobody listens to it
+    // a former member returns with the old log, and must be ignored
     await leader.start();
     await new Promise((resolve) => setTimeout(resolve, 500));
     assert.equal(last.raft.status().role, "leader");

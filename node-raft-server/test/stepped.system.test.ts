@@ -3,7 +3,7 @@ import type { Clock } from "@creel/shared";
 import { openRaft, type RaftServer } from "../src/mod.ts";
 import { MemoryDisk, steppedOpener } from "../src/simulation/mod.ts";
 
-/** Time that passes only in `pass`. */
+/** A fake clock that only advances in `pass`. */
 class HandClock implements Clock {
   #now = 0;
   #timers: { at: number; fn: () => void }[] = [];

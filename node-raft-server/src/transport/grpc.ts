@@ -29,7 +29,10 @@ export interface GrpcTransportOptions {
   clock: Clock;
   /** Opens a client with a connection of its own for that peer; the transport closes it. */
   open: (peer: Peer) => RaftClient;
-  /** Returns a check that throws if the caller may not speak for the node `from`. It is repeated while the caller sends. */
+  /**
+   * Returns a check that throws if the caller is not authorized to act as node `from`. It is repeated while
+   * the caller sends.
+   */
   guard?: (call: RaftCall, from: number) => () => void;
   random?: Random;
 }
@@ -90,13 +93,13 @@ class Grpc implements Transport {
     else link.messages.send(message);
   }
 
-  /** A stream of its own, with the first and empty part of a message that never ends. */
+  /** Opens a separate stream, and sends only the empty first frame of a message that is never completed. */
   announce(to: Peer): void {
     const { id, address, open } = this.#options;
     if (this.#closed || !to.address) return;
     const client = open({ id: to.id, address: this.#addresses.get(to.id) || to.address });
     const stream = client.exchange(new Metadata(), { deadline: Date.now() + ANNOUNCE_TIMEOUT_MS });
-    // the caller repeats it until it hears of a leader
+    // the caller retries until it learns of a leader
     stream.on("error", () => {});
     stream.on("status", () => client.close());
     stream.resume();
@@ -168,7 +171,7 @@ class Grpc implements Transport {
     };
   }
 
-  /** This node's streams to the sender of `frame` stop waiting to reconnect. */
+  /** Cancels the reconnect backoff of this node's streams to the sender of `frame`. */
   #onSenderRunning(frame: RaftFrame): void {
     if (frame.address) this.#addresses.set(frame.from, frame.address);
     const link = this.#links.get(frame.from);

@@ -18,7 +18,7 @@ type Sink = ThreadsafeFunction<Vec<NativeEvent>, Unknown<'static>, Vec<NativeEve
 /// How a node runs.
 enum Runner {
     Thread(Driver),
-    /// On the caller's thread, by calls of `run`.
+    /// Runs on the caller's thread, driven by calls of `run`.
     Caller(Box<Stepped>),
 }
 
@@ -138,7 +138,7 @@ impl NativeRaft {
         stepped.run().into_iter().map(NativeFlush::from).collect()
     }
 
-    /// A tick of the clock has passed.
+    /// Advances the logical clock by one tick.
     #[napi]
     pub fn tick(&self) {
         self.push(Command::Tick);
@@ -208,13 +208,13 @@ impl NativeRaft {
         })
     }
 
-    /// A message could not be sent.
+    /// Reports that a message to `peer` could not be sent.
     #[napi]
     pub fn unreachable(&self, peer: i64) {
         self.push(Command::Unreachable { peer: peer as u64 });
     }
 
-    /// A snapshot has arrived or was lost.
+    /// Reports whether a snapshot for `peer` arrived or was lost.
     #[napi]
     pub fn snapshot_sent(&self, peer: i64, ok: bool) {
         self.push(Command::SnapshotSent {
@@ -223,7 +223,7 @@ impl NativeRaft {
         });
     }
 
-    /// The consumer has received that many bytes of the committed stream.
+    /// Acknowledges that the consumer has received `bytes` of the committed stream.
     #[napi]
     pub fn consumed(&self, bytes: i64) {
         self.push(Command::Consumed {
@@ -248,7 +248,7 @@ impl NativeRaft {
         self.push(Command::Stop);
     }
 
-    /// Ends the node's thread after the event `stopped`.
+    /// Joins the node's thread. Call it after the `stopped` event.
     #[napi]
     pub fn release(&self) {
         drop(self.runner.lock().expect("no panic holds it").take());

@@ -19,7 +19,8 @@ impl Cipher {
         self.0.is_some()
     }
 
-    /// Encrypts bytes. `associated_data` says where they belong and is authenticated too, so that encrypted pieces cannot be exchanged.
+    /// Encrypts bytes. `associated_data` identifies their position and is authenticated too, so that
+    /// encrypted blocks cannot be swapped.
     pub fn seal(&self, associated_data: &[u8], plain: &[u8]) -> Vec<u8> {
         let Some(cipher) = &self.0 else {
             return plain.to_vec();

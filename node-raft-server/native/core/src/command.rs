@@ -18,7 +18,7 @@ pub enum Change {
 #[derive(Debug)]
 pub enum Command {
     Tick,
-    /// A leader sends heartbeats, although no tick has passed.
+    /// Makes a leader send heartbeats without waiting for a tick.
     Heartbeat,
     Propose {
         id: u64,
@@ -47,7 +47,7 @@ pub enum Command {
         peer: u64,
         ok: bool,
     },
-    /// The consumer has received that many bytes of the committed stream.
+    /// Acknowledges that the consumer has received `bytes` of the committed stream.
     Consumed {
         bytes: usize,
     },

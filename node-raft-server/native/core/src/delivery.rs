@@ -63,7 +63,7 @@ impl Delivery {
         self.membership(metadata.index, metadata.get_conf_state(), &head.members);
     }
 
-    /// The members from `index` on.
+    /// Records the membership that applies from `index` on.
     pub fn membership(&mut self, index: u64, conf: &ConfState, members: &Members) {
         self.seen = index;
         let mut voters = conf.get_voters().to_vec();
@@ -78,12 +78,12 @@ impl Delivery {
         }));
     }
 
-    /// An entry without content for the consumer was committed.
+    /// Records a committed entry that has no payload for the consumer.
     pub fn skip(&mut self, index: u64) {
         self.seen = index;
     }
 
-    /// A normal entry was committed.
+    /// Queues a committed normal entry.
     pub fn entry(&mut self, entry: &Entry) {
         let index = entry.index;
         self.seen = index;
@@ -99,7 +99,7 @@ impl Delivery {
         }
     }
 
-    /// The consumer has received that many bytes.
+    /// Acknowledges that the consumer has received `bytes`, which frees space in the window.
     pub fn consumed(&mut self, bytes: usize) {
         self.unconsumed = self.unconsumed.saturating_sub(bytes);
     }

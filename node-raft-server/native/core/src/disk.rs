@@ -32,17 +32,17 @@ pub trait Disk: Send + Sync {
     /// Returns when the snapshot is durable.
     fn write_snapshot(&self, head: &SnapshotHead, data: &[u8]) -> Result<()>;
     fn read_snapshot(&self, index: u64) -> Result<(SnapshotHead, Vec<u8>)>;
-    /// Removes other snapshots, except for the latest `older` ones before that index, and the remains of interrupted
-    /// writes.
+    /// Removes other snapshots, except for the latest `older` ones before that index, and leftovers of
+    /// interrupted writes.
     fn sweep_snapshots(&self, index: u64, older: usize);
     /// Frees the space of removed entries.
     fn purge(&self);
     /// None if unknown.
     fn free_bytes(&self) -> Option<u64>;
-    /// The space that is held for writes to a full disk.
+    /// The disk space that is reserved for writes when the disk is full.
     fn reserved_bytes(&self) -> u64 {
         0
     }
-    /// Takes that space again, if there is enough.
+    /// Refills the reserve if there is enough free space.
     fn refill_reserve(&self) {}
 }

@@ -36,7 +36,8 @@ pub struct EngineDisk {
 }
 
 impl EngineDisk {
-    /// Opens the log in `dir` after checking its files, or creates an empty one. It holds `reserve_bytes` for a full disk.
+    /// Opens the log in `dir` after checking its files, or creates an empty one. Reserves `reserve_bytes` for
+    /// when the disk is full.
     pub fn open(dir: &Path, cipher: Arc<Cipher>, reserve_bytes: u64) -> Result<Self> {
         let log_dir = dir.join("log");
         fs::create_dir_all(&log_dir).map_err(|e| Error::io(&log_dir, &e))?;

@@ -74,12 +74,12 @@ pub enum Event {
     Wrote {
         ms: u32,
     },
-    /// A line of the log of raft-rs.
+    /// A log message from raft-rs.
     Log {
         text: String,
         is_warning: bool,
     },
-    /// The node has failed, because its disk has.
+    /// The node has stopped because of a disk failure.
     Fatal(Error),
     Stopped,
 }

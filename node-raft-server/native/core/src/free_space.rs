@@ -7,7 +7,7 @@ use crate::node::Node;
 
 /// The log engine allocates space in steps of this size, plus a little for a new file.
 const ALLOCATION: u64 = 3 << 20;
-/// The last of the reserve is left for elections and for writes that have begun.
+/// The part of the reserve that is kept for elections and for writes in progress.
 const MIN_RESERVE: u64 = 256 << 10;
 
 impl Node {
@@ -20,7 +20,7 @@ impl Node {
             .is_some_and(|free| free < self.options.min_free_bytes);
         self.disk_full = is_low && disk.reserved_bytes() < MIN_RESERVE;
         self.offered_lead &= is_low;
-        // If all disks are almost full, the leadership must come to rest with a node that still has a reserve.
+        // If all disks are almost full, the leadership must settle on a node that still has a reserve.
         if !is_low
             || (self.offered_lead && !self.disk_full)
             || self.raw.raft.state != StateRole::Leader

@@ -1,4 +1,4 @@
-//! Collects the log of raft-rs, which leaves the node as events.
+//! Buffers the log messages of raft-rs, which the node emits as events.
 
 use std::fmt::{Arguments, Write};
 use std::sync::{Arc, Mutex, PoisonError};

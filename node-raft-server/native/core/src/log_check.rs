@@ -36,7 +36,8 @@ pub fn make_durable(dir: &Path) -> Result<()> {
             file.sync_data()
         };
         match rewrite().map_err(|e| Error::io(&path, &e)) {
-            // A copy-on-write file system needs space for it. The node must start all the same, so that users can free some.
+            // The rewrite needs free space on a copy-on-write file system. The node must start anyway, so
+            // that users can free some.
             Err(error) if error.code == Code::DiskFull => {}
             result => result?,
         }

@@ -10,7 +10,7 @@ const BATCH: usize = 4096;
 /// Maximum number of queued messages from other nodes; Raft retries dropped ones.
 const MAX_MESSAGES: usize = 8192;
 const MAX_MESSAGE_BYTES: usize = 1 << 30;
-/// Maximum number of queued ticks: the time of a slow write is not made up for.
+/// Maximum number of queued ticks, so that ticks missed during a slow write are not all replayed.
 const MAX_TICKS: usize = 5;
 
 #[derive(Default)]

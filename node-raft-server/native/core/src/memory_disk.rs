@@ -191,7 +191,7 @@ impl Disk for MemoryDisk {
     }
 
     fn sweep_snapshots(&self, index: u64, older: usize) {
-        // What stays is swept after the next snapshot.
+        // Leftovers are removed after the next snapshot.
         let _ = self.put(Write::Sweep(index, older), 0, false);
     }
 

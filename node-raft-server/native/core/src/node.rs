@@ -52,7 +52,7 @@ pub struct Options {
     pub window_bytes: usize,
     /// With less free space, the node gives up its leadership; without a reserve, it also rejects proposals.
     pub min_free_bytes: u64,
-    /// Disk space that is held for the log, at most a twentieth of its file system.
+    /// Disk space that is reserved for the log; at most 5% of its file system.
     pub reserve_bytes: u64,
     pub key: Option<[u8; 32]>,
     /// Replaces a group that has lost its quorum by one with this node only, at this address.
@@ -179,7 +179,7 @@ impl Node {
         node.check_disk();
         let alone = node.raw.raft.prs().conf().to_conf_state().get_voters() == [node.options.id];
         if alone && !node.disk_full {
-            // If it fails, the election timeout begins another campaign.
+            // If it fails, the election timeout triggers another campaign.
             let _ = node.raw.campaign();
         }
         Ok(node)
@@ -295,7 +295,7 @@ impl Node {
                 self.raw.read_index(context);
             }
             Command::TransferLeader { id, to } => self.answer(id, |node| node.transfer(id, to)),
-            // The caller sees in the status whether it has won.
+            // The caller learns the election's result from the status.
             Command::Campaign => drop(self.raw.campaign()),
             Command::Receive { from, message } => self.receive(from, &message),
             Command::Unreachable { peer } => self.raw.report_unreachable(peer),
@@ -373,7 +373,7 @@ impl Node {
         let known = message.from == from && message.to == self.options.id && !self.members.was_removed(from);
         let snapshot_broken =
             kind == MessageType::MsgSnapshot && open_envelope(message.get_snapshot()).is_none();
-        // A heartbeat names only entries that this node has acknowledged.
+        // A heartbeat's commit index only covers entries that this node has acknowledged.
         let (term, last) = (self.raw.raft.term, self.raw.raft.raft_log.last_index());
         if known && kind == MessageType::MsgHeartbeat && message.term >= term && message.commit > last {
             let text = format!(
@@ -387,7 +387,7 @@ impl Node {
             if self.members.address(from).is_some() {
                 self.last_message.insert(from, self.ticks);
             }
-            // Raft refuses messages of unknown peers, which is like losing them.
+            // Raft rejects messages from unknown peers, which is equivalent to message loss.
             let _ = self.raw.step(message);
         }
     }

@@ -1,5 +1,5 @@
-//! A file that holds disk space for the log. When others have filled the disk, it gives up space for one write at a time, so
-//! that whoever fills the disk gets next to none of it.
+//! A file that reserves disk space for the log. When other programs have filled the disk, it releases space
+//! for one write at a time, so that they can take almost none of it.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Code, Result};
 
-/// What a write may need beyond its data: partial blocks, the file system's own records, a new file of the log.
+/// The space that a write may need beyond its data: partial blocks, file system metadata, a new log file.
 const OVERHEAD: u64 = 32 << 10;
-/// With more free space than this beyond its data, a write needs no help.
+/// A write does not use the reserve if this much space would remain free.
 const AMPLE: u64 = 4 << 20;
-/// Another program may take the space first. Each attempt offers four times as much.
+/// Another program may take the released space first. Each attempt releases four times as much as the last.
 const ATTEMPTS: u32 = 4;
-/// The reserve is at most this part of its file system.
+/// The reserve is at most 1/FRACTION of its file system.
 const FRACTION: u64 = 20;
 
 /// The free bytes of a file system, and its size.
@@ -27,12 +27,13 @@ pub(crate) fn space_at(dir: &Path) -> Option<(u64, u64)> {
     Some((stat.f_bavail * stat.f_frsize, stat.f_blocks * stat.f_frsize))
 }
 
-/// The file `reserve` in a log's directory. If it cannot be made or changed, the log works as it does without one.
+/// The file `reserve` in a log's directory. If it cannot be created or resized, the log works without a
+/// reserve.
 pub(crate) struct Reserve {
     dir: PathBuf,
-    /// Its full size; 0: there is none.
+    /// The target size; 0: no reserve.
     wanted: u64,
-    /// Whether it may be smaller than that.
+    /// Whether the file may be smaller than the target size.
     is_short: AtomicBool,
 }
 
@@ -50,7 +51,7 @@ impl Reserve {
         std::fs::metadata(self.dir.join("reserve")).map_or(0, |found| found.len())
     }
 
-    /// Brings it to its full size, if that leaves as much again to others.
+    /// Grows the file to its target size, if at least as much space remains free.
     pub(crate) fn refill(&self) {
         if self.wanted > 0 && self.is_short.load(Ordering::Relaxed) && self.free() > 2 * self.wanted {
             self.grow_to(self.wanted);
@@ -85,7 +86,7 @@ impl Reserve {
         }
     }
 
-    /// What root may still write is not known, so this is 0 earlier than a write fails.
+    /// Excludes the blocks that are reserved for root, so it can be 0 while writes still succeed.
     fn free(&self) -> u64 {
         space_at(&self.dir).map_or(u64::MAX / 2, |(free, _)| free)
     }
@@ -98,14 +99,15 @@ impl Reserve {
 
     fn shrink_to(&self, bytes: u64) {
         self.is_short.store(true, Ordering::Relaxed);
-        // The write that follows reports a disk that fails.
+        // A disk failure is reported by the write that follows.
         let _ = self.open().map(|file| file.set_len(bytes));
     }
 
     fn grow_to(&self, bytes: u64) {
         let have = self.bytes();
         if let Some(file) = self.open().filter(|_| bytes > have) {
-            // SAFETY: a system call on an open file. After a failure, the file's size still tells what it holds.
+            // SAFETY: a system call on an open file. After a failure, the file's size still shows how much is
+            // reserved.
             unsafe { libc::posix_fallocate(file.as_raw_fd(), have as i64, (bytes - have) as i64) };
         }
     }

@@ -158,8 +158,8 @@ fn take_chunk(input: &mut impl Read, number: u64) -> Option<Vec<u8>> {
     (crc(number, &bytes) == sum).then_some(bytes)
 }
 
-/// Removes other snapshot files, except for the latest `older` ones before that one, and the remains of interrupted
-/// writes.
+/// Removes other snapshot files, except for the latest `older` ones before that one, and leftovers of
+/// interrupted writes.
 pub fn sweep(dir: &Path, index: u64, older: usize) {
     let Ok(entries) = fs::read_dir(dir) else { return };
     let current = path(dir, index);

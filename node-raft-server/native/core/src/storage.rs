@@ -21,7 +21,7 @@ const KEY_HARD_STATE: &[u8] = b"hard_state";
 const KEY_SNAPSHOT: &[u8] = b"snapshot";
 const KEY_TRUNCATED: &[u8] = b"truncated";
 const CACHE_BYTES: usize = 16 << 20;
-/// The most data that stays in the log before a snapshot.
+/// Maximum size of the log tail that is retained before a snapshot.
 const TAIL_BYTES: usize = 4 << 20;
 const KEY_PROOF: &[u8] = b"creel";
 /// A new group starts with an empty snapshot at this index, from which joining nodes get the members.
@@ -49,7 +49,7 @@ pub enum Start {
     Restore(Vec<Peer>, u64, Vec<u8>),
     /// As a node that joins an existing group.
     Join(Vec<Peer>),
-    /// Not at all: a missing log is an error.
+    /// It is not initialized: a missing log is an error.
     Existing,
 }
 

@@ -1,4 +1,4 @@
-//! All that raft uses of `fxhash`, which is abandoned (RUSTSEC-2025-0057), from the crate that the Rust project keeps.
-//! It hashes the keys of maps in memory only.
+//! Replaces the unmaintained `fxhash` (RUSTSEC-2025-0057) with the Rust project's `rustc-hash`, for the one
+//! type that raft uses. It only hashes the keys of in-memory maps.
 
 pub use rustc_hash::FxHasher;

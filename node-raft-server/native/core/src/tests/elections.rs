@@ -1,4 +1,4 @@
-//! Three nodes without threads, their messages handed over by hand.
+//! Three nodes without threads, whose messages the test delivers.
 
 use crate::command::Command;
 use crate::event::{Committed, Event};
@@ -50,7 +50,7 @@ fn group(seed: u64) -> Group {
 }
 
 impl Group {
-    /// Runs one node, then whatever its messages set off, in order.
+    /// Runs a command on one node, then delivers all resulting messages in order.
     fn run(&mut self, at: usize, command: Command) {
         let mut mail = std::collections::VecDeque::from([(at, command)]);
         while let Some((at, command)) = mail.pop_front() {

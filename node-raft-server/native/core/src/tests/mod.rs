@@ -1,4 +1,4 @@
-//! Tests that cross this crate's files.
+//! Tests that span several modules of this crate.
 
 mod elections;
 mod stepped;

@@ -1,4 +1,4 @@
-//! A node in memory: what it says of its disk, and what a power cut leaves.
+//! Tests of an in-memory node: the syncs that it reports, and what survives a power failure.
 
 use crate::command::{Change, Command};
 use crate::event::{Committed, Event};
@@ -32,7 +32,7 @@ fn open(disk: &MemoryDisk) -> Stepped {
     .expect("opens")
 }
 
-/// Runs the commands with a disk that syncs at once; what was committed comes back.
+/// Runs the commands, syncs the disk immediately, and returns the committed entries.
 fn settled(node: &mut Stepped, disk: &MemoryDisk, commands: Vec<Command>) -> Vec<String> {
     commands.into_iter().for_each(|c| assert!(node.mailbox().push(c)));
     let flushes = node.run();
@@ -150,12 +150,13 @@ fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
     assert!(found.contains(&"b".to_string()), "{found:?}");
 }
 
-/// RUSTSEC-2024-0437 is about this input. protobuf 2.28 refuses a group in a group; a version that recursed would overflow the stack.
+/// The input of RUSTSEC-2024-0437. protobuf 2.28 rejects nested groups; a version that recursed would
+/// overflow the stack.
 #[test]
 fn a_message_of_a_million_nested_groups_is_dropped() {
     // The start of a group in field 100, which no message has.
     let groups = [0xa3, 0x06].repeat(1 << 20);
-    // The same as an entry, field 7, whose length is 2^21.
+    // The same bytes inside an entry (field 7) of length 2^21.
     let in_an_entry = [&[0x3a, 0x80, 0x80, 0x80, 0x01], &groups[..]].concat();
     let disk = MemoryDisk::default();
     let mut node = open(&disk);

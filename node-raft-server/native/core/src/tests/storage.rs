@@ -191,7 +191,8 @@ fn a_torn_write_is_forgiven_and_damage_is_named() {
     drop(storage);
 
     let at = whole.windows(14).position(|w| w == b"entry number 3").unwrap();
-    // The entry, the lengths before it, and a hole of zeros over it: whole batches behind show that it is damage.
+    // Corrupts the entry, then the lengths before it, then zeroes both. The valid batches that follow prove
+    // that it is no torn write.
     for hurt in [at..at + 1, at - 20..at - 12, at - 30..at + 14] {
         let mut bytes = whole.clone();
         bytes[hurt.clone()]
