@@ -10,16 +10,16 @@ export type ContextSource =
   | { kind: "session"; name: string; session?: string }
   /** The body of a request: an archive, compressed or not. */
   | { kind: "archive"; body: Readable }
-  /** An archive, or a Dockerfile alone, that the client uploads on its session. */
+  /** An archive or a single Dockerfile that the client uploads on its session. */
   | { kind: "upload"; id: string }
-  /** A git repository, or a Dockerfile or an archive by HTTP. */
+  /** A git repository, or the HTTP URL of a Dockerfile or archive. */
   | { kind: "url"; url: string }
   | { kind: "image"; reference: string }
-  /** The result of another build that still runs. */
+  /** The result of another build that is still running. */
   | { kind: "result"; result: BuildResult }
   | { kind: "empty" };
 
-/** Something that a build reads, as BuildKit names it for source policies. */
+/** An input of a build, identified as in BuildKit's source policies. */
 export interface BuildSource {
   /** `docker-image://…`, `git://…`, `local://…`, or a URL. */
   identifier: string;
@@ -27,14 +27,14 @@ export interface BuildSource {
   platform?: Platform;
 }
 
-/** What a client asks for; both APIs translate to it. */
+/** A build request. Both build APIs translate their requests to it. */
 export interface BuildRequest {
   context: ContextSource;
-  /** The directory of the context that counts; empty: all. */
+  /** The subdirectory that is used as the context; empty: the root. */
   subdirectory: string;
   /** Where the Dockerfile is, if not in the context. */
   dockerfile: ContextSource | undefined;
-  /** Its path there; empty: `Dockerfile`. */
+  /** The Dockerfile's path in its source; empty: `Dockerfile`. */
   filename: string;
   /** `--build-context`. */
   namedContexts: Map<string, ContextSource>;
@@ -46,17 +46,17 @@ export interface BuildRequest {
   labels: Record<string, string>;
   /** `os/arch[/variant]`; empty: the node's. */
   platform: string;
-  /** True: no step is taken from the cache; names: those of these stages are not. */
+  /** True disables the cache for all steps; a list disables it for the stages with these names. */
   noCache: boolean | string[];
-  /** Asks registries for newer base images. */
+  /** Checks registries for newer base images. */
   pull: boolean;
-  /** Classic `--cache-from`: without any of these images here, nothing is taken from the cache. */
+  /** Classic `--cache-from`: the cache is only used if one of these images is on the node. */
   cacheFrom: string[] | undefined;
-  /** `--cache-from`: images, here or in a registry, whose inline cache is used. */
+  /** `--cache-from`: local or remote images whose inline cache is used. */
   cacheImages?: string[];
   /** For clients of dockerd's classic builder (solve/classic.ts), with the names of all build arguments that they sent. */
   classic?: { argNames: string[] } | undefined;
-  /** Whether the image gets an inline cache; also with the build argument BUILDKIT_INLINE_CACHE. */
+  /** Whether the image gets an inline cache. The build argument BUILDKIT_INLINE_CACHE also enables it. */
   inlineCache?: boolean;
   /** Rejects if the client's policy does not allow a source; called before each is used. */
   checkSource?(source: BuildSource): Promise<void>;
@@ -83,55 +83,58 @@ export interface RunOptions {
 export interface BuildResult {
   /** The id of the engine's image that has the layers; empty without layers. */
   layers: string;
-  /** The OCI image configuration, complete, in the order in which it is written. */
+  /** The complete OCI image configuration, with its fields in serialization order. */
   config: Record<string, unknown>;
 }
 
-/** What the error of a failed build has beside its message, where it applies. */
+/** The optional details of a failed build's error. */
 export interface BuildFailure extends Error {
   /** The exit status of the `RUN` command that failed. */
   exitCode?: number;
   /** That command with its shell, as in the message: `/bin/sh -c make`. */
   command?: string;
-  /** The Dockerfile, and its lines that the error is about. */
+  /** The Dockerfile, and the lines to which the error refers. */
   dockerfile?: { name: string; text: string };
   lines?: LineRange[];
 }
 
 /** A step's state. Each event replaces the one before it for the same step. */
 export interface StepStatus {
-  /** `sha256:…`, the same for the same step in the same build. */
+  /** `sha256:…`; identifies the step within its build. */
   digest: string;
   /** As BuildKit names it: `[build 2/5] RUN make`. */
   name: string;
-  /** Digests of the steps that come before it. */
+  /** Digests of the steps that it depends on. */
   inputs: string[];
   /** Milliseconds since the epoch. */
   started?: number;
   completed?: number;
   cached?: boolean;
   error?: string;
-  /** It runs nothing, such as `ENV` and `FROM build`: only the classic API shows it, BuildKit's has no such steps. */
+  /**
+   * The step runs nothing, such as `ENV` and `FROM build`. Only the classic API shows it; BuildKit has no
+   * such steps.
+   */
   metadata?: boolean;
   /** Present for the Dockerfile's own instructions, which the classic API counts. */
   instruction?: {
-    /** From 1, over all stages that are built, in the order of the Dockerfile. */
+    /** Counted from 1 across all built stages, in Dockerfile order. */
     number: number;
     total: number;
     text: string;
-    /** What the image's id would be after this step; once it has completed. */
+    /** The id that the image would have after this step; set once the step has completed. */
     image?: string;
   };
 }
 
-/** What happens in a build, as it happens. */
+/** A progress event of a build. */
 export type BuildEvent =
   | { type: "step"; step: StepStatus }
-  /** The container of a step's command, which starts. */
+  /** The container for a step's command is starting. */
   | { type: "container"; step: string; id: string }
-  /** What a step wrote; stream 1 is standard output, 2 standard error. */
+  /** A step's output; stream 1 is standard output, 2 standard error. */
   | { type: "output"; step: string; stream: number; data: Uint8Array; time: number }
-  /** Bytes of something named within a step: a layer, the context. */
+  /** The progress of a transfer within a step, such as a layer or the context. */
   | {
       type: "transfer";
       step: string;
@@ -143,7 +146,7 @@ export type BuildEvent =
     }
   | { type: "warning"; step: string; warning: DockerfileWarning; dockerfile: { name: string; text: string } };
 
-/** Where an image's or stage's files go, other than to the image store. */
+/** The destination for exporting a result as files instead of as an image. */
 export interface FilesExport {
   format: "local" | "tar";
   session: string;
@@ -155,21 +158,24 @@ export interface FilesExport {
 export interface Build {
   solve(request: BuildRequest): Promise<BuildResult>;
   /**
-   * Reads the Dockerfile and plans the build, but runs nothing: for `docker build --check` and `--call`. Without a target, it
-   * plans all stages. `warnings` has those of the text and those of the plan.
+   * Reads the Dockerfile and plans the build, but runs nothing: for `docker build --check` and `--call`.
+   * Without a target, it plans all stages. `warnings` includes those of the parser and the planner.
    */
   inspect(request: BuildRequest): Promise<Dockerfile>;
-  /** Adds the image to the node's images. Returns its id. Reports no events: each API has its own words for it. */
+  /**
+   * Adds the image to the node's images, and returns its id. Emits no events, since each API has its own
+   * messages for this.
+   */
   exportImage(result: BuildResult, names: string[]): Promise<string>;
   /** Sends the files to the client. `progress` gets the number of bytes that are sent. */
   exportFiles(result: BuildResult, to: FilesExport, progress?: (bytes: number) => void): Promise<void>;
-  /** Ends all that still runs and deletes received files. Finished steps stay in the cache. */
+  /** Cancels running steps and deletes received files. Finished steps stay in the cache. */
   end(): void;
-  /** After `end`, waits at most so long until its files are deleted. Never fails. */
+  /** After `end`, waits up to `timeoutMs` for the build's files to be deleted. Never fails. */
   waitUntilDeleted(timeoutMs: number): Promise<void>;
 }
 
-/** Builds images. The APIs only translate to it. */
+/** Builds images. Both build APIs are thin adapters for it. */
 export interface Builder {
   /** `signal` ends the build, as {@link Build.end} does. */
   begin(listener: (event: BuildEvent) => void, signal: AbortSignal): Promise<Build>;

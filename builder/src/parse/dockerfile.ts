@@ -14,14 +14,17 @@ import { Lines } from "./text/lines.ts";
 import { checkCharacters, type Statement, StatementReader } from "./text/statements.ts";
 import type { ArgInstruction, Dockerfile, LineRange, Stage } from "./types.ts";
 
-/** As much as BuildKit's clients can send. */
+/** The maximum size that BuildKit's clients can send. */
 const MAX_BYTES = 16 * 1024 ** 2;
-/** An image has at most some hundred layers. The limit keeps a generated file from holding up the daemon. */
+/**
+ * An image has at most a few hundred layers. The limit prevents a generated file from stalling the daemon.
+ */
 const MAX_INSTRUCTIONS = 10_000;
 
 /**
- * Reads a Dockerfile; `name` is for errors. `buildArgs` are the build's: BUILDKIT_SYNTAX and BUILDKIT_DOCKERFILE_CHECK replace
- * the directives, and others matter to build checks. Throws a {@link DockerfileError}.
+ * Parses a Dockerfile; `name` appears in errors. Among the `buildArgs`, BUILDKIT_SYNTAX and
+ * BUILDKIT_DOCKERFILE_CHECK override the directives, and the others are used by build checks. Throws a {@link
+ * DockerfileError}.
  */
 export function parseDockerfile(
   data: Uint8Array | string,
@@ -40,7 +43,7 @@ export function parseDockerfile(
 
   const lines = new Lines(text);
   let checker = new Checker({ skip: [], experimental: [], error: false });
-  /** Adds to an error what clients show: the lines, and the warnings before it. */
+  /** Adds the source lines and the warnings so far to an error, for clients to display. */
   const located = <Result>(where: () => LineRange, action: () => Result): Result => {
     try {
       return action();

@@ -5,7 +5,7 @@ import type { DockerfileWarning, LineRange } from "./types.ts";
 export class DockerfileError extends CreelError {
   readonly dockerfile: { name: string; text: string };
   readonly lines: LineRange[];
-  /** Build checks that the text before the error breaks. */
+  /** Build check warnings for the text before the error. */
   readonly warnings: DockerfileWarning[];
 
   constructor(
@@ -21,12 +21,12 @@ export class DockerfileError extends CreelError {
   }
 }
 
-/** An error in a part of a Dockerfile. {@link locate} adds where it is. */
+/** A Dockerfile error without a location, which {@link locate} adds. */
 export function syntaxError(message: string): CreelError {
   return new CreelError("dockerfile_invalid", { message });
 }
 
-/** Adds the place to an error of {@link invalid}; returns any other error as it is. */
+/** Adds the location to a {@link syntaxError}; returns any other error unchanged. */
 export function locate(
   error: unknown,
   dockerfile: { name: string; text: string },

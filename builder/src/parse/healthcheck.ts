@@ -1,6 +1,9 @@
-/** A health check as the image's configuration has it; times in nanoseconds, absent ones are the engine's defaults. */
+/**
+ * A health check in the format of an image configuration. Durations are in nanoseconds; absent ones use the
+ * engine's defaults.
+ */
 export interface Healthcheck {
-  /** `NONE`, or `CMD` or `CMD-SHELL` with what follows. */
+  /** `NONE`, or `CMD` or `CMD-SHELL` followed by the command. */
   Test: string[];
   Interval?: number;
   Timeout?: number;

@@ -1,6 +1,6 @@
 import type { Healthcheck } from "./healthcheck.ts";
 
-/** Lines of the Dockerfile, counted from 1, the last included. */
+/** An inclusive range of Dockerfile lines, counted from 1. */
 export interface LineRange {
   start: number;
   end: number;
@@ -17,28 +17,28 @@ export interface Dockerfile {
   globalArgs: ArgInstruction[];
   stages: Stage[];
   warnings: DockerfileWarning[];
-  /** From `# check=`, or what replaced it. */
+  /** From `# check=`, or from the build argument that overrides it. */
   checks: CheckOptions;
 }
 
 /** Which build checks warn (`# check=skip=JSONArgsRecommended;error=true`). */
 export interface CheckOptions {
-  /** Names of rules that are off. */
+  /** Names of disabled rules. */
   skip: "all" | string[];
-  /** Names of experimental rules that are on. */
+  /** Names of enabled experimental rules. */
   experimental: "all" | string[];
-  /** A warning ends the build. */
+  /** Warnings fail the build. */
   error: boolean;
 }
 
-/** A rule of Docker's build checks (https://docs.docker.com/reference/build-checks/) that the Dockerfile breaks. */
+/** A violation of one of Docker's build checks (https://docs.docker.com/reference/build-checks/). */
 export interface DockerfileWarning {
   rule: string;
   description: string;
   url: string;
   message: string;
   lines: LineRange[];
-  /** Index of the stage that must be built for this to matter; undefined: it always does. */
+  /** The warning only applies if the stage with this index is built; undefined: it always applies. */
   stage?: number;
 }
 
@@ -58,7 +58,7 @@ interface Base<Name extends string> {
   /** The whole instruction as written, continued lines joined, for progress and history: `RUN make && make install`. */
   original: string;
   lines: LineRange;
-  /** `# check=` right above it, for this instruction alone. */
+  /** From a `# check=` directly above it, which applies only to this instruction. */
   checks?: CheckOptions;
 }
 
@@ -73,7 +73,7 @@ export interface Heredoc {
 
 /** A command in shell form (`shell` has the line) or in exec form. */
 export interface Command {
-  /** Shell form: one text; exec form: the arguments. */
+  /** Shell form: a single string; exec form: the arguments. */
   arguments: string[];
   shell: boolean;
   heredocs: Heredoc[];
@@ -102,7 +102,10 @@ export interface RunInstruction extends Base<"RUN"> {
   security: string;
   devices: string[];
 }
-/** `RUN --mount`: its type and its options by name, unexpanded. What has no variables is already checked. */
+/**
+ * `RUN --mount`: its type and its options by name, unexpanded. Values without variables are already
+ * validated.
+ */
 export interface RunMount {
   type: string;
   options: Partial<
@@ -127,14 +130,14 @@ export interface CopyInstruction extends Base<"COPY" | "ADD"> {
   sources: string[];
   heredocs: Heredoc[];
   target: string;
-  /** `--from`, COPY alone. */
+  /** `--from`; COPY only. */
   from: string;
   chown: string;
   chmod: string;
   link: boolean;
   parents: boolean;
   exclude: string[];
-  /** ADD alone. */
+  /** ADD only. */
   checksum: string;
   keepGitDir: boolean | undefined;
   unpack: boolean | undefined;
@@ -145,7 +148,7 @@ export interface CommandInstruction extends Base<"CMD" | "ENTRYPOINT"> {
 export interface ShellInstruction extends Base<"SHELL"> {
   shell: string[];
 }
-/** Instructions with one word or text. */
+/** Instructions with a single string argument. */
 export interface TextInstruction extends Base<"WORKDIR" | "USER" | "STOPSIGNAL" | "MAINTAINER"> {
   value: string;
 }

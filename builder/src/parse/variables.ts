@@ -19,7 +19,9 @@ export function expand(word: string, variables: Variables, escapeToken = "\\"): 
   );
 }
 
-/** Like {@link expand}, and splits the result at spaces that are not quoted, also those that a variable brings. */
+/**
+ * Like {@link expand}, but splits the result at unquoted spaces, including those in the values of variables.
+ */
 export function expandWords(word: string, variables: Variables, escapeToken = "\\"): string[] {
   return explained(word, () =>
     processWords(word, { variables, escapeToken, quotes: "remove", maxLength: MAX_WORD }),
@@ -32,7 +34,7 @@ export function expandHeredoc(content: string, variables: Variables): string {
   return explained(content, () => processWord(content, options));
 }
 
-/** Which variables an expansion asked for. */
+/** The variables that an expansion looked up. */
 export interface VariableUse {
   /** Pass this to {@link expand} in place of the variables. */
   variables: Variables;
@@ -56,7 +58,7 @@ export function recordUse(variables: Variables): VariableUse {
 
 const MAX_QUOTED = 200;
 
-/** Adds the text to errors about it. */
+/** Runs `process`, and adds the text to its errors. */
 function explained<Result>(text: string, process: () => Result): Result {
   try {
     return process();

@@ -1,6 +1,8 @@
 import { formatPlatform, type Platform } from "../values/platform.ts";
 
-/** Arguments that each build has: `BUILDPLATFORM`, `TARGETARCH`, ... `--build-arg` overrides them. */
+/**
+ * The predefined arguments of every build: `BUILDPLATFORM`, `TARGETARCH`, ... `--build-arg` overrides them.
+ */
 export function automaticArguments(
   node: Platform,
   target: Platform,
@@ -38,7 +40,7 @@ export function proxyEnvironment(buildArgs: Record<string, string>): string[] {
   return [...values].flatMap(([name, value]) => [`${name}=${value}`, `${name.toLowerCase()}=${value}`]);
 }
 
-/** SOURCE_DATE_EPOCH as seconds; undefined without it. Throws an `Error` if it is no number. */
+/** SOURCE_DATE_EPOCH in seconds; undefined if it is not set. Throws an `Error` if it is not a number. */
 export function sourceDateEpoch(args: (name: string) => string | undefined): number | undefined {
   const value = args("SOURCE_DATE_EPOCH");
   if (value === undefined || value === "") return undefined;

@@ -48,7 +48,7 @@ function asParameter<T>(read: () => T): T {
   }
 }
 
-/** `env` with these variables; one that it has already keeps its place. */
+/** Merges `variables` into `env`. An existing variable keeps its position. */
 export function withVariables(env: string[], variables: string[]): string[] {
   return [...new Map([...env, ...variables].map((entry) => [splitVariable(entry)[0], entry])).values()];
 }

@@ -6,7 +6,7 @@ import type { CheckOptions, DockerfileWarning, LineRange } from "../parse/types.
 import { formatPlatform, type Platform } from "../values/platform.ts";
 import type { PlannedStage } from "./types.ts";
 
-/** Each compares a name with all variables. */
+/** Limited because each suggestion compares a name with all variables. */
 const MAX_SUGGESTIONS = 100;
 
 type Location = { lines: LineRange; checks?: CheckOptions };
@@ -40,7 +40,7 @@ export class PlanChecks {
 
   /** Files that are copied from the context although .dockerignore excludes them. */
   ignoredFiles(copies: ContextCopy[], patterns: string[]): void {
-    // with exceptions, an excluded directory can have files that are not
+    // with `!` patterns, an excluded directory may contain included files
     if (patterns.some((pattern) => pattern.startsWith("!"))) return;
     const ignored = new IgnorePatterns(patterns);
     const all = patterns.some((pattern) => ["*", "**", "**/*"].includes(pattern));

@@ -6,7 +6,7 @@ import { upperCaseName } from "./run.ts";
 import type { StageState } from "./stage-state.ts";
 import type { CopyTarget, FileOrigin, FilesAction, FilesStep } from "./types.ts";
 
-/** Plans `COPY` and `ADD`, with the entry in the history. */
+/** Plans `COPY` or `ADD`, and records its history entry. */
 export function planCopy(state: StageState, instruction: CopyInstruction, trigger: boolean): FilesStep {
   const { lines, name } = instruction;
   const expand = (word: string) => state.expand(word, instruction);
@@ -16,7 +16,7 @@ export function planCopy(state: StageState, instruction: CopyInstruction, trigge
   const sources = instruction.sources.map(expand);
   const target = expand(instruction.target);
   checkMode(state, mode, instruction);
-  // with --chmod, BuildKit copies onto the files below, and Dockerfiles rely on their links and modes
+  // with --chmod, BuildKit copies onto the previous layers, and Dockerfiles rely on their links and modes
   const link = instruction.link && mode === "";
   if (link && owner !== "" && !/^\d+(:\d+)?$/.test(owner)) {
     throw state.scope.error(
@@ -43,7 +43,7 @@ export function planCopy(state: StageState, instruction: CopyInstruction, trigge
     mode && ` --chmod=${mode}`,
   ];
   const documents = instruction.heredocs.map((document) => `<<${document.name}`);
-  // the classic builder's clients expect that a URL, which may have a token, is not in the image
+  // the classic builder's clients expect the history to omit URLs, which may contain tokens
   const shown = sources.map((source) =>
     state.scope.options.classic && isDownload(source) ? fileNameOf(source) : source,
   );

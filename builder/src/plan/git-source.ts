@@ -5,9 +5,9 @@ export interface GitSource {
   url: string;
   ref: string;
   subdirectory: string;
-  /** Of the commit, or its beginning; empty: any. */
+  /** The commit hash or a prefix of it; empty: any. */
   checksum: string;
-  /** Undefined where the URL does not say. */
+  /** Undefined if the URL does not specify it. */
   keepGitDir: boolean | undefined;
   submodules: boolean;
 }

@@ -1,12 +1,12 @@
 import type { HistoryEntry, Image, ImageConfig } from "./image.ts";
 
-/** What is known of an image's layers once its steps have run. */
+/** Information about an image's layers that is available once its steps have run. */
 export interface ImageLayers {
-  /** Of all layers, from the lowest. */
+  /** The diff ids of all layers, lowest first. */
   diffIds: string[];
-  /** When the layer of a step was made, RFC 3339. */
+  /** The creation time of a step's layer, in RFC 3339 format. */
   createdBy(step: object): string | undefined;
-  /** SOURCE_DATE_EPOCH as RFC 3339: all that this build adds gets this time. */
+  /** SOURCE_DATE_EPOCH in RFC 3339 format: the timestamp of everything that this build adds. */
   epoch: string | undefined;
 }
 
@@ -39,7 +39,7 @@ export function encodeImage(document: Json): Buffer {
   return Buffer.from(JSON.stringify(document).replace(/[<>&\u2028\u2029]/g, escaped));
 }
 
-/** Adjusts the history of base images that lists more or fewer layers than they have. */
+/** Fixes up a base image's history if it lists more or fewer layers than the image has. */
 function completeHistory(history: HistoryEntry[], { diffIds }: ImageLayers): HistoryEntry[] {
   const missing = diffIds.length - history.filter((entry) => !entry.emptyLayer).length;
   if (missing === 0) return history;
@@ -67,8 +67,8 @@ function completeHistory(history: HistoryEntry[], { diffIds }: ImageLayers): His
 }
 
 /**
- * Gives each entry a time. One without a layer gets that of the layer before it, or of the first layer of this build where
- * there is none before.
+ * Fills in missing timestamps. An entry without a layer gets the time of the preceding layer or, if there is
+ * none, of this build's first layer.
  */
 function fillTimes(history: HistoryEntry[], layers: ImageLayers): HistoryEntry[] {
   const known = history.map((entry) => {
@@ -126,7 +126,7 @@ function writeHealthcheck(check: NonNullable<ImageConfig["Healthcheck"]>): Json 
   };
 }
 
-/** RFC 3339 with nanoseconds, as Go writes it: without zeros at the end. */
+/** RFC 3339 with nanoseconds, as Go writes it: without trailing zeros. */
 export function formatTime(nanos: bigint): string {
   const second = 1_000_000_000n;
   const fraction = nanos % second;

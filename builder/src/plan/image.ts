@@ -4,7 +4,7 @@ import { normalize, type Platform } from "../values/platform.ts";
 /** The PATH of images that set none. */
 export const DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** What an image's configuration says about containers of the image; names and order are those of the document. */
+/** The container defaults in an image configuration. Field names and order match the JSON document. */
 export interface ImageConfig {
   User: string;
   ExposedPorts: string[];
@@ -29,7 +29,7 @@ export interface HistoryEntry {
   author: string;
   comment: string;
   emptyLayer: boolean;
-  /** The step of this build that makes the layer, by its identity. */
+  /** The step of this build that creates the layer; compared by object identity. */
   step: object | undefined;
 }
 
@@ -71,7 +71,7 @@ const texts = (value: unknown) => (Array.isArray(value) ? value.map(String) : []
 const object = (value: unknown): Json =>
   typeof value === "object" && value !== null && !Array.isArray(value) ? (value as Json) : {};
 
-/** Reads an OCI image configuration. Fields that BuildKit does not know are left out, as it does. */
+/** Reads an OCI image configuration. Like BuildKit, it drops unknown fields. */
 export function readImage(document: Json): Image {
   const config = object(document.config);
   const history = Array.isArray(document.history) ? document.history.map(object) : [];

@@ -6,7 +6,7 @@ import type { StageState } from "./stage-state.ts";
 
 type MetadataInstruction = Exclude<Instruction, { name: "RUN" | "COPY" | "ADD" | "WORKDIR" }>;
 
-/** Applies an instruction that changes only the image's configuration, with its entry in the history. */
+/** Applies an instruction that changes only the image's configuration, and records its history entry. */
 export function applyMetadata(state: StageState, instruction: MetadataInstruction): void {
   const text = configure(state, instruction);
   if (text !== undefined) state.record(text);
@@ -109,12 +109,12 @@ function configure(state: StageState, instruction: MetadataInstruction): string 
   }
 }
 
-/** A command as the image's configuration has it; the shell form with the stage's shell. */
+/** Converts a command to an argument list, wrapping the shell form in the stage's shell. */
 export function withShell(state: StageState, command: Pick<Command, "arguments" | "shell">): string[] {
   return command.shell ? shellForm(state.image.config.Shell, command.arguments) : command.arguments;
 }
 
-/** The command that has an image's shell run these words. */
+/** Wraps these words in an invocation of the image's shell. */
 export function shellForm(shell: string[], words: string[]): string[] {
   return [...(shell.length > 0 ? shell : ["/bin/sh", "-c"]), words.join(" ")];
 }

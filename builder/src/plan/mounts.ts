@@ -6,7 +6,7 @@ import { absolute, withinSource } from "./paths.ts";
 import type { StageState } from "./stage-state.ts";
 import type { FileOrigin, StepMountPlan } from "./types.ts";
 
-/** The usual mode of what is mounted. */
+/** The default file mode of each mount type. */
 const MODES = { bind: 0, tmpfs: 0, cache: 0o755, secret: 0o400, ssh: 0o600 };
 
 /** Plans the mounts of a `RUN`. */

@@ -1,11 +1,11 @@
 import { posix } from "node:path";
 
-/** The absolute path of `path` as seen from `directory`, without a slash at its end. */
+/** Resolves `path` against `directory`, to an absolute path without a trailing slash. */
 export function absolute(directory: string, path: string): string {
   return posix.resolve("/", directory, path);
 }
 
-/** The target of `COPY`: absolute, with a slash at its end where it has to be a directory. */
+/** The absolute target of `COPY`, with a trailing slash if it must be a directory. */
 export function copyTarget(directory: string, target: string): string {
   const clean = absolute(directory, target);
   const isDirectory = target === "" || /(^|\/)\.?$/.test(target);

@@ -29,7 +29,7 @@ function finish(scope: Scope, image: Image): Image {
   return { ...image, config, ...(platform !== "" && { platform: scope.platform }) };
 }
 
-/** The paths that the steps read of one origin, for the client to send only these; empty: all of it. */
+/** The paths that the steps read from one origin, so that the client sends only these; empty: everything. */
 export function pathsRead(stages: PlannedStage[], isWanted: (origin: FileOrigin) => boolean): string[] {
   const paths = new Set<string>();
   for (const { instructions, selected } of stages) {
@@ -48,7 +48,7 @@ export function pathsRead(stages: PlannedStage[], isWanted: (origin: FileOrigin)
   return paths.has("/") ? [] : [...paths].map((path) => path.slice(1)).sort();
 }
 
-/** The key of a stage's platform, which results of the cache depend on. */
+/** A stage's platform as a part of cache keys. */
 export function platformKey({ selected }: PlannedStage): string {
   return formatPlatform(selected.platform);
 }

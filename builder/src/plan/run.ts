@@ -5,7 +5,7 @@ import { absolute } from "./paths.ts";
 import type { StageState } from "./stage-state.ts";
 import { type RunStep, SCRIPT_DIRECTORY } from "./types.ts";
 
-/** Plans `RUN`, with its entry in the history. */
+/** Plans `RUN`, and records its history entry. */
 export function planRun(state: StageState, instruction: RunInstruction, trigger: boolean): RunStep {
   const { lines, network, security, devices } = instruction;
   if (devices.length > 0) {
@@ -38,7 +38,10 @@ export function planRun(state: StageState, instruction: RunInstruction, trigger:
   return step;
 }
 
-/** The command with its here-documents: as a script to run, as the shell's text, or put back for the shell to read. */
+/**
+ * Combines the command with its here-documents, which become an executable script, the shell's command
+ * string, or inline here-documents for the shell.
+ */
 function commandLine({ command }: RunInstruction): { line: string[]; script: RunStep["script"] } {
   const { heredocs } = command;
   const [first] = heredocs;
@@ -74,7 +77,7 @@ function shownCommand(state: StageState, instruction: RunInstruction): string {
   return `${upperCaseName(text)} (${first}${more.length > 0 ? "..." : ""})`;
 }
 
-/** `run make` as `RUN make`. */
+/** Upper-cases the keyword: `run make` becomes `RUN make`. */
 export function upperCaseName(text: string): string {
   return text.replace(/^\S+/, (name) => name.toUpperCase());
 }

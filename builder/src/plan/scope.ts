@@ -7,7 +7,7 @@ import { PlanChecks } from "./checks.ts";
 import type { PlanOptions } from "./types.ts";
 import { type Lookup, Words } from "./words.ts";
 
-/** For the copies of the image that stages and steps have. */
+/** Limits the memory for the copies of the image that stages and steps hold. */
 const MAX_COPIED_BYTES = 256 << 20;
 
 /** What all stages of a Dockerfile share while they are planned. */
@@ -20,7 +20,7 @@ export class Scope {
   readonly globals: Map<string, string>;
   readonly words: Words;
   readonly checks: PlanChecks;
-  /** The memory of what {@link countCopy} has counted. */
+  /** The estimated memory of the copies that {@link countCopy} has counted. */
   copiedBytes = 0;
 
   /** Creates a scope, with the arguments before the first `FROM`. */
@@ -53,7 +53,10 @@ export class Scope {
     return this.attempt(lines, () => this.words.expand(word, variables));
   }
 
-  /** Counts a copy of an image, with about so much memory as each line of its history and each variable or label takes. */
+  /**
+   * Adds the estimated memory of an image copy, from its number of history entries and of variables and
+   * labels.
+   */
   countCopy(history: number, variables: number): void {
     this.copiedBytes += 8 * history + 80 * variables;
     if (this.copiedBytes > MAX_COPIED_BYTES) throw new CreelError("too_complex", { what: "the Dockerfile" });
@@ -64,7 +67,7 @@ export class Scope {
     return new DockerfileError(message, this.dockerfile, [lines]);
   }
 
-  /** Runs `action`; its error shows `lines`. */
+  /** Runs `action`, and attaches `lines` to its error. */
   attempt<T>(lines: LineRange, action: () => T): T {
     try {
       return action();

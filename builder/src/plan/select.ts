@@ -12,15 +12,15 @@ import type { Base, ExternalSource, KnownImages, SelectedStage } from "./types.t
 export interface Selection {
   target: number;
   stages: SelectedStage[];
-  /** What these stages need from outside, by its key. */
+  /** The external images and contexts that these stages need, by key. */
   externals: Map<string, ExternalSource>;
-  /** What `--from` names in an instruction of a stage. */
+  /** Resolves the `--from` of an instruction in `stage`. */
   source(name: string, stage: SelectedStage, lines: LineRange): Base;
 }
 
 /**
- * Chooses the stages to build. The base images' `ONBUILD` instructions can need further stages and images: call it again
- * with the images that it asked for, until `externals` has no others.
+ * Selects the stages to build. The base images' `ONBUILD` instructions may require further stages and images,
+ * so call it again with the requested images until `externals` has no new ones.
  */
 export function selectStages(scope: Scope, images: KnownImages): Selection {
   return new Selector(scope, images).select();
@@ -28,10 +28,10 @@ export function selectStages(scope: Scope, images: KnownImages): Selection {
 
 type StageBase = Pick<SelectedStage, "base" | "platform" | "replaced">;
 
-/** The visit of a stage: it yields the stages to visit before it goes on. */
+/** A generator that visits a stage, and yields the stages that must be visited first. */
 type Visit = Generator<number | undefined, void, void>;
 
-/** Visits stages depth first, without recursion: thousands may stand on each other. */
+/** Visits stages depth first. Iterative, because a chain may be thousands of stages long. */
 function depthFirst(roots: Iterable<number>, visit: (index: number) => Visit): void {
   for (const root of roots) {
     for (const open = [visit(root)]; open.length > 0; ) {
@@ -77,7 +77,7 @@ class Selector {
     throw this.#scope.error(`target stage "${target}" could not be found${hint}`, lines);
   }
 
-  /** Selects a stage with all that it needs. */
+  /** Selects a stage and its dependencies. */
   *#add(index: number): Visit {
     if (this.#selected.has(index)) return;
     const stage = this.#stages[index]!;
@@ -135,7 +135,10 @@ class Selector {
     return stage.name === "" ? undefined : this.#context(stage.name, this.#platform(stage), stage.from.lines);
   }
 
-  /** A stage as a source; or the context that replaces it, of which only what is read has to be there. */
+  /**
+   * Resolves a stage as a source. If a named context replaces it, only the paths that are read must exist
+   * there.
+   */
   #stage(index: number): Base {
     return this.#replacement(this.#stages[index]!) ?? { kind: "stage", index };
   }
@@ -171,7 +174,9 @@ class Selector {
     return this.#require("image", formatReference(reference), name, platform, lines);
   }
 
-  /** The context of `--build-context` that replaces an image or a stage; it may be for one platform alone. */
+  /**
+   * The context of `--build-context` that replaces an image or a stage; it may be specific to one platform.
+   */
   #context(name: string, platform: Platform, lines: LineRange): Base | undefined {
     if (["scratch", "context"].includes(name.toLowerCase())) return undefined;
     const familiar = familiarName(name);
@@ -220,7 +225,7 @@ class Selector {
     return disabled;
   }
 
-  /** Whether the names of steps need no name of a stage. */
+  /** Whether step names can omit the stage name. */
   #isAlone(): boolean {
     return (
       this.#stages.length === 1 &&

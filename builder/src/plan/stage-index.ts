@@ -10,7 +10,7 @@ export class StageIndex {
     this.#byName = Map.groupBy(stages, ({ name }) => name);
   }
 
-  /** The last stage of this name, of those before `end`. */
+  /** The last stage with this name before index `end`. */
   byName(name: string, end = this.#stages.length): number | undefined {
     if (name === "") return undefined;
     return this.#byName.get(name.toLowerCase())?.findLast(({ index }) => index < end)?.index;

@@ -8,23 +8,23 @@ import type { PlannedStage, SelectedStage, Step } from "./types.ts";
 
 /** The comment of history entries, by which tools recognize BuildKit's images. */
 const COMMENT = "buildkit.dockerfile.v0";
-/** The engine stores no larger configuration of an image. */
+/** The engine's size limit for an image configuration. */
 const MAX_HISTORY = 16 << 20;
 
-/** A stage while its instructions are planned one after the other. */
+/** The state of a stage while its instructions are planned in order. */
 export class StageState {
   readonly scope: Scope;
   readonly selection: Selection;
   readonly selected: SelectedStage;
-  /** Changed in place: a copy for each instruction would take time and memory by the square of their number. */
+  /** Mutated in place: a copy per instruction would take quadratic time and memory. */
   image: Image;
-  /** What instructions see: the image's environment and the arguments so far. */
+  /** The variables in scope: the image's environment and the arguments declared so far. */
   readonly variables: Map<string, string>;
   /** Declared arguments, in order; undefined: without a value. */
   readonly args: Map<string, string | undefined>;
   /** Whether the base image's variables are known. */
   readonly knowsVariables: boolean;
-  /** A CMD of this stage stays when ENTRYPOINT follows; an inherited one does not. */
+  /** ENTRYPOINT resets an inherited CMD, but not one that this stage has set. */
   hasOwnCmd = false;
   readonly #steps: number;
   #step = 0;
@@ -47,7 +47,7 @@ export class StageState {
     this.variables = new Map(inherited?.variables);
     this.args = new Map(inherited?.args);
     this.knowsVariables = inherited?.knowsVariables ?? isKnown;
-    // a variable of the image wins over an argument of the stage below
+    // the image's variables take precedence over the parent stage's arguments
     for (const [index, entry] of image.config.Env.entries()) {
       const [name, value] = splitVariable(entry);
       this.variables.set(name, value);
@@ -109,7 +109,7 @@ export class StageState {
     this.variables.set(name, value);
   }
 
-  /** Adds an entry to the image's history. `step` makes its layer. */
+  /** Adds an entry to the image's history. `step` creates its layer. */
   record(createdBy: string, step?: Step): void {
     this.#recorded += createdBy.length;
     if (this.#recorded > MAX_HISTORY)

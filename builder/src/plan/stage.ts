@@ -16,12 +16,15 @@ import type {
   Step,
 } from "./types.ts";
 
-/** Each image takes time and memory by the length of its history, and only serves to show an id in the classic output. */
+/**
+ * Limits the intermediate images. Each costs time and memory in proportion to its history, and is only needed
+ * for an id in the classic output.
+ */
 const MAX_IMAGES = 250;
 
 /**
- * Plans a stage: its steps, and the image after each of them. `planned` has the stages before it, `images` the
- * configurations of images from outside.
+ * Plans a stage: its steps, and the image after each of them. `planned` has the stages before it, `images`
+ * the configurations of external images.
  */
 export function planStage(
   scope: Scope,
@@ -70,7 +73,7 @@ function planInstruction(state: StageState, instruction: Instruction, trigger: b
   }
 }
 
-/** `WORKDIR` makes the directory, which belongs to the image's user. */
+/** `WORKDIR` creates the directory, owned by the image's user. */
 function planWorkdir(
   state: StageState,
   instruction: TextInstruction,
@@ -79,7 +82,7 @@ function planWorkdir(
   const { lines } = instruction;
   const value = state.expand(instruction.value, instruction);
   const path = absolute(state.image.config.WorkingDir || "/", value);
-  // as BuildKit, the image has an absolute path as it was written, such as /app/
+  // like BuildKit, keeps an absolute path as it was written, such as /app/
   const written = value.startsWith("/") ? value : path;
   state.configure({ WorkingDir: written });
   if (path === "/") {

@@ -2,16 +2,16 @@ import type { Instruction, LineRange, Stage } from "../parse/types.ts";
 import type { Platform } from "../values/platform.ts";
 import type { Image } from "./image.ts";
 
-/** The configurations of images from outside by {@link ExternalSource.key}; undefined: not known. */
+/** The configurations of external images, by {@link ExternalSource.key}; undefined: unknown. */
 export type KnownImages = ReadonlyMap<string, Image | undefined>;
 
-/** The parts of a build request that decide about its steps. */
+/** The parts of a build request that determine its steps. */
 export interface PlanOptions {
   /** Name or number of a stage; empty: the last one. */
   target: string;
-  /** Plans the others, too, for checks. */
+  /** Also plans the stages that the target does not need, for build checks. */
   allStages?: boolean;
-  /** Follows dockerd's classic builder where that gives another image than BuildKit. */
+  /** Follows dockerd's classic builder where its image differs from BuildKit's. */
   classic?: boolean;
   buildArgs: Record<string, string>;
   labels: Record<string, string>;
@@ -23,21 +23,21 @@ export interface PlanOptions {
   contexts: string[];
 }
 
-/** Something from outside of the Dockerfile that a stage stands on or copies from. */
+/** An external image or named context that a stage is based on or copies from. */
 export interface ExternalSource {
   /** Equal for equal sources. */
   key: string;
   kind: "image" | "context";
-  /** An image's whole name, `docker.io/library/alpine:latest`; or the name of `--build-context`. */
+  /** A fully qualified image name, `docker.io/library/alpine:latest`; or the name of `--build-context`. */
   name: string;
-  /** As the Dockerfile has it. */
+  /** As written in the Dockerfile. */
   original: string;
   platform: Platform;
-  /** The instruction that asks for it first. */
+  /** The first instruction that references it. */
   lines: LineRange;
 }
 
-/** Where a stage begins. */
+/** The base of a stage. */
 export type Base =
   | { kind: "scratch" }
   | { kind: "stage"; index: number }
@@ -58,12 +58,12 @@ export interface SelectedStage {
   platform: Platform;
   /** `ONBUILD` instructions of the base, which run first. */
   triggers: Instruction[];
-  /** A context of `--build-context` has the stage's name and replaces it: no instruction runs. */
+  /** A `--build-context` with the stage's name replaces it, so none of its instructions run. */
   replaced: boolean;
   noCache: boolean;
 }
 
-/** What an instruction does to files. */
+/** An instruction's effect on the file system. */
 export type Step = RunStep | FilesStep;
 
 interface StepBase {
@@ -76,13 +76,13 @@ interface StepBase {
 /** A command in a container. */
 export interface RunStep extends StepBase {
   kind: "run";
-  /** With the shell. */
+  /** Includes the shell, for the shell form. */
   arguments: string[];
   /** `NAME=value`: the image's variables and build arguments. */
   environment: string[];
   workingDirectory: string;
   user: string;
-  /** Empty: as the request says. */
+  /** Empty: the request's network. */
   network: "" | "none" | "host";
   /** `--security=insecure` */
   insecure?: true;
@@ -115,7 +115,7 @@ export interface StepMountPlan {
 export interface FilesStep extends StepBase {
   kind: "files";
   actions: FilesAction[];
-  /** `--link`: the layer does not depend on what is below. */
+  /** `--link`: the layer does not depend on the previous layers. */
   link: boolean;
 }
 
@@ -128,7 +128,10 @@ export type FilesAction =
       paths: string[];
       exclude: string[];
       parents: boolean;
-      /** Undefined: as they are; true: archives only. */
+      /**
+       * Whether sources are extracted: never, if they are archives, or always, in which case they must be
+       * archives.
+       */
       unpack: "never" | "archives" | "always";
     })
   | (CopyTarget & { kind: "url"; url: string; fileName: string; checksum: string; unpack: boolean })
@@ -147,7 +150,7 @@ export type FilesAction =
 
 /** Where files are copied to. */
 export interface CopyTarget {
-  /** Absolute; with a slash at its end it is a directory. */
+  /** Absolute; a trailing slash marks a directory. */
   target: string;
   /** `name[:group]` or ids; empty: root. */
   owner: string;
@@ -155,7 +158,7 @@ export interface CopyTarget {
   mode: string;
 }
 
-/** An instruction with what it does. */
+/** An instruction with its planned step. */
 export interface PlannedInstruction {
   text: string;
   lines: LineRange;
@@ -163,7 +166,10 @@ export interface PlannedInstruction {
   trigger: boolean;
   /** Undefined where only the configuration changes. */
   step: Step | undefined;
-  /** The image after this instruction; undefined for a change of the configuration that comes after very many others. */
+  /**
+   * The image after this instruction; undefined for metadata instructions beyond the limit of intermediate
+   * images.
+   */
   image: Image | undefined;
 }
 
@@ -180,7 +186,7 @@ export interface PlannedStage {
   variables: Map<string, string>;
   /** Declared arguments, in order. */
   args: Map<string, string | undefined>;
-  /** Whether `variables` is complete: not if the base image is not known. */
+  /** Whether `variables` is complete; false if the base image is unknown. */
   knowsVariables: boolean;
 }
 

@@ -14,28 +14,31 @@ export class Words {
     this.#escape = escapeToken;
   }
 
-  /** One word, without its quotes. */
+  /** Expands one word and removes its quotes. */
   expand(word: string, variables: Lookup): string {
     return expand(word, variables, this.#escape);
   }
 
-  /** One word, which is split at the spaces that unquoted variables bring. */
+  /** Expands one word, and splits it at spaces in the values of unquoted variables. */
   expandWords(word: string, variables: Lookup): string[] {
     return expandWords(word, variables, this.#escape);
   }
 
-  /** The content of a here-document, whose quotes stay. */
+  /** Expands the content of a here-document, preserving quotes. */
   expandText(text: string, variables: Lookup): string {
     return expandHeredoc(text, variables);
   }
 
-  /** Replaces the variables of a command that are set, for its name. Everything else stays for the shell. */
+  /**
+   * Expands only the variables that are set, for a step's display name. Everything else is left for the
+   * shell.
+   */
   expandKnown(text: string, variables: Lookup): string {
     const options = { quotes: "keep", keepEscapes: true, keepUnset: true, maxLength: MAX_NAME } as const;
     try {
       return processWord(text, { ...options, variables, escapeToken: this.#escape });
     } catch {
-      // the shell knows more syntax, and only the name is affected
+      // the shell supports more syntax, and only the display name is affected
       return text;
     }
   }

@@ -5,8 +5,8 @@ import { planner } from "./planning.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /**
- * Clients of the classic API filter the files that they send by .dockerignore, but send this file and the Dockerfile always, as
- * the engine needs them. If .dockerignore excludes these two, steps must not see them.
+ * Clients of the classic API apply .dockerignore themselves, but always send that file and the Dockerfile,
+ * which the engine needs. If .dockerignore excludes these two, they must be hidden from steps.
  */
 export async function withoutBuildFiles(context: SolveContext, files: EngineFiles): Promise<EngineFiles> {
   const { build, engine, request, signal } = context;

@@ -5,7 +5,10 @@ import type { BuilderDependencies } from "./dependencies.ts";
 import { beginBuild } from "./engine-build.ts";
 import { RunningSteps } from "./running-steps.ts";
 
-/** Steps that run at the same time, over all builds. More than the processors, as many wait for the network. */
+/**
+ * Maximum number of concurrent steps across all builds. Exceeds the CPU count, as many steps wait for the
+ * network.
+ */
 const MAX_STEPS = Math.max(4, 2 * availableParallelism());
 
 /** Creates the builder that both build APIs use. */

@@ -28,8 +28,9 @@ export function unusedArgsWarning(dockerfile: Dockerfile, plan: CheckedPlan, giv
 }
 
 /**
- * When a build that only changes its base's configuration was first made, in nanoseconds; undefined for other builds. BuildKit
- * gives such an image the time of its base. The build cache keeps the time, so that the same build gives the same id.
+ * The time of the first run of a build that only changes its base's configuration, in nanoseconds; undefined
+ * for other builds. BuildKit gives such an image the time of its base. The time is stored in the build cache,
+ * so that a rebuild has the same id.
  */
 export async function timeOfConfiguration(
   { build, engine, signal }: SolveContext,
@@ -49,7 +50,10 @@ export async function timeOfConfiguration(
   return undefined;
 }
 
-/** The error about a file that the context lacks in the classic builder's words, which name the usual cause. */
+/**
+ * Rewrites the error for a file that is missing from the context to the classic builder's message, which
+ * names the usual cause.
+ */
 export function notInContext(error: unknown): unknown {
   const [message, ending] = [messageOf(error), '": not found'];
   const start = message.indexOf('"/', message.lastIndexOf("\n"));

@@ -14,16 +14,21 @@ export interface FileFilter {
   exclude: string[];
   /** Paths; empty: all. */
   follow: string[];
-  /** The engine keeps the files under this name, so that the next build is sent only what changed; empty: it does not. */
+  /**
+   * The engine caches the files under this name, so that the next build transfers only changes; empty: no
+   * caching.
+   */
   keepAs: string;
 }
 
-/** Whether the client serves the directory, so that single files can be asked for. */
+/** Whether the client serves the directory, so that individual files can be requested. */
 export function isDirectory(source: ContextSource): source is ContextSource & { kind: "session" } {
   return source.kind === "session";
 }
 
-/** Brings the files of a context into the engine. All but the client's directories are fetched only once. */
+/**
+ * Loads the files of a context into the engine. Sources other than client directories are fetched only once.
+ */
 export class ContextFiles {
   readonly #context: SolveContext;
   readonly #images: ImageLoader;
@@ -34,7 +39,7 @@ export class ContextFiles {
     this.#images = images;
   }
 
-  /** The files of `source`. `filter` counts for the client's directories alone. */
+  /** Loads the files of `source`. `filter` only applies to client directories. */
   load(source: ContextSource, filter: FileFilter, report: StepReport): Promise<EngineFiles> {
     if (isDirectory(source)) return this.#receive(source, filter, report);
     const known = this.#fetched.get(source);
@@ -109,7 +114,7 @@ export class ContextFiles {
       );
       return receive(replies, report, "fetching the repository:", signal);
     }
-    // what is no archive is a Dockerfile
+    // a download that is not an archive is a Dockerfile
     const options = { checksum: "", fileName: "Dockerfile", unpack: true, registry: registry() };
     const replies = engine.builds.fetchUrl({ ...options, build, url }, { signal });
     return receive(replies, report, "downloading:", signal);

@@ -19,7 +19,7 @@ export interface Definition {
 
 const MAX_SIZE = 16 * 1024 * 1024;
 
-/** Loads the Dockerfile, and the ignore file that is made for it. */
+/** Loads the Dockerfile and its own ignore file. */
 export async function loadDefinition(context: SolveContext, files: ContextFiles): Promise<Definition> {
   const { request, progress } = context;
   const wanted = request.filename || "Dockerfile";
@@ -31,7 +31,7 @@ export async function loadDefinition(context: SolveContext, files: ContextFiles)
     const names = posix.basename(wanted) === "Dockerfile" ? [wanted, lowerCase] : [wanted];
     const follow = [...names, ignoreFile].map((path) => posix.resolve("/", path).slice(1));
     const received = await files.load(source, { exclude: [], follow, keepAs: "" }, report);
-    // a context that is a Dockerfile alone has it by this name, whatever the request says
+    // a context that is just a Dockerfile stores it under this name, regardless of the requested one
     if (["upload", "url", "archive"].includes(source.kind) && wanted !== "Dockerfile")
       names.push("Dockerfile");
     for (const name of names) {

@@ -22,7 +22,7 @@ export async function beginBuild(
   throwIfCanceled(ended);
   if (first.done) throw new CreelError("internal", { message: "creel-engine did not begin the build" });
   const build = new EngineBuild(ports, shared, listener, first.value.id, ended, end);
-  // the engine keeps the build as long as this call; nothing else comes by it
+  // the build lasts as long as this call, which sends no further messages
   refs.next().then(
     () => build.lose(undefined),
     (error) => build.lose(error),
@@ -93,7 +93,7 @@ class EngineBuild implements Build {
 
   async waitUntilDeleted(timeoutMs: number): Promise<void> {
     if (this.#lost) return;
-    // the engine goes on deleting, also one of an older release, which lacks this call
+    // the engine still deletes the files, even an older one that lacks this call
     await this.#ports.engine.builds.waitUntilDeleted({ id: this.#id }, { timeoutMs }).catch(() => {});
   }
 

@@ -6,7 +6,7 @@ import type { BuildReply, FileSource, FilesRef } from "@creel/shared/gen/engine/
 import { throwIfCanceled } from "./canceled.ts";
 import type { StepReport } from "./progress.ts";
 
-/** Files in the engine, of which only those below `root` count. */
+/** Files in the engine, limited to those under `root`. */
 export interface EngineFiles {
   source: FileSource;
   root: string;
@@ -22,7 +22,7 @@ export function imageSource(id: string): FileSource {
   return { kind: { $case: "image", value: id } };
 }
 
-/** Follows a transfer to its end. `body` is written to the socket that the engine names, if it names one. */
+/** Waits for a transfer to finish. If the engine returns a socket, writes `body` to it. */
 export async function receive(
   replies: AsyncIterable<BuildReply>,
   report: StepReport,
@@ -57,18 +57,18 @@ export async function receive(
 
 function send(body: Readable, path: string, signal: AbortSignal): Promise<void> {
   const socket = connect(path);
-  // the engine closes the socket once it has read enough, also after everything was sent
+  // the engine closes the socket once it has read enough, which may be after everything was sent
   socket.on("error", () => {});
   socket.resume();
   return pipeline(body, socket, { signal });
 }
 
-/** A path for {@link Selection}, in which `*`, `?`, `[` and `\` stand for themselves. */
+/** Escapes `*`, `?`, `[` and `\` in a path for {@link Selection}. */
 export function literal(path: string): string {
   return path.replace(/[*?[\]\\]/g, "\\$&");
 }
 
-/** The path of `path` below the root of the files; `path` may have wildcards. */
+/** Joins `path`, which may have wildcards, to the root of the files. */
 export function below({ root }: EngineFiles, path: string): string {
   if (root === "/") return path;
   return path === "/" ? literal(root) : `${literal(root)}${path}`;

@@ -3,7 +3,7 @@ import type { Dockerfile, LineRange } from "../parse/types.ts";
 import type { BuildFailure } from "../types.ts";
 import { isCanceled } from "./canceled.ts";
 
-/** A `RUN` command that ended with a status other than 0. */
+/** A `RUN` command that exited with a non-zero status. */
 export class CommandFailedError extends CreelError implements BuildFailure {
   readonly exitCode: number;
   readonly command: string;
@@ -17,13 +17,13 @@ export class CommandFailedError extends CreelError implements BuildFailure {
   }
 }
 
-/** The error of a `RUN` command of which the OOM killer has taken a process. */
+/** The error for a `RUN` command in which a process was OOM-killed. */
 export function outOfMemoryError(command: string, exitCode: number): BuildFailure {
   const message = `process "${command}" ran out of memory (exit code: ${exitCode}): run fewer jobs in parallel, add memory or swap, or build on another machine`;
   return Object.assign(new CreelError("build_failed", { message }), { exitCode: exitCode || 1 });
 }
 
-/** Adds to an error the lines of the Dockerfile that it is about, unless it has some. */
+/** Attaches the Dockerfile's lines to an error, unless it already has some. */
 export function addLines(error: unknown, { name, text }: Dockerfile, lines: LineRange): unknown {
   if (error instanceof CreelError && !isCanceled(error)) {
     const failure: BuildFailure = error;

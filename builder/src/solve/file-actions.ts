@@ -7,7 +7,10 @@ import { gitSource } from "./git-identifier.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
 
-/** An action on files: what the cache key has of it, and the engine's message, for which remote files are fetched. */
+/**
+ * A file action: its part of the cache key, and a function that fetches remote files and returns the engine's
+ * message.
+ */
 export interface ResolvedAction {
   key: unknown;
   message(): Promise<FileAction>;
@@ -15,7 +18,7 @@ export interface ResolvedAction {
 
 type FilesOf = (origin: FileOrigin) => Promise<EngineFiles>;
 
-/** Finds out what an action reads. */
+/** Resolves the inputs of an action. */
 export async function resolveAction(
   context: SolveContext,
   action: FilesAction,
@@ -55,7 +58,7 @@ export async function resolveAction(
   }
 }
 
-/** The digest of what a selection of files has; never of times. */
+/** The content digest of a selection of files, excluding timestamps. */
 export async function checksum(
   { build, engine, signal }: SolveContext,
   selection: Selection,

@@ -1,6 +1,6 @@
 import type { BuildSource } from "../types.ts";
 
-/** A git repository as BuildKit names it: by host and path, whatever the protocol is. */
+/** BuildKit's identifier for a git repository: host and path, without the protocol. */
 export function gitSource({
   url,
   ref,

@@ -13,7 +13,7 @@ export interface LoadedImage {
   id: string;
   image: Image;
   diffIds: string[];
-  /** Of its manifest, if it was pulled for this build; else empty. */
+  /** The manifest digest if it was pulled for this build; otherwise empty. */
   pulledDigest: string;
   /** Its configuration with all fields. */
   document?: Record<string, unknown>;
@@ -22,7 +22,7 @@ export interface LoadedImage {
 /** Finds images in the engine, and pulls those that are missing into the build cache. */
 export class ImageLoader {
   readonly #context: SolveContext;
-  /** The platform of the build, for images that name no other. */
+  /** The build's platform, which is the default for images. */
   readonly #platform: Platform;
 
   constructor(context: SolveContext, platform: Platform) {
@@ -31,8 +31,8 @@ export class ImageLoader {
   }
 
   /**
-   * The image of this name: the node's, if it has one for the platform and the build was not asked to pull, or else the
-   * registry's, which only the build cache keeps. `step` names the search for it.
+   * Loads an image. Uses the node's if it matches the platform and the build has no `pull`; otherwise pulls
+   * it into the build cache only. `step` is the name of the progress step.
    */
   async load(name: string, step: string, platform = this.#platform): Promise<LoadedImage> {
     const reference = parseReference(name);
@@ -88,7 +88,7 @@ export class ImageLoader {
   async find(name: string, platform = this.#platform): Promise<LoadedImage | undefined> {
     const reference = parseReference(name);
     if (!reference) return undefined;
-    // as with dockerd, an image that is here can also be named by its id
+    // as with dockerd, a local image can also be referenced by its id
     const isId = /^(sha256:)?[0-9a-f]{12,64}$/.test(name);
     const image =
       (await this.#inspect(formatReference(reference))) ?? (isId ? await this.#inspect(name) : undefined);

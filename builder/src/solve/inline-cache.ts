@@ -3,7 +3,7 @@ import { throwIfCanceled } from "./canceled.ts";
 import type { ImageLoader, LoadedImage } from "./images.ts";
 import type { SolveContext } from "./solve-context.ts";
 
-/** The field of an image's configuration that says which steps made its layers. */
+/** The image configuration field that records which steps created its layers. */
 export const INLINE_CACHE = "creel.cache.v1";
 
 /** An entry of an inline cache. */
@@ -15,7 +15,7 @@ export interface CachedLayer {
   createdNanos: string;
 }
 
-/** Steps that images of `--cache-from` have, by their keys; `source` is the image's id. */
+/** The cached steps in `--cache-from` images, by key; `source` is the image's id. */
 export type ImportedSteps = ReadonlyMap<string, CachedLayer & { source: string }>;
 
 /** Whether the image is to get an inline cache. */

@@ -9,7 +9,7 @@ import { Scope } from "../plan/scope.ts";
 import { selectStages } from "../plan/select.ts";
 import type { ExternalSource, KnownImages, PlanOptions } from "../plan/types.ts";
 
-/** A plan, and what was found while it was made. */
+/** A plan, with the warnings and context copies that planning has found. */
 export interface CheckedPlan extends Plan, Pick<Scope, "globals"> {
   warnings: DockerfileWarning[];
   copies: ContextCopy[];
@@ -46,7 +46,7 @@ function ignoredAmong(paths: string[], ignoreFile: Buffer): string[] {
 }
 
 const jobs = { parseDockerfile, parseIgnoreFile, plan, checkCopies, ignoredAmong };
-/** What the thread can be asked. */
+/** The jobs that the thread offers. */
 export type PlannerJobs = typeof jobs;
 
 serveJobs(jobs);

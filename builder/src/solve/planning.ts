@@ -13,8 +13,8 @@ const MAX_CPU_MS = 5_000;
 export const planner = new JobThread<PlannerJobs>("planner-thread", import.meta.url, MAX_CPU_MS);
 
 /**
- * Plans the build. `configuration` finds the images that it needs, which can bring further instructions by ONBUILD; undefined
- * stands for an image that is not known.
+ * Plans the build. `configuration` looks up the images that it needs, whose ONBUILD triggers may add
+ * instructions; it returns undefined for an unknown image.
  */
 export async function plan(
   dockerfile: Dockerfile,
@@ -47,7 +47,7 @@ export function nodePlatform(): Platform {
   return normalize("linux", ARCHITECTURES[process.arch] ?? process.arch, "");
 }
 
-/** The warnings of the Dockerfile's text and of the plan that concern the stages that are built. */
+/** The parser's and the planner's warnings for the stages that are built. */
 export async function warningsOf(
   dockerfile: Dockerfile,
   { stages, warnings, copies }: CheckedPlan,
@@ -61,7 +61,7 @@ export async function warningsOf(
   );
 }
 
-/** Whether an instruction seems to read the context; only the plan is certain. */
+/** Estimates whether any instruction reads the context; only the plan is authoritative. */
 export function readsContext({ stages }: Dockerfile): boolean {
   return stages.some(({ instructions }) =>
     instructions.some(

@@ -19,7 +19,7 @@ export class Progress {
     this.#signal = signal;
   }
 
-  /** A step; `identity` tells steps with the same name apart. */
+  /** Creates a step's report; `identity` distinguishes steps with the same name. */
   step(name: string, details: Pick<StepStatus, "instruction" | "metadata"> = {}, identity = ""): StepReport {
     const digest = `sha256:${createHash("sha256").update(`${identity}\0${name}`).digest("hex")}`;
     const status = { digest, name, inputs: [], ...details };
@@ -51,7 +51,7 @@ export class StepReport {
     return this.#status.digest;
   }
 
-  /** Names the steps before it. */
+  /** Declares the steps that this one depends on. */
   after(...inputs: (string | undefined)[]): this {
     const digests = inputs.filter((input) => input !== undefined);
     this.#status = { ...this.#status, inputs: [...new Set([...this.#status.inputs, ...digests])] };
@@ -93,7 +93,7 @@ export class StepReport {
     this.#listener({ type: "output", step: this.digest, stream, data, time: this.#clock.now() });
   }
 
-  /** Bytes of `id`, which may be one of several transfers of the step. */
+  /** Reports the progress of transfer `id`, in bytes. A step may have several transfers. */
   transfer(id: string, current: number, total: number): void {
     const started = this.#transfers.get(id)?.started ?? this.#clock.now();
     this.#transfers.set(id, { started, total: total || current });

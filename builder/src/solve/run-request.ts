@@ -9,10 +9,10 @@ import { below, type EngineFiles, imageSource, literal } from "./engine-files.ts
 import { checksum } from "./file-actions.ts";
 import type { SolveContext } from "./solve-context.ts";
 
-/** The host name that commands see: always the same, so that files which contain it are, too. */
+/** The host name in `RUN` steps. It is constant, so that files which contain it are reproducible. */
 const HOSTNAME = "buildkitsandbox";
 
-/** The container of a `RUN`. */
+/** The container spec for a `RUN`. */
 export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec {
   const { run, buildArgs } = request;
   if (step.insecure && !run.allowInsecure)
@@ -40,7 +40,10 @@ export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec
   });
 }
 
-/** What the cache key of a `RUN` has: all that the command sees, but for secrets, proxies, hosts and limits. */
+/**
+ * The inputs of a `RUN`'s cache key: everything that the command sees, except secrets, proxies, hosts and
+ * limits.
+ */
 export async function runKey(
   context: SolveContext,
   step: RunStep,
@@ -96,7 +99,7 @@ export async function runMounts(
   return [...mounts, { ...EMPTY_MOUNT, target: SCRIPT_DIRECTORY, source: imageSource(script) }];
 }
 
-/** Whether a mount has files from elsewhere, which a cache has as its first content. */
+/** Whether a mount has a source: a bind mount, or a cache with initial content. */
 function hasFiles({ type, origin }: Pick<StepMountPlan, "type" | "origin">): boolean {
   return type === "bind" || (type === "cache" && origin.kind !== "scratch");
 }

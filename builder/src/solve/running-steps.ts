@@ -3,10 +3,10 @@ import { CanceledError, throwIfCanceled } from "./canceled.ts";
 
 type Listener = (reply: BuildReply) => void;
 
-/** Bytes of output that a build gets of a step that began before it came. */
+/** Maximum bytes of output that are replayed to a build that joins a running step. */
 const MAX_REPLAY = 256 * 1024;
 
-/** Steps that run, by their cache keys: builds that need the same step at the same time share it. */
+/** Running steps by cache key, so that concurrent builds share identical steps. */
 export class RunningSteps {
   readonly #runningSteps = new Map<string, RunningStep>();
 
@@ -14,7 +14,10 @@ export class RunningSteps {
     return this.#runningSteps.get(key);
   }
 
-  /** Runs a step for the first build that needs it. `run` reports what the step writes, for all who follow it. */
+  /**
+   * Runs a step for the first build that needs it. `run` reports the step's output to all builds that follow
+   * it.
+   */
   async lead<T>(key: string, run: (report: Listener) => Promise<T>): Promise<T> {
     const step = new RunningStep();
     this.#runningSteps.set(key, step);
@@ -31,7 +34,6 @@ export class RunningSteps {
   }
 }
 
-/** A step that runs. */
 export class RunningStep {
   readonly #listeners = new Set<Listener>();
   readonly #waiting = new Set<() => void>();
@@ -58,7 +60,9 @@ export class RunningStep {
     for (const done of this.#waiting) done();
   }
 
-  /** Waits for the step, whose output `listener` gets from the beginning. Returns the error with which it ended. */
+  /**
+   * Waits for the step, and passes its output from the beginning to `listener`. Returns its error, if any.
+   */
   async follow(listener: Listener, signal: AbortSignal): Promise<unknown> {
     throwIfCanceled(signal);
     for (const reply of this.#replies) listener(reply);

@@ -8,6 +8,6 @@ export interface SolveContext extends BuilderDependencies {
   build: string;
   request: BuildRequest;
   progress: Progress;
-  /** Aborts when the client is gone or a step has failed. */
+  /** Aborts when the client disconnects or a step has failed. */
   signal: AbortSignal;
 }

@@ -26,7 +26,7 @@ export interface SharedSteps {
   stepLimit: Semaphore;
 }
 
-/** A request that is served within a build of the engine. */
+/** One solve request within an engine build. */
 export interface SolveCall {
   ports: BuilderDependencies;
   listener: (event: BuildEvent) => void;
@@ -37,7 +37,7 @@ export interface SolveCall {
   signal: AbortSignal;
 }
 
-/** Builds what the request asks for, up to its export. `epoch` is SOURCE_DATE_EPOCH; 0: none. */
+/** Runs the requested build, without exporting it. `epoch` is SOURCE_DATE_EPOCH; 0: none. */
 export async function solve(
   call: SolveCall,
   shared: SharedSteps,
@@ -137,7 +137,7 @@ function epochOf({ buildArgs }: BuildRequest, globals: Map<string, string>): num
   }
 }
 
-/** Without any image of the classic `--cache-from` here, nothing is taken from the cache. */
+/** With the classic `--cache-from`, the cache is only used if one of its images is on the node. */
 async function mayUseCache({ cacheFrom = [] }: BuildRequest, images: ImageLoader): Promise<boolean> {
   if (cacheFrom.length === 0) return true;
   const found = await Promise.all(cacheFrom.map((name) => images.find(name)));

@@ -11,7 +11,7 @@ import { addLines } from "./failures.ts";
 import type { ImageLoader, LoadedImage } from "./images.ts";
 import type { SolveContext } from "./solve-context.ts";
 
-/** Finds what steps read files from, each at most once in a build. */
+/** Loads the sources that steps read from, each at most once per build. */
 export class SourceLoader {
   readonly #context: SolveContext;
   readonly #files: ContextFiles;
@@ -28,7 +28,10 @@ export class SourceLoader {
     this.#ignore = ignore && Promise.resolve(ignore);
   }
 
-  /** The configuration of an external source, for the plan; that of an empty image if it has only files. */
+  /**
+   * The image configuration of an external source, for planning. A source that is not an image gets an empty
+   * one.
+   */
   async configuration(source: ExternalSource, dockerfile: Dockerfile): Promise<Image> {
     try {
       return (await this.image(source))?.image ?? emptyImage(source.platform);
@@ -37,12 +40,12 @@ export class SourceLoader {
     }
   }
 
-  /** The image that a source is; undefined if it has only files. */
+  /** Loads a source as an image; undefined if it consists only of files. */
   image(source: ExternalSource): Promise<LoadedImage | undefined> {
     return once(this.#loadedImages, source.key, () => this.#loadImage(source));
   }
 
-  /** The files of any origin but a stage. `plan` says which of them are needed. */
+  /** Loads the files of any origin except a stage. `plan` determines which are needed. */
   files(origin: Exclude<FileOrigin, { kind: "stage" }>, plan: Plan): Promise<EngineFiles> {
     switch (origin.kind) {
       case "scratch":
@@ -60,9 +63,9 @@ export class SourceLoader {
     return this.#ignore;
   }
 
-  /** Begins to load the ignore file, while images are looked for. */
+  /** Starts to load the ignore file concurrently with image lookups. */
   preloadIgnoreFile(): void {
-    // whoever needs the patterns gets the error
+    // later callers of ignorePatterns get the error
     this.ignorePatterns().catch(() => {});
   }
 

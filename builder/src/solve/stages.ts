@@ -22,15 +22,15 @@ interface Layers {
   /** The id of the engine's image; empty: no files. */
   image: string;
   diffIds: string[];
-  /** The step that made them. */
+  /** The step that created the layers. */
   step: string | undefined;
-  /** Whether the cache had all steps so far. */
+  /** Whether all steps so far were cache hits. */
   cached: boolean;
-  /** The steps that made layers, for an inline cache. */
+  /** The steps that created layers, for the inline cache. */
   made: CachedLayer[];
 }
 
-/** Runs the stages of a plan: all at the same time, the steps of each in order. */
+/** Runs the stages of a plan concurrently, and the steps of each stage in order. */
 export class StageRunner {
   readonly #context: SolveContext;
   readonly #plan: Plan;
@@ -40,7 +40,7 @@ export class StageRunner {
   readonly #numbers: InstructionNumbers;
   readonly #stages = new Map<number, Promise<Layers>>();
   readonly #results = new Map<object, StepResult>();
-  /** The time of all that the build adds, such as SOURCE_DATE_EPOCH, as RFC 3339. */
+  /** The timestamp of everything that the build adds, such as SOURCE_DATE_EPOCH, in RFC 3339 format. */
   readonly #epoch: string | undefined;
 
   constructor(
@@ -87,7 +87,7 @@ export class StageRunner {
     return layers;
   }
 
-  /** Provides what `FROM` names. */
+  /** Prepares the base that `FROM` names. */
   async #begin(stage: PlannedStage): Promise<Layers> {
     const { selected, baseName, baseImage } = stage;
     const { base, index } = selected;
@@ -192,7 +192,9 @@ export class StageRunner {
     return { ...NO_FILES, source: imageSource(image) };
   }
 
-  /** The result of another stage. Its failure only cancels those that need it. */
+  /**
+   * Waits for another stage's result. If that stage fails, the stages that depend on it are only canceled.
+   */
   async #stage(index: number): Promise<Layers> {
     try {
       return await this.#stages.get(index)!;
@@ -218,7 +220,7 @@ export class StageRunner {
 
 type InstructionNumber = NonNullable<StepStatus["instruction"]>;
 
-/** The numbers of the instructions, over all stages that are built, as the classic API shows them. */
+/** Numbers the instructions across all built stages, as the classic API shows them. */
 class InstructionNumbers {
   /** The `ARG` instructions before the first `FROM`. */
   readonly globalArgs: string[];

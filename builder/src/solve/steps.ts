@@ -17,25 +17,28 @@ import type { SolveContext } from "./solve-context.ts";
 export interface Below {
   /** The id of the engine's image; empty: no files. */
   image: string;
-  /** Of its layers: unlike the id, they are the same on all nodes. */
+  /** The diff ids of its layers, which, unlike the image id, are the same on all nodes. */
   diffIds: string[];
-  /** The step before: if that runs again, so does this one, even on the same files. */
+  /** The previous step. If that is rerun, so is this one, even if the files are identical. */
   previous?: CachedLayer | undefined;
   /** `os/arch[/variant]`. */
   platform: string;
 }
 
-/** What a step made, and whether the cache had it. */
+/** A step's result, and whether it was a cache hit. */
 export interface StepOutcome {
   result: StepResult;
   cached: boolean;
-  /** The entries of the cache that have its layer. */
+  /** The cache entries for its layer. */
   entries: Omit<CachedLayer, "layer">[];
 }
 
 type Replies = AsyncIterable<BuildReply>;
 
-/** Runs single steps: finds them in the cache, shares them with other builds that run the same, or has them executed. */
+/**
+ * Runs individual steps: takes them from the cache, joins an identical step of another build, or executes
+ * them.
+ */
 export class StepRunner {
   readonly #context: SolveContext;
   readonly #runningSteps: RunningSteps;
@@ -114,7 +117,7 @@ export class StepRunner {
     return step.link && below.image !== "" ? this.#rebase(step, below, written, report) : written;
   }
 
-  /** Puts the layer of `COPY --link` on what is below it. */
+  /** Rebases the layer of `COPY --link` onto the previous layers. */
   async #rebase(step: Step, below: Below, layer: StepOutcome, report: StepReport): Promise<StepOutcome> {
     const { build, engine, signal } = this.#context;
     const key = this.#key(below, { kind: "link", layer: layer.entries });
@@ -129,7 +132,7 @@ export class StepRunner {
     return outcomeOf(key, result, layer.cached, layer);
   }
 
-  /** Writes the script of a here-document to an image that the command gets mounted. */
+  /** Writes a here-document script to an image, which is mounted for the command. */
   async #writeScript({ script }: RunStep): Promise<string> {
     if (!script) return "";
     const { build, engine, signal } = this.#context;
@@ -164,7 +167,8 @@ export class StepRunner {
       if (running) {
         report.start();
         const error = await running.follow((reply) => pass(reply, report), signal);
-        // the same command would fail here, too; after any other error this build tries it itself
+        // a failed command would fail in this build too; after any other error, this build runs the step
+        // itself
         if (error instanceof CommandFailedError) throw new CommandFailedError(error);
         shared = true;
       }
@@ -185,7 +189,7 @@ export class StepRunner {
     return outcomeOf(key, result, false);
   }
 
-  /** Runs `action` once few enough other steps run. */
+  /** Runs `action` within the limit of concurrent steps. */
   async #inTurn<T>(action: () => Promise<T>): Promise<T> {
     const { signal } = this.#context;
     try {
@@ -224,7 +228,7 @@ export class StepRunner {
     return result;
   }
 
-  /** With SOURCE_DATE_EPOCH the files of a layer have other times, so it is another layer. */
+  /** Includes SOURCE_DATE_EPOCH, which changes the timestamps of a layer's files. */
   #key({ diffIds, previous, platform }: Below, description: unknown): string {
     return cacheKey({
       diffIds,

@@ -1,4 +1,4 @@
-// The history of an image has values as Go's fmt package prints them, since BuildKit writes them so.
+// Formats values like Go's fmt package, which BuildKit uses for an image's history.
 
 const ESCAPES: Record<string, string> = {
   '"': '\\"',

@@ -1,10 +1,10 @@
 import { invalid } from "@creel/shared/errors";
 
-/** What a build runs on or makes an image for. */
+/** The platform on which a build runs, or which it targets. */
 export interface Platform {
   os: string;
   architecture: string;
-  /** Empty where the architecture has none, and for its usual one. */
+  /** Empty if the architecture has no variants, or for its default variant. */
   variant: string;
 }
 
@@ -21,11 +21,13 @@ const KNOWN_ARCHITECTURES = new Set(
 );
 const KNOWN_SYSTEMS = new Set("darwin freebsd linux wasip1 windows".split(" "));
 
-/** Parses `os/arch[/variant]`, or one of the first two alone; the other one is then the node's. */
+/**
+ * Parses `os/arch[/variant]`. If only the OS or the architecture is given, the other defaults to the node's.
+ */
 export function parsePlatform(text: string, node: Platform): Platform {
   const invalidPlatform = (reason: string) =>
     invalid(`invalid platform "${text}": ${reason}; use os/architecture, such as linux/arm64`);
-  // the version of the operating system, which only Windows has
+  // strips the OS version, which only Windows has
   const parts = text
     .toLowerCase()
     .replace(/^([^/(]+)\([^)]*\)/, "$1")
@@ -39,7 +41,7 @@ export function parsePlatform(text: string, node: Platform): Platform {
   throw invalidPlatform("unknown operating system or architecture");
 }
 
-/** Replaces other names of an architecture by Go's, and omits its usual variant. */
+/** Maps architecture aliases to Go's names, and omits the default variant. */
 export function normalize(os: string, architecture: string, variant: string): Platform {
   const [name, implied = ""] = ARCHITECTURES[architecture] ?? [architecture];
   let version = (variant || implied).replace(/^(\d)/, "v$1");
@@ -53,7 +55,10 @@ export function formatPlatform({ os, architecture, variant }: Platform): string 
   return [os, architecture, variant].filter((part) => part !== "").join("/");
 }
 
-/** Whether an image for `actual` fits where `wanted` is asked for. An image without a variant fits any. */
+/**
+ * Whether an image for `actual` matches the platform `wanted`. An image without a variant matches any
+ * variant.
+ */
 export function fitsPlatform(actual: Platform, wanted: Platform): boolean {
   const have = normalize(actual.os, actual.architecture, actual.variant);
   return (

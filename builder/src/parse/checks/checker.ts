@@ -11,7 +11,7 @@ export class Checker {
     this.options = options;
   }
 
-  /** Warns that a rule is broken; with `stage`, only builds of that stage are concerned. */
+  /** Reports a rule violation. With `stage`, the warning only applies to builds of that stage. */
   report<Name extends RuleName>(
     rule: Name,
     values: RuleValues<Name>,

@@ -6,7 +6,7 @@ import { expand, recordUse } from "../variables.ts";
 import type { Checker } from "./checker.ts";
 
 const NODE = { os: "linux", architecture: "amd64", variant: "" };
-/** What FROM knows without a declaration. The values only stand for others of their kind. */
+/** The predefined arguments that FROM can use without a declaration. Their values are placeholders. */
 const PREDEFINED: [string, string][] = [
   ...["BUILD", "TARGET"].flatMap((prefix): [string, string][] => [
     [`${prefix}PLATFORM`, `${NODE.os}/${NODE.architecture}`],
@@ -18,7 +18,7 @@ const PREDEFINED: [string, string][] = [
   ["TARGETSTAGE", "default"],
 ];
 
-/** The values that the `ARG`s before the first `FROM` have; undefined if one of them is not valid. */
+/** The values of the `ARG`s before the first `FROM`; undefined if one is invalid. */
 export function globalVariables(
   globalArgs: ArgInstruction[],
   buildArgs: Record<string, string>,
@@ -35,7 +35,7 @@ export function globalVariables(
   return variables;
 }
 
-/** Like `expand`; undefined if the word is not valid, which ends the build elsewhere. */
+/** Like `expand`, but returns undefined for an invalid word, which fails the build later. */
 export function tryExpand(
   word: string,
   variables: (name: string) => string | undefined,
@@ -103,13 +103,13 @@ export function checkFromVariables(
   }
 }
 
-/** Whether a stage is for a platform on purpose: its name has the system or the architecture. */
+/** Whether a stage targets a platform on purpose: its name contains the OS or the architecture. */
 function namesPlatform(stage: string, platform: string): boolean {
   try {
     const { os, architecture } = parsePlatform(platform, NODE);
     return stage.includes(os) || stage.includes(architecture);
   } catch {
-    // it is not valid, which ends the build elsewhere
+    // an invalid platform fails the build later
     return true;
   }
 }

@@ -4,7 +4,7 @@ import { splitAtSpaces } from "../text/words.ts";
 import type { FromInstruction, Instruction } from "../types.ts";
 import type { Checker } from "./checker.ts";
 
-/** The checks that need one instruction alone. */
+/** Runs the checks that apply to a single instruction. */
 export function checkInstruction(
   statement: Statement,
   instruction: Instruction | FromInstruction,
@@ -33,7 +33,7 @@ function checkFrom(statement: Statement, from: FromInstruction, checker: Checker
   const { keyword } = statement;
   const as = splitAtSpaces(statement.rest)[1]!;
   const lower = keyword === keyword.toLowerCase();
-  // another rule is about keywords in mixed case
+  // a separate rule covers mixed-case keywords
   if ((lower || keyword === keyword.toUpperCase()) && as !== (lower ? as.toLowerCase() : as.toUpperCase())) {
     checker.report("FromAsCasing", [keyword, as], from);
   }

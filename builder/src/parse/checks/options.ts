@@ -34,7 +34,7 @@ export function checkOptionsOf(comments: string[]): CheckOptions | undefined {
     try {
       return parseCheckOptions(value);
     } catch {
-      // it is a comment like others
+      // invalid options are treated as an ordinary comment
       return undefined;
     }
   }

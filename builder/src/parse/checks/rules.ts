@@ -2,7 +2,7 @@ import { quote } from "../../values/go-format.ts";
 
 interface Rule {
   description: string;
-  /** Off unless `# check=experimental=` names it. */
+  /** Disabled unless `# check=experimental=` lists it. */
   experimental?: boolean;
   /** Docker's documentation has no page about it. */
   undocumented?: boolean;
@@ -11,7 +11,9 @@ interface Rule {
 
 const suggested = (name: string) => (name === "" ? "" : ` (did you mean ${name}?)`);
 
-/** The rules of Docker's build checks, in BuildKit's words. `values` of a message: see each. */
+/**
+ * The rules of Docker's build checks, with BuildKit's messages. Each `message` defines its own parameters.
+ */
 export const rules = {
   StageNameCasing: {
     description: "Stage names should be lowercase",
@@ -50,7 +52,7 @@ export const rules = {
   },
   UndefinedArgInFrom: {
     description: "FROM command must use declared ARGs",
-    /** `nearest` is empty without a similar name. */
+    /** `nearest` is empty if there is no similar name. */
     message: (name: string, nearest: string) =>
       `FROM argument '${name}' is not declared${suggested(nearest)}`,
   },
@@ -62,7 +64,7 @@ export const rules = {
   },
   UndefinedVar: {
     description: "Variables should be defined before their use",
-    /** `nearest` is empty without a similar name. */
+    /** `nearest` is empty if there is no similar name. */
     message: (name: string, nearest: string) =>
       `Usage of undefined variable '$${name}'${suggested(nearest && `$${nearest}`)}`,
   },
@@ -128,7 +130,7 @@ export const rules = {
 
 /** The name of a rule. */
 export type RuleName = keyof typeof rules;
-/** What a rule's message names. */
+/** The parameters of a rule's message. */
 export type RuleValues<Name extends RuleName> = Parameters<(typeof rules)[Name]["message"]>;
 
 /** A rule's page in Docker's documentation; empty if it has none. */

@@ -9,15 +9,15 @@ const SECRET = /(?:_|^)(?:apikey|auth|credentials?|key|password|pword|passwd|psw
 const NO_SECRET = /(?:_|^)(?:public|file|version)(?:_|$)/i;
 const PROTOCOLS = ["tcp", "udp", "sctp"];
 
-/** What a stage hands on to those that build on it. */
+/** The state that derived stages inherit from a stage. */
 export interface StageState {
-  /** Those that the text defines; the base image may have others. */
+  /** The variables that the Dockerfile defines; the base image may have others. */
   variables: Map<string, string>;
   hasShell: boolean;
   hasWorkdir: boolean;
 }
 
-/** What stages see from outside. */
+/** The context in which stages are checked. */
 interface Environment {
   globals: Map<string, string>;
   buildArgs: Record<string, string>;
@@ -25,12 +25,12 @@ interface Environment {
   checker: Checker;
 }
 
-/** The word that names the instruction, as written. */
+/** The instruction's keyword, as written. */
 export function keywordOf(instruction: { original: string }): string {
   return instruction.original.split(/[\t\v\f\r ]/, 1)[0]!;
 }
 
-/** Checks a stage's instructions. `base` is the stage that it builds on, if it is one. */
+/** Checks a stage's instructions. `base` is the state of its parent stage, if it has one. */
 export function checkStage(stage: Stage, base: StageState | undefined, environment: Environment): StageState {
   const state: StageState = {
     hasShell: base?.hasShell ?? false,
@@ -55,7 +55,7 @@ function checkOnce(
   if (name !== "CMD" && name !== "ENTRYPOINT" && name !== "HEALTHCHECK") return;
   const before = last.get(name);
   if (before !== undefined) {
-    // the one before has no effect
+    // the earlier instruction has no effect
     const location = { lines: before.lines, ...(checks && { checks }) };
     checker.report("MultipleInstructionsDisallowed", [keywordOf(instruction)], location, stage.index);
   }

@@ -2,15 +2,15 @@ import { DockerfileError } from "../error.ts";
 import type { CheckOptions, Dockerfile, DockerfileWarning, LineRange } from "../types.ts";
 import { type RuleName, type RuleValues, rulePage, rules } from "./rules.ts";
 
-/** Where a rule is broken: an instruction, or what is known of it. */
+/** The location of a rule violation. */
 interface Location {
   lines: LineRange;
   checks?: CheckOptions;
 }
 
 /**
- * The warning that an instruction breaks a rule; undefined if `# check=` turns the rule off. `values` are what the message
- * names: see the rule in rules.ts.
+ * Creates the warning for a rule violation; undefined if `# check=` disables the rule. `values` are the
+ * parameters of the rule's message in rules.ts.
  */
 export function warning<Name extends RuleName>(
   rule: Name,
@@ -35,7 +35,7 @@ export function warning<Name extends RuleName>(
   return { rule, description, url: rulePage(rule), message: message(...values), lines: [location.lines] };
 }
 
-/** With `# check=error=true`, the error that ends a build with these warnings. */
+/** With `# check=error=true`, the error that fails a build with these warnings. */
 export function warningsError(
   dockerfile: Pick<Dockerfile, "name" | "text" | "checks">,
   warnings: DockerfileWarning[],

@@ -9,7 +9,7 @@ type Copy = Omit<CopyInstruction, "name" | "original" | "lines">;
 
 const FLAGS = { chown: "text", chmod: "text", link: "boolean", exclude: "list" } as const;
 
-/** COPY without what all instructions have. */
+/** Parses the fields that are specific to COPY. */
 export function parseCopy(statement: Statement): Copy {
   const flags = readFlags(statement.flags, { ...FLAGS, from: "text", parents: "boolean" });
   const files = parseFiles(statement, "COPY");
@@ -32,7 +32,7 @@ export function parseCopy(statement: Statement): Copy {
   };
 }
 
-/** ADD without what all instructions have. */
+/** Parses the fields that are specific to ADD. */
 export function parseAdd(statement: Statement): Copy {
   const flags = readFlags(statement.flags, {
     ...FLAGS,
@@ -55,7 +55,7 @@ export function parseAdd(statement: Statement): Copy {
   };
 }
 
-/** The sources, and last the target. */
+/** Parses the sources and the target, which is the last argument. */
 function parseFiles(
   { rest, heredocs }: Statement,
   name: string,

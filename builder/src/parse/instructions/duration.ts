@@ -2,7 +2,7 @@ import { durationParts } from "@creel/shared/duration";
 import { quote } from "../../values/go-format.ts";
 import { syntaxError } from "../error.ts";
 
-/** What Go's type for durations holds: 292 years. */
+/** The maximum of Go's `time.Duration`: 292 years. */
 const MAX = 2 ** 63;
 
 /** Reads a duration like `1m30s`. Returns nanoseconds. */
@@ -14,7 +14,7 @@ export function parseDuration(text: string): number {
   let total = 0;
   for (const { unit, nanos } of parts) {
     if (unit === "") throw syntaxError(`missing unit in duration ${quote(text)}: write it like 30s or 1m30s`);
-    // Docker would not build a file with days
+    // Docker rejects days and weeks
     if (nanos === undefined || unit === "d" || unit === "w")
       throw syntaxError(`unknown unit ${quote(unit)} in duration ${quote(text)}: use ms, s, m or h`);
     total += nanos;

@@ -9,7 +9,7 @@ type Value<K extends Kind> = K extends "boolean"
     ? string | undefined
     : string[];
 
-/** Reads an instruction's flags. `kinds` has those that it knows. */
+/** Parses an instruction's flags. `kinds` lists the supported ones. */
 export function readFlags<const Kinds extends Record<string, Kind>>(
   flags: string[],
   kinds: Kinds,

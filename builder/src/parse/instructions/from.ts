@@ -8,7 +8,7 @@ import { readFlags } from "./flags.ts";
 export interface FromArguments {
   image: string;
   platform: string;
-  /** As written; empty without one. */
+  /** The stage name as written; empty if there is none. */
   stage: string;
 }
 

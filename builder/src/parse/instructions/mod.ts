@@ -18,7 +18,7 @@ type Named<N extends Name, Each = Any> = Each extends { name: infer M }
     ? Each
     : never
   : never;
-/** What an instruction has beside what all have. */
+/** An instruction's fields, without those that all instructions share. */
 type Arguments<N extends Name> = Omit<Named<N>, "name" | "original" | "lines" | "checks">;
 
 const parsers: { [N in Name]: (statement: Statement, escapeToken: string) => Arguments<N> } = {
@@ -45,7 +45,7 @@ const parsers: { [N in Name]: (statement: Statement, escapeToken: string) => Arg
   WORKDIR: withoutFlags(parseText),
 };
 
-/** Whether a Dockerfile can have an instruction with this keyword. */
+/** Whether this is the keyword of a Dockerfile instruction. */
 export function isKeyword(keyword: string): boolean {
   return Object.hasOwn(parsers, keyword.toUpperCase());
 }
@@ -69,7 +69,7 @@ function unknownInstruction(keyword: string): Error {
   const suggestion = didYouMean(keyword.toUpperCase(), names).replace(/[A-Z]+/, (word) =>
     keyword === keyword.toUpperCase() ? word : word.toLowerCase(),
   );
-  // a space that is not the keyboard's, or a character that cannot be seen
+  // finds a non-ASCII space or an invisible character
   const strange = /[^\x21-\x7E]/u.exec(keyword)?.[0].codePointAt(0);
   const code = strange?.toString(16).toUpperCase().padStart(4, "0");
   const reason = code === undefined ? "" : `: it contains the character U+${code}`;

@@ -9,10 +9,10 @@ import { splitCsv } from "./csv.ts";
 type Option = keyof RunMount["options"];
 type Type = "bind" | "cache" | "tmpfs" | "secret" | "ssh";
 
-/** A mount of `RUN --mount` with its values, variables replaced. */
+/** The options of a `RUN --mount`, with variables expanded. */
 export interface MountOptions {
   type: Type;
-  /** Empty where not given, like the other texts. */
+  /** Empty if not set, like the other string fields. */
   target: string;
   source: string;
   from: string;
@@ -31,7 +31,7 @@ export interface MountOptions {
 const TYPES: string[] = ["bind", "cache", "tmpfs", "secret", "ssh"] satisfies Type[];
 const SHARING: string[] = ["shared", "private", "locked"] satisfies MountOptions["sharing"][];
 
-/** All names of options. Those that are undefined have a meaning of their own. */
+/** Maps all option names and aliases to their option. Names that map to undefined are handled separately. */
 const NAMES: Record<string, Option | undefined> = {
   type: undefined,
   from: "from",
@@ -54,10 +54,10 @@ const NAMES: Record<string, Option | undefined> = {
   env: "env",
 };
 
-/** What a value that has variables or quotes contains. */
+/** Matches values that contain variables or quotes. */
 const VARIABLE = /[$'"\\`]/;
 
-/** Options that not every type has. */
+/** Options that only some mount types support. */
 const ONLY: Partial<Record<Option, Type[]>> = {
   from: ["bind", "cache", "tmpfs", "ssh"],
   sharing: ["cache"],
@@ -68,7 +68,7 @@ const ONLY: Partial<Record<Option, Type[]>> = {
   size: ["tmpfs"],
 };
 
-/** BuildKit's words for an option that a type does not have. */
+/** BuildKit's error message for an option that the mount type does not support. */
 function misplaced(option: Option, type: Type): string {
   if (option === "required" || option === "size") {
     return `unexpected key '${option}' for mount type '${type}'`;
@@ -104,7 +104,7 @@ export function parseMount(text: string): RunMount {
   if (from !== undefined && /\$./s.test(from)) {
     throw syntaxError("'from' doesn't support variable expansion, define alias stage instead");
   }
-  // with variables, the values are only known in the build
+  // values with variables can only be checked during the build
   if (VARIABLE.test(mount.type)) return mount;
   checkOptions(parseType(mount.type), mount.options);
   if (!Object.values(mount.options).some((value) => VARIABLE.test(value)))
@@ -117,7 +117,7 @@ function checkOptions(type: Type, options: RunMount["options"]): void {
     if (ONLY[name] !== undefined && !ONLY[name].includes(type)) throw syntaxError(misplaced(name, type));
 }
 
-/** The values of a mount. `expand` replaces the variables. */
+/** Resolves a mount's options, using `expand` to substitute variables. */
 export function resolveMount(
   { type: written, options }: RunMount,
   expand: (word: string) => string,

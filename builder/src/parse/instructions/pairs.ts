@@ -26,7 +26,7 @@ export function parsePairs(
   });
 }
 
-/** Whether ENV or LABEL have a space between key and value. */
+/** Whether ENV or LABEL uses the legacy form `key value`. */
 export function isOldForm(rest: string, escapeToken: string): boolean {
   return !splitWords(rest, escapeToken)[0]?.includes("=");
 }

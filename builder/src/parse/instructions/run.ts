@@ -25,7 +25,7 @@ export function parseCommand({ rest, heredocs }: Pick<Statement, "rest" | "hered
   };
 }
 
-/** RUN without what all instructions have. */
+/** Parses the fields that are specific to RUN. */
 export function parseRun(statement: Statement): Omit<RunInstruction, "name" | "original" | "lines"> {
   const flags = readFlags(statement.flags, {
     mount: "list",

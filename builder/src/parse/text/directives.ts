@@ -22,7 +22,7 @@ export function readDirectives(lines: Lines): Directives {
     if (name === "escape" && value !== "\\" && value !== "`") {
       throw syntaxError(`invalid escape token '${value}' does not match \` or \\`);
     }
-    // what follows is a comment
+    // text after the first space is a comment
     directives[name] = { value: value.split(" ", 1)[0], line: lines.number };
   }
 }

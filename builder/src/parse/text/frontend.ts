@@ -3,7 +3,10 @@ import { syntaxError } from "../error.ts";
 /** Docker's own frontend images, docker/dockerfile and docker/dockerfile-upstream, of any version, and their mirrors. */
 const KNOWN = /^(?:[^\s@]+\/)?dockerfile(?:-upstream)?(?::[^/@\s]+)?(?:@\S+)?$/;
 
-/** Refuses a `# syntax=` that asks for an image with another parser: this one is built in, and runs no others. */
+/**
+ * Rejects a `# syntax=` that requests a different frontend image: the parser is built in, and external
+ * frontends are not run.
+ */
 export function checkFrontend(image: string): void {
   if (KNOWN.test(image)) return;
   throw syntaxError(

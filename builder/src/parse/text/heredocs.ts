@@ -12,7 +12,7 @@ interface HeredocWord {
   removeTabs: boolean;
 }
 
-/** The content of a here-document, also as it was written. */
+/** A here-document, with its raw content as written. */
 export interface HeredocText extends Heredoc {
   raw: string;
 }
@@ -26,19 +26,21 @@ const RAW: WordOptions = {
   maxLength: MAX_LENGTH,
 };
 
-/** Reads a word that announces a here-document; undefined if it is another. */
+/** Parses a word that starts a here-document; undefined for any other word. */
 export function parseHeredocWord(word: string): HeredocWord | undefined {
   const match = /^\d*<<(-?)\s*([^<]+)$/.exec(word);
   if (match === null) return undefined;
   const [, dash, delimiter] = match;
   const [name, ...others] = processWords(delimiter!, { ...RAW, quotes: "remove" });
   if (name === undefined || others.length > 0) return undefined;
-  // quotes that processing removes make it literal
+  // a quoted delimiter disables expansion
   const quoted = processWords(delimiter!, RAW)[0] !== name;
   return { name, expand: !quoted, removeTabs: dash === "-" };
 }
 
-/** The words of a line as written, here-documents among them. A line that no shell could read has none. */
+/**
+ * Splits a line into raw words and here-document markers. Returns none if the line is not valid shell syntax.
+ */
 export function splitLikeShell(line: string): (string | HeredocWord)[] {
   try {
     return processWords(line, { ...RAW, keepEscapes: true }).map((word) => parseHeredocWord(word) ?? word);
@@ -63,7 +65,7 @@ export function readHeredocs(line: string, lines: Lines, crlf: boolean): Heredoc
       const end = withoutBreak(next);
       if ((removeTabs ? end.replace(/^\t+/, "") : end) === name) break;
       if (almost === 0 && trim(end) === name) almost = lines.number;
-      // in a file saved on Windows, the line breaks are not part of the script
+      // CRLF line endings of a file saved on Windows are normalized to LF
       content.push(crlf ? next.replace(/\r\n$/, "\n") : next);
     }
     const raw = content.join("");

@@ -14,7 +14,7 @@ export class Lines {
     this.#text = text;
   }
 
-  /** The next line with its line break, which stays the next one; undefined at the end. */
+  /** Returns the next line with its line break, without consuming it; undefined at the end. */
   peek(): string | undefined {
     if (this.#at >= this.#text.length) return undefined;
     return this.#text.slice(this.#at, this.#text.indexOf("\n", this.#at) + 1 || this.#text.length);
@@ -34,7 +34,7 @@ export class Lines {
   }
 }
 
-/** A line without its line break, be it LF or CRLF. */
+/** Strips the trailing LF or CRLF. */
 export function withoutBreak(line: string): string {
   let end = line.length;
   while (end > 0 && (line[end - 1] === "\n" || line[end - 1] === "\r")) end--;

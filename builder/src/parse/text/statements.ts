@@ -17,7 +17,7 @@ export interface Statement extends InstructionWords {
   emptyContinuation: boolean;
 }
 
-/** Of an instruction without its here-documents. The kernel accepts 128 KiB as an argument. */
+/** Maximum length of an instruction without its here-documents. The kernel limits an argument to 128 KiB. */
 const MAX_LENGTH = 1024 ** 2;
 const WITH_HEREDOCS = ["RUN", "COPY", "ADD"];
 
@@ -28,7 +28,7 @@ export class StatementReader {
   readonly #source: Lines;
   readonly #escapeToken: string;
 
-  /** `source` stands after the parser directives. */
+  /** `source` must be positioned after the parser directives. */
   constructor(source: Lines, escapeToken: string) {
     this.#source = source;
     this.#escapeToken = escapeToken;
@@ -94,7 +94,10 @@ export class StatementReader {
   }
 }
 
-/** The line without an escape character at its end, and whether there was one, so that the next line continues it. */
+/**
+ * Strips a trailing escape character, and returns whether there was one, which means that the next line
+ * continues this one.
+ */
 function splitContinuation(line: string, escapeToken: string): [string, boolean] {
   let end = line.length;
   while (end > 0 && (line[end - 1] === " " || line[end - 1] === "\t")) end--;
@@ -102,7 +105,7 @@ function splitContinuation(line: string, escapeToken: string): [string, boolean]
   return [line.slice(0, end - 1), true];
 }
 
-/** Refuses text that was not decoded properly, or that no command can get. */
+/** Rejects text with an invalid encoding, or with characters that cannot be passed to a command. */
 export function checkCharacters({ text, heredocs }: Statement, valid: boolean): void {
   const all = [text, ...heredocs.map((heredoc) => heredoc.raw)];
   if (all.some((part) => part.includes("\0"))) {

@@ -3,7 +3,7 @@ import { syntaxError } from "../error.ts";
 
 const SEPARATOR = /[\t\v\f\r ]+/;
 
-/** An instruction's line in parts. */
+/** An instruction's line, split into keyword, flags and arguments. */
 export interface InstructionWords {
   /** As written. */
   keyword: string;
@@ -41,12 +41,15 @@ function splitFlags(text: string, escapeToken: string): { flags: string[]; rest:
   }
 }
 
-/** Splits at spaces, whatever is quoted, as FROM, COPY and EXPOSE do. */
+/** Splits at spaces regardless of quotes, as FROM, COPY and EXPOSE do. */
 export function splitAtSpaces(text: string): string[] {
   return text === "" ? [] : text.split(SEPARATOR);
 }
 
-/** Splits at spaces that are neither quoted nor escaped, as ENV, LABEL and ARG do. Quotes and escapes stay. */
+/**
+ * Splits at spaces that are neither quoted nor escaped, as ENV, LABEL and ARG do. Quotes and escapes are
+ * preserved.
+ */
 export function splitWords(text: string, escapeToken: string): string[] {
   const words: string[] = [];
   let word = "";
@@ -76,7 +79,7 @@ export function splitPair(text: string): [string, string] | undefined {
   return space === null ? undefined : [text.slice(0, space.index), text.slice(space.index + space[0].length)];
 }
 
-/** The strings of a JSON array; undefined if the text is none, which makes it the shell form. */
+/** Parses a JSON array of strings; undefined if the text is not JSON, which means shell form. */
 export function parseStringArray(text: string): string[] | undefined {
   const json = trimStart(text);
   if (!json.startsWith("[")) return undefined;
@@ -84,7 +87,7 @@ export function parseStringArray(text: string): string[] | undefined {
   try {
     values = JSON.parse(json);
   } catch {
-    // what is no JSON is the shell form
+    // invalid JSON means shell form
     return undefined;
   }
   if (!Array.isArray(values) || !values.every((value) => typeof value === "string")) {

@@ -10,13 +10,16 @@ export interface WordOptions {
   variables: Variables;
   /** The escape character: `\`, or a backtick. */
   escapeToken: string;
-  /** `remove`: quotes are processed; `keep`: they also stay in the result; `ignore`: they are characters like others. */
+  /**
+   * `remove`: quotes are interpreted and removed; `keep`: interpreted and preserved; `ignore`: treated as
+   * ordinary characters.
+   */
   quotes: "remove" | "keep" | "ignore";
-  /** Escape characters stay in the result. */
+  /** Preserves escape characters in the result. */
   keepEscapes?: boolean;
-  /** Variables that are not set stay as written. */
+  /** Leaves unset variables unexpanded. */
   keepUnset?: boolean;
-  /** Longer results are refused. */
+  /** Longer results are rejected. */
   maxLength: number;
 }
 
@@ -48,7 +51,7 @@ class Lexer {
     this.#keepEscapes = options.keepEscapes ?? false;
   }
 
-  /** Reads up to `stop`, or all. */
+  /** Reads up to `stop`, or to the end. */
   read(stop?: string, keepEscapes = this.#keepEscapes): Piece[] {
     if (++this.#depth > MAX_DEPTH)
       throw syntaxError(`variables are nested more than ${MAX_DEPTH} levels deep`);
@@ -120,7 +123,7 @@ class Lexer {
     }
   }
 
-  /** The next character, which is consumed. */
+  /** Consumes and returns the next character. */
   #take(): string | undefined {
     const code = this.#text.codePointAt(this.#at);
     if (code === undefined) return undefined;
@@ -171,7 +174,7 @@ class Lexer {
         continue;
       }
       if (this.#keepEscapes) result += escapeToken;
-      // before any other character, the escape character is one like others
+      // before any other character, the escape character is literal
       const next = this.#text[this.#at];
       if (next === '"' || next === "$" || next === escapeToken) {
         result += next;
@@ -257,7 +260,7 @@ function textOf(pieces: Piece[]): string {
   return pieces.map((piece) => piece.text).join("");
 }
 
-/** Processes a text as one word, in which spaces stay. */
+/** Processes a text as one word, preserving spaces. */
 export function processWord(text: string, options: WordOptions): string {
   return textOf(new Lexer(text, options).read());
 }

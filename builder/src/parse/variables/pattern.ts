@@ -1,16 +1,19 @@
 import { syntaxError } from "../error.ts";
 
-/** Matching compares each character of the value with up to each of the pattern. */
+/** Limits the cost of matching, which is up to the value's length times the pattern's length. */
 const MAX_COMPARISONS = 50_000_000;
 
-/** `?`, beside the characters of a pattern. */
+/** The token for the wildcard `?`. */
 const ANY = Symbol("any character");
 type Token = string | typeof ANY;
 
 /** A shell pattern: the parts between its `*`. */
 type Pattern = [Token[], ...Token[][]];
 
-/** Reads a pattern with `*`, `?` and `\`; there are no sets in brackets. `value` is what it will be matched with. */
+/**
+ * Parses a pattern with `*`, `?` and `\`; bracket expressions are not supported. `value` is the text that it
+ * will be matched against.
+ */
 function parsePattern(text: string, value: string[]): Pattern {
   const chars = Array.from(text);
   if (chars.length * value.length > MAX_COMPARISONS) {
