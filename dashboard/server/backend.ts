@@ -2,7 +2,7 @@ import type { Node } from "@creel/shared/api/nodes";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { RestClient } from "@creel/shared/client/calls";
 
-/** How the server reaches the cluster for one user. */
+/** The server's connection to the cluster, on behalf of one user. */
 export interface Backend {
   /** Has the user's permissions, and no others. */
   client: RestClient;

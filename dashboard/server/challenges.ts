@@ -1,4 +1,5 @@
-// WebAuthn challenges are signed instead of stored, so any manager can check one, and a stranger's request writes nothing.
+// WebAuthn challenges are signed instead of stored, so any manager can check one, and unauthenticated
+// requests write nothing.
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 
 export const CHALLENGE_MS = 5 * 60_000;

@@ -10,14 +10,16 @@ export interface View {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;
 }
 
-/** What the shared address needs from its manager. It can change nothing but logins by itself. */
+/**
+ * The manager's interface for the shared address. On its own authority, the server can only change logins.
+ */
 export interface Cluster {
   clock: Clock;
-  /** This manager's state, which it has also without a leader. */
+  /** This manager's local state, which is available even without a leader. */
   view(): View;
   /** Includes every change that was acknowledged before the call. */
   latestView(): Promise<View>;
-  /** Fails with `out_of_sequence` if the stored login no longer has this one's version. */
+  /** Fails with `out_of_sequence` if the stored login has changed since it was read. */
   saveLogin(login: WithMeta<DashboardLogin>): Promise<void>;
   /** Opens a connection to the REST API, which treats its requests as those of the user. `from` is the client's address. */
   connect(user: User, from: string): Duplex;

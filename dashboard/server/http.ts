@@ -1,4 +1,4 @@
-// What the local and the shared address have in common: headers, files, errors and streams.
+// HTTP handling that the local and the shared address both use: headers, static files, errors and streams.
 import { once } from "node:events";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { files } from "@creel/dashboard";
@@ -32,7 +32,7 @@ export function listenerOf(
   };
 }
 
-/** Sends one of the page's files, which need no login. Returns false if the request is for none. */
+/** Serves a static file, which needs no login. Returns false if the request is not for one. */
 export function serveFile({ method }: IncomingMessage, path: string, response: ServerResponse): boolean {
   const file = method === "GET" && Object.hasOwn(files, path) && files[path];
   if (file) response.writeHead(200, { "content-type": file.type }).end(file.text);

@@ -22,7 +22,7 @@ const INVALID_LINK = "this link has expired or was used already: ask an admin fo
 const UNKNOWN_PASSKEY = "this passkey is unknown or was revoked: ask an admin for a new link";
 const NOT_VERIFIED = "the passkey could not be verified: try again";
 
-/** A request of the login page. The body is a stranger's, and is not validated yet. */
+/** A request from the login page. Its body is untrusted, and not validated yet. */
 interface Attempt {
   cluster: Cluster;
   /** The latest state. */

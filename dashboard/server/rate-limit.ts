@@ -16,7 +16,7 @@ export class RateLimit {
     this.#clock = clock;
   }
 
-  /** Rejected requests do not count, so that one client cannot use up the total. */
+  /** Rejected requests do not count, so that one client cannot exhaust the total limit. */
   admits(address: string): boolean {
     const now = elapsed(this.#clock);
     if (now >= this.#windowEnd) {
@@ -32,7 +32,7 @@ export class RateLimit {
   }
 }
 
-/** One IPv6 client has a whole /64. */
+/** Groups IPv6 addresses by /64, since one client has a whole prefix. */
 function clientOf(address: string): string {
   return ipaddr.IPv6.isValid(address) ? ipaddr.IPv6.parse(address).parts.slice(0, 4).join(":") : address;
 }

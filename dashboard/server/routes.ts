@@ -41,7 +41,7 @@ export async function handlePageRequest(
   return { json: key === "GET /services" && backend.hidesValues ? json.map(variableNames) : json };
 }
 
-/** Of a spec, the page needs only the variables. */
+/** Reduces a service's spec to the names of its environment variables, which is all that the page needs. */
 function variableNames({ ID, Spec }: Service): object {
   const Env = Spec.TaskTemplate.ContainerSpec?.Env?.map((entry) => `${entry.split("=", 1)[0]}=<hidden>`);
   return { ID, Spec: { Name: Spec.Name, TaskTemplate: { ContainerSpec: { Env } } } };

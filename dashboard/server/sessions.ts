@@ -7,19 +7,19 @@ import { DASHBOARD_LOGINS, tokenHash, userOfLogin } from "@creel/shared/kinds/da
 import type { Cluster, View } from "./cluster.ts";
 
 const SESSION_MS = 12 * 3_600_000;
-/** Per passkey, which may be synced to several devices. A new session ends the oldest. */
+/** Per passkey, which may be synced to several devices. A new session evicts the oldest. */
 const MAX_SESSIONS = 5;
 /** Browsers accept this prefix only from the host itself, so a sibling subdomain can neither set nor read the cookie. */
 const COOKIE = "__Host-creel-session";
 
-/** What a valid token stands for. */
+/** The login and user that a valid token identifies. */
 export interface Holder {
   login: WithMeta<DashboardLogin>;
   user: User;
   token: DashboardToken;
 }
 
-/** Undefined unless the token is a valid one of that kind. */
+/** Undefined unless `given` is a valid token of that kind. */
 export function holderOf(
   view: View,
   kind: "link" | "sessions",

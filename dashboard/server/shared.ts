@@ -15,7 +15,7 @@ const SERVER_OPTIONS = {
   requestTimeout: 10_000,
   headersTimeout: 10_000,
   connectionsCheckingInterval: 5_000,
-  // longer than the proxy keeps an unused connection
+  // longer than the proxy's idle connection timeout
   keepAliveTimeout: 90_000,
   // as much as the proxy accepts, since applications on sibling subdomains can add cookies
   maxHeaderSize: 128 << 10,
@@ -26,7 +26,7 @@ export class SharedAddress {
   readonly server: Server;
   readonly #cluster: Cluster;
   readonly #limit: RateLimit;
-  /** For each open request, a function that ends it if its access has changed. */
+  /** For each open request, a function that aborts it if its user's access has changed. */
   readonly #open = new Set<() => void>();
 
   constructor(cluster: Cluster) {
@@ -48,7 +48,7 @@ export class SharedAddress {
     const cluster = this.#cluster;
     const { headers } = request;
     const dashboard = dashboardOf(cluster.view());
-    // Local programs can reach this port too, past the allow list and with any X-Real-IP.
+    // Local programs can reach this port too, bypassing the allow list and spoofing X-Real-IP.
     if (!dashboard || tokenHash(`${headers[PROXY_KEY_HEADER]}`) !== tokenHash(dashboard.proxyKey))
       throw new HttpError(403, "the dashboard is served only through the cluster's proxy");
     response.setHeader("strict-transport-security", "max-age=31536000");
@@ -97,7 +97,7 @@ export class SharedAddress {
     );
   }
 
-  /** Serves a request of the pages as the user, for as long as `isUnchanged`. */
+  /** Serves a page request as the user, and aborts it once `isUnchanged` returns false. */
   async #serveUser(
     { user, token }: Holder,
     from: string,

@@ -1,4 +1,4 @@
-// Each view has an address: #/services/web/logs?q=error
+// Hash routing. Each view has a URL, such as #/services/web/logs?q=error
 import { useEffect, useState } from "preact/hooks";
 
 export { href, hrefOf } from "@creel/shared/pages";
@@ -13,7 +13,9 @@ function current(): URL {
   return new URL(`http://view/${location.hash.replace(/^#\/?/, "")}`);
 }
 
-/** The parts of the address's path. Renders the calling component, the root, when the address changes. */
+/**
+ * Returns the segments of the URL's path, and re-renders the calling (root) component when the URL changes.
+ */
 export function usePath(): string[] {
   const [, setHash] = useState("");
   useEffect(() => {
@@ -24,17 +26,17 @@ export function usePath(): string[] {
   try {
     return current().pathname.slice(1).split("/").map(decodeURIComponent);
   } catch {
-    // an address with a stray % names no page
+    // a URL with a malformed % escape matches no page
     return ["?"];
   }
 }
 
-/** A setting of the view, such as its filter. */
+/** Reads a query parameter of the view, such as its filter. */
 export function parameter(name: string): string {
   return current().searchParams.get(name) ?? "";
 }
 
-/** Changes a setting of the view without a new entry in the browser's history. */
+/** Sets a query parameter of the view without adding a browser history entry. */
 export function setParameter(name: string, value: string): void {
   const url = current();
   if (value === "") url.searchParams.delete(name);

@@ -1,4 +1,4 @@
-// Requests to the dashboard's server, which passes them on to the cluster.
+// Requests to the dashboard's server, which forwards them to the cluster.
 import type { Action, PlannedChange, READ_CALLS } from "@creel/shared/api/dashboard";
 import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 
@@ -12,7 +12,7 @@ export const NO_RESPONSE = isShared
 
 export type ReadCall = (typeof READ_CALLS)[number];
 
-/** Status 0: the server does not answer. */
+/** Status 0 means that the server did not respond. */
 export class ApiError extends Error {
   readonly status: number;
   constructor(status: number, message: string) {
@@ -21,12 +21,12 @@ export class ApiError extends Error {
   }
 }
 
-/** Takes the token out of the address, and keeps it for this port's other tabs. */
+/** Removes the token from the URL, and stores it for other tabs on this port. */
 export async function signIn(): Promise<void> {
   const given = /^#token=([\w-]+)/.exec(location.hash)?.[1];
   if (given === undefined) return;
   history.replaceState(null, "", "#/");
-  // the first request of the page shows that there is no session
+  // on failure, the page's first request reports the missing session
   const response = await send("/api/session", { method: "POST" }, given).catch(() => undefined);
   if (response) localStorage.setItem(TOKEN, (await response.json()).Token);
 }
@@ -67,7 +67,7 @@ async function post<T>(path: string, action: Action): Promise<T> {
 export const plan = (action: Action) => post<PlannedChange>("/api/plan", action);
 export const apply = (action: Action) => post<{ Warnings: string[] }>("/api/apply", action);
 
-/** The lines of a stream. One that fails ends with a line that has a `message`. */
+/** Reads an NDJSON stream. A stream that fails ends with a line that has a `message`. */
 export async function* lines<T>(path: string, query: object, signal: AbortSignal): AsyncGenerator<T> {
   const response = await send(withQuery(path, query), { signal });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();

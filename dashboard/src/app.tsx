@@ -20,10 +20,10 @@ import { TasksView, TaskView } from "./views/tasks.tsx";
 import { VolumesView } from "./views/volumes.tsx";
 
 interface Section {
-  /** The first part of its addresses, and its icon. */
+  /** The first path segment of its URLs, and the name of its icon. */
   name: IconName;
   title: string;
-  /** Pressed after `g`. */
+  /** The keyboard shortcut, pressed after `g`. */
   key: string;
   count?(): number;
   view(rest: string[]): ComponentChildren;
@@ -187,7 +187,7 @@ function ThemeButton() {
   );
 }
 
-/** `/` goes to the view's search field, `g` and a letter to a view. */
+/** Keyboard shortcuts: `/` focuses the search field, and `g` followed by a letter opens a view. */
 function listenToKeys(): void {
   let previous = "";
   addEventListener("keydown", (event) => {

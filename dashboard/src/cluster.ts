@@ -1,23 +1,26 @@
-// The one live stream, and the copy of the cluster that all views read.
+// The page's single live stream, and the local copy of the cluster state that all views read.
 import type { OverviewChanges, ServiceSummary } from "@creel/shared/api/overview";
 import { Overview } from "@creel/shared/overview";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, lines, NO_RESPONSE } from "./api.ts";
 
 const RETRY_MS = 1_000;
-/** `creel dashboard` gives up on a silent manager sooner: this is for when it hangs itself. */
+/** Detects a hung `creel dashboard`, which itself times out sooner on an unresponsive manager. */
 const SILENCE_MS = 20_000;
-/** A hidden tab stops watching, as browsers allow few connections and nodes measure for each watcher. */
+/**
+ * A tab stops watching after being hidden this long: browsers limit connections, and each watcher makes the
+ * nodes collect metrics.
+ */
 const HIDDEN_MS = 10_000;
 
-/** The cluster as it was last seen. */
+/** The last known cluster state. */
 export let cluster = new Overview();
-/** Why the stream is lost; undefined while it is not. */
+/** The error that disconnected the stream; undefined while it is connected. */
 export let lost: ApiError | undefined;
 
 let onChange = () => {};
 
-/** Renders the calling component, the root, at each change. */
+/** Re-renders the calling (root) component on each change. */
 export function useCluster(): void {
   const [, setCount] = useState(0);
   onChange = () => setCount((count) => count + 1);
@@ -34,7 +37,7 @@ export async function keepWatching(): Promise<void> {
   }
 }
 
-/** Returns why the stream has ended, unless that was because the tab is hidden. */
+/** Watches until the stream ends. Returns the error, or undefined if it ended because the tab is hidden. */
 async function watch(): Promise<ApiError | undefined> {
   const over = new AbortController();
   let timer = setTimeout(() => over.abort(), SILENCE_MS);
@@ -59,7 +62,7 @@ async function watch(): Promise<ApiError | undefined> {
   return new ApiError(0, NO_RESPONSE);
 }
 
-/** Whether the user's role allows changing a service or stack; without one, a node. */
+/** Whether the user's role may change this service or stack or, without an argument, a node. */
 export function mayChange(service?: Pick<ServiceSummary, "Stack">): boolean {
   const { Role, Stacks = [] } = cluster.caller ?? {};
   return Role === "admin" || (Role === "deployer" && service !== undefined && Stacks.includes(service.Stack));

@@ -54,7 +54,7 @@ export function day(time: string | number): string {
   return `${date.toLocaleDateString("en", { weekday: "short" })} ${date.getDate()}`;
 }
 
-/** With the day, unless that is today. */
+/** Formats a time, including the day unless it is today. */
 export function moment(time: number, withSeconds = true): string {
   const isToday = new Date(time).toDateString() === new Date().toDateString();
   return isToday ? timeOfDay(time, withSeconds) : `${day(time)}, ${timeOfDay(time, false)}`;
@@ -68,7 +68,7 @@ export function sentence(text: string): string {
   );
 }
 
-/** What the REST API puts in place of a text that the user may not read. */
+/** The REST API's placeholder for text that the user may not read. */
 export const HIDDEN = "<hidden>";
 
 export function explained(text: string): string {

@@ -6,5 +6,5 @@ import { keepWatching } from "./cluster.ts";
 await signIn();
 void keepWatching();
 render(<App />, document.body);
-// the address of a new `creel dashboard` on the same port, pasted into this tab
+// reloads when the URL of a new `creel dashboard` on the same port is pasted into this tab
 addEventListener("hashchange", () => location.hash.startsWith("#token=") && location.reload());

@@ -4,16 +4,22 @@ import { type ApiError, type ReadCall, read } from "./api.ts";
 import { cluster } from "./cluster.ts";
 
 const CHECK_MS = 300;
-/** Also without a change of the cluster, as answers have texts and figures that age. */
+/** Refreshes even if the cluster has not changed, since responses contain texts and figures that go stale. */
 const REFRESH_MS = 10_000;
 
-/** The latest answer, and the error of the latest request; neither while the first is on its way. */
+/**
+ * The latest response, and the error of the latest request. Neither is set while the first request is in
+ * flight.
+ */
 export interface Reading<T> {
   value?: T;
   error?: string;
 }
 
-/** Reads a route, and again after each change of the cluster, or else `everyMs`. One request is on its way at a time. */
+/**
+ * Fetches a route, and refetches it after each cluster change, or else every `everyMs`. At most one request
+ * is in flight.
+ */
 export function useRead<K extends ReadCall>(
   key: K,
   query: QueryOf<K>,
@@ -24,7 +30,7 @@ export function useRead<K extends ReadCall>(
   useEffect(() => {
     const over = new AbortController();
     void (async () => {
-      // each refusal is an entry in the audit log
+      // stops after a denied request, since each one adds an audit log entry
       let isRefused = false;
       while (!over.signal.aborted && !isRefused) {
         const [index, at] = [cluster.index, Date.now()];

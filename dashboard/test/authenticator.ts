@@ -18,7 +18,7 @@ export interface Flaws {
   attestation?: [format: string, statement: Map<string, Cbor>];
 }
 
-/** A passkey in software, which can also respond wrongly. Like a synced passkey, it has no counter. */
+/** A software passkey, which can also produce invalid responses. Like a synced passkey, it has no counter. */
 export class Authenticator {
   readonly #keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   id = base64(randomBytes(16));

@@ -22,7 +22,7 @@ class State {
   timers = new Set<{ at: number; fn(): void }>();
   #objects = new Map<string, Stored>();
   view = this.#viewAt(0);
-  /** What a manager that has fallen behind has instead, until it catches up. */
+  /** The view of a manager that lags behind, until it catches up. */
   staleView: View | undefined;
 
   put<T extends Stored>(kind: Kind<T>, object: T): void {
@@ -51,7 +51,7 @@ describe("the dashboard's shared address", () => {
   let state: State;
   let managers: SharedAddress[];
   let passkey: Authenticator;
-  /** Stands for the REST API: its stream of changes never ends. */
+  /** A fake REST API, whose watch stream never ends. */
   const api = createServer(({ url }, response) =>
     url?.includes("watch") ? response.write("{}\n") : response.end("[]"),
   );
@@ -184,7 +184,7 @@ describe("the dashboard's shared address", () => {
     const flawed: Flaws[] = [{ origin: `https://app.${HOST}` }, { isUnverified: true }];
     const invited = state.view;
     for (const flaws of flawed) assert.equal((await register(flaws)).status, 403);
-    // without the library's reason in parentheses: it has not seen the certificates
+    // the message lacks the library's reason in parentheses, so the library never saw the certificates
     const attested = await register({ attestation: ["packed", new Map([["x5c", []]])] });
     assert.deepEqual(await attested.json(), { message: "the passkey could not be verified: try again" });
     for (const body of [null, 1, { Link: LINK }, { Link: LINK, Response: { response: {} } }])

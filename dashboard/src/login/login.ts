@@ -52,7 +52,7 @@ button.addEventListener("click", () => {
     .then(() => location.replace(`/${view}`), showError)
     .finally(() => (button.disabled = false));
 });
-// a link that is pasted into this tab
+// reloads when a link is pasted into this tab
 addEventListener("hashchange", () => location.reload());
 document.documentElement.style.colorScheme = localStorage.getItem("creel-theme") ?? "";
 prepare().catch(showError);

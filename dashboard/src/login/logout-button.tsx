@@ -1,6 +1,6 @@
 import { logOut } from "../api.ts";
 
-/** The session is still valid after a failure, so that must not go unnoticed. */
+/** Alerts on failure, because the session is then still valid. */
 export function LogoutButton() {
   const onClick = () => logOut().catch((error: Error) => alert(`You are still logged in: ${error.message}`));
   return (

@@ -26,7 +26,7 @@ interface ActionProps {
   name: string;
 }
 
-/** A button that shows the plan of its action, and then asks. */
+/** A button that shows its action's plan and asks for confirmation. */
 export function ActionButton(props: ActionProps) {
   const [isOpen, setOpen] = useState(false);
   const title = TITLES[props.action.Kind];

@@ -7,7 +7,7 @@ type Children = { children?: ComponentChildren };
 
 interface PageProps extends Children {
   title: string;
-  /** The list that it belongs to. */
+  /** The list page that it belongs to. */
   parent?: string;
   state?: string;
   subtitle?: ComponentChildren;
@@ -62,7 +62,7 @@ export function Empty({ title, command, children }: Children & { title: string; 
   );
 }
 
-/** What is missing from a view, or why it is not up to date. */
+/** A note that explains why a view is incomplete or stale. */
 export function Note({ children }: Children) {
   return children ? <p class="note">{children}</p> : null;
 }
@@ -124,7 +124,7 @@ export function ReadOnly() {
   return <span class="muted">Read-only for your role</span>;
 }
 
-/** A share as a bar, beside its text. `tone`: by default it warns of a bar that is nearly full. */
+/** A bar that shows a fraction next to its label. By default, `tone` warns when the bar is nearly full. */
 export function Meter({ share, tone, children }: Children & { share: number; tone?: string }) {
   return (
     <span class="meter">
@@ -165,7 +165,7 @@ export function labelList(labels: Record<string, string>): ComponentChildren {
   );
 }
 
-/** The view's search field, whose text is in the address. */
+/** The view's search field, whose text is stored in the URL. */
 export function Search({ label }: { label: string }) {
   return (
     <input
@@ -178,7 +178,7 @@ export function Search({ label }: { label: string }) {
   );
 }
 
-/** The items whose text has all words of the view's search field. */
+/** Filters items to those whose text contains all words in the search field. */
 export function searched<T>(items: Iterable<T>, textOf: (item: T) => string): T[] {
   const words = parameter("q").toLowerCase().split(" ").filter(Boolean);
   return [...items].filter((item) => words.every((word) => textOf(item).toLowerCase().includes(word)));

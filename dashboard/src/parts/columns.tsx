@@ -1,4 +1,4 @@
-// Columns that several tables have.
+// Columns that several tables share.
 import type { Usage } from "@creel/shared/api/usage";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";

@@ -13,13 +13,13 @@ const PLOTS: Record<keyof PlottedLoad, { title: string; format(value: number): s
 
 interface LoadPlotsProps {
   load: NonNullable<UsageHistory["Load"]>;
-  /** Those of the last values. */
+  /** The timestamps of the most recent values. */
   times: number[];
   marks: DeploymentMark[];
   colours: [replicas: string, load: string];
 }
 
-/** A service's replicas, and beside them each load that its rule goes by. */
+/** Plots a service's replica count next to each metric of its autoscaling rule. */
 export function LoadPlots({ load, times, marks, colours }: LoadPlotsProps) {
   const names = (Object.keys(PLOTS) as (keyof PlottedLoad)[]).filter((name) => load[name]);
   return (

@@ -8,18 +8,21 @@ import { plural, timeOfDay } from "../format.ts";
 import { Card, Search } from "./basics.tsx";
 
 const MAX_LINES = 1_000;
-/** A search starts when the user has stopped typing for so long. */
+/** The debounce delay of the search field. */
 const TYPING_MS = 250;
 const SOURCE_COLOURS = 6;
 
 type Entry = LogLine & { key: number };
 
-/** The live log of a service or task, with the logs that the nodes keep. The nodes search, so that all lines are found. */
+/**
+ * The live log of a service or task, including logs that the nodes retain. Searches run on the nodes, so that
+ * they cover all lines.
+ */
 export function Log({ kind, id, service }: { kind: "service" | "task"; id: string; service: string }) {
   const search = parameter("q");
   const [since, until] = [parameter("since"), parameter("until")];
   const [entries, setEntries] = useState<Entry[]>();
-  // while the user reads, the lines stand still
+  // freezes the displayed lines while the user reads
   const [held, setHeld] = useState<Entry[]>();
   const box = useRef<HTMLDivElement>(null);
   const isLost = lost !== undefined;
@@ -95,7 +98,10 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
   );
 }
 
-/** A field for one end of the period. The address has the time in UTC, the field in the user's zone. */
+/**
+ * An input for the start or end of the time range. The URL has the time in UTC, the input in the user's time
+ * zone.
+ */
 function Time({ name, label }: { name: "since" | "until"; label: string }) {
   const time = new Date(parameter(name));
   const local = new Date(time.getTime() - time.getTimezoneOffset() * 60_000);
@@ -115,7 +121,7 @@ function Time({ name, label }: { name: "since" | "until"; label: string }) {
   );
 }
 
-/** With the day, unless that is today. */
+/** Formats a line's time, including the date unless it is today. */
 function timeOfLine(time: string): string {
   const date = new Date(time);
   if (date.toDateString() === new Date().toDateString()) return timeOfDay(time);

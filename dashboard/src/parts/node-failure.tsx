@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useRead } from "../use-read.ts";
 import { Card, Facts, Note } from "./basics.tsx";
 
-/** Each answer is a simulation on a manager. */
+/** Each request runs a simulation on a manager. */
 const REFRESH_MS = 30_000;
 
 /** The same as `creel plan failure NODE`. */

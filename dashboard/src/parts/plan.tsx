@@ -13,7 +13,7 @@ const WORDS: Record<PlannedAction, [text: string, tone: string]> = {
 const MAX_SERVICES = 20;
 const MAX_TASKS = 8;
 
-/** What `creel plan` says. */
+/** Shows the output of `creel plan`. */
 export function Plan({ plan: { Services, Fits, WithoutANode, Complete, Warnings } }: { plan: PlanResponse }) {
   const losses = WithoutANode.Losses.map(({ Node }) => Node.Hostname);
   return (

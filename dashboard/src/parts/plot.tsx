@@ -5,7 +5,7 @@ import { day, moment, timeOfDay } from "../format.ts";
 
 const HEIGHT = 128;
 const FONT = "11px Inter, system-ui, sans-serif";
-/** Readable on light and on dark, so that a change of the theme needs no drawing. */
+/** Legible in both the light and the dark theme, so that a theme change needs no redraw. */
 const [AXIS, GRID, FAILED] = ["#7b8494", "#7b849426", "#e5484d"];
 const DAY = 86_400;
 
@@ -22,13 +22,13 @@ interface PlotProps {
   lines: Line[];
   marks: DeploymentMark[];
   format(value: number): string;
-  /** The axis reaches at least this value, so that noise does not look like load. */
+  /** The minimum upper bound of the axis, so that noise does not look like load. */
   least: number;
-  /** The axis counts in powers of two. */
+  /** The axis ticks are powers of two. */
   binary?: boolean;
 }
 
-/** A plot with its latest values, or with those under the pointer. */
+/** A plot that displays its latest values, or those under the pointer. */
 export function Plot(props: PlotProps) {
   const { title, times, lines, format } = props;
   const box = useRef<HTMLDivElement>(null);
@@ -133,12 +133,15 @@ function options(
   };
 }
 
-/** Midnight has the name of its day. */
+/** Formats an axis tick. Midnight is labelled with the day. */
 function tick(time: number, step: number): string {
   return step >= DAY || timeOfDay(time) === "00:00:00" ? day(time) : timeOfDay(time, step < 60);
 }
 
-/** A dashed line for each deployment. One in the step that is not complete yet is at the right edge. */
+/**
+ * Draws a dashed line for each deployment. One in the current, incomplete interval is drawn at the right
+ * edge.
+ */
 function drawMarks(plot: uPlot, marks: DeploymentMark[]): void {
   const { ctx, bbox } = plot;
   ctx.save();

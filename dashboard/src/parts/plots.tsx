@@ -15,7 +15,7 @@ const RANGES = [
   { title: "24 h", minutes: 1_440, refreshMs: 300_000 },
   { title: "7 d", minutes: 10_080, refreshMs: 300_000 },
 ];
-/** A young history is shown wider, but with at least so many values. */
+/** A short history is stretched to fill the chart, but spans at least this many values. */
 const MIN_VALUES = 12;
 const MAX_LISTED_MARKS = 6;
 const [TEAL, VIOLET, BLUE, AMBER, RED] = ["#14a3b0", "#8b6cf0", "#3f86f0", "#dd9216", "#e5484d"];
@@ -23,11 +23,11 @@ const [TEAL, VIOLET, BLUE, AMBER, RED] = ["#14a3b0", "#8b6cf0", "#3f86f0", "#dd9
 interface PlotsProps {
   title: string;
   of: Omit<QueryOf<"GET /creel/stats/history">, "minutes">;
-  /** Only the plots of requests. */
+  /** Shows only the request plots. */
   requestsOnly?: boolean;
 }
 
-/** Processor, memory, network and requests or disk, over a time that the user chooses. */
+/** Plots CPU, memory, network, and requests or disk, over a time range that the user selects. */
 export function Plots({ title, of, requestsOnly }: PlotsProps) {
   const range = RANGES.find(({ minutes }) => String(minutes) === parameter("minutes")) ?? RANGES[0]!;
   const { value, error } = useRead(
@@ -144,7 +144,7 @@ function Marks({ marks }: { marks: DeploymentMark[] }) {
   );
 }
 
-/** Without the time before the first value or deployment. */
+/** Trims the empty period before the first value or deployment. */
 function trimmed(history: UsageHistory | undefined) {
   const { Start = 0, Step = 0, Values, Deployments: [mark] = [] } = history ?? {};
   const all = (Values?.CPU ?? []).map((value, i) => value ?? history?.Load?.Replicas?.[i] ?? null);

@@ -9,12 +9,12 @@ import { Icon } from "./icon.tsx";
 
 const SHOWN = 5;
 
-/** The cluster's problems, without what is only in progress. */
+/** The cluster's problems, excluding pending ones. */
 export function problems(): Problem[] {
   return cluster.status!.Problems.filter(({ Severity }) => Severity !== "pending");
 }
 
-/** What is wrong and why. A problem's consequences are listed within it. */
+/** Lists problems with their causes. Consequences are nested under the problem that caused them. */
 export function Problems({ all }: { all: Problem[] }) {
   const [isWhole, setWhole] = useState(false);
   const roots = all.filter(({ CausedBy }) => !all.some(({ ID }) => ID === CausedBy));
@@ -69,7 +69,7 @@ function ProblemCard({ problem, consequences }: { problem: Problem; consequences
   );
 }
 
-/** What `creel why` says. */
+/** Shows the output of `creel why`. */
 export function Why({ kind, id }: { kind: "service" | "task" | "node"; id: string }) {
   const { value, error } = useRead("GET /creel/why", { [kind]: id });
   return (

@@ -10,12 +10,12 @@ const names = new Intl.Collator("en", { numeric: true });
 export interface Column<T> {
   title: string;
   cell(item: T): ComponentChildren;
-  /** What it is sorted by; without it the column does not sort. */
+  /** The sort key; without it, the column is not sortable. */
   by?(item: T): string | number;
   /**
-   * `number`: to the right, the largest first. `minor`: left out in a narrow window. `text`: may wrap. `actions`: buttons.
-   * On a phone, a table with texts or actions is a list, in which `titled` and `narrow` cells show their title. Other tables
-   * leave out the `narrow` ones there.
+   * `number`: right-aligned, sorted in descending order. `minor`: hidden in a narrow window. `text`: may
+   * wrap. `actions`: buttons. On a phone, a table with `text` or `actions` becomes a list, in which `titled`
+   * and `narrow` cells show their title. Other tables hide their `narrow` cells on a phone.
    */
   class?: string;
 }
@@ -25,15 +25,15 @@ interface TableProps<T> {
   items: T[];
   columns: Column<T>[];
   keyOf(item: T): string;
-  /** The title of the column that it is sorted by at first; by default the items keep their order. */
+  /** The title of the initial sort column; by default the items keep their order. */
   sortedBy?: string;
   /** The number of rows before "Show more". */
   rows?: number;
-  /** In place of a table without rows. */
+  /** Shown instead of the table if there are no rows. */
   empty: ComponentChildren;
 }
 
-/** Equal rows are in the order of the first column. */
+/** A sortable table. Ties are ordered by the first column. */
 export function Table<T>({ label, items, columns, keyOf, sortedBy, rows = PAGE, empty }: TableProps<T>) {
   const [order, setOrder] = useState({ title: sortedBy, reversed: false });
   const [shown, setShown] = useState(rows);

@@ -4,7 +4,9 @@ import { HIDDEN } from "../format.ts";
 import { useRead } from "../use-read.ts";
 import { Card, Facts, Note } from "./basics.tsx";
 
-/** A service's environment variables. Their values appear on request, as others may see the screen. */
+/**
+ * A service's environment variables. Their values are hidden until requested, as others may see the screen.
+ */
 export function Variables({ id }: { id: string }) {
   const { value, error } = useRead("GET /services", { filters: JSON.stringify({ id: [id] }) });
   const [isShown, setShown] = useState(false);

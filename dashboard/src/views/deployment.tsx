@@ -48,7 +48,7 @@ function stepColumns(deployment: Deployment): Column<DeploymentStep>[] {
   ];
 }
 
-/** The service's log has the lines of a failed task also after the task is gone. */
+/** Links to the service's log, which retains a failed task's lines after the task is removed. */
 function logsOf(service: string, { CreatedAt, EndedAt }: Deployment): string {
   const period = new URLSearchParams({ since: CreatedAt, ...(EndedAt && { until: EndedAt }) });
   return `${href("services", service, "logs")}?${period}`;
@@ -117,7 +117,7 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
   );
 }
 
-/** The page of the running release also offers the one before it. */
+/** The page of the running release also offers a rollback to the previous one. */
 function Actions({ deployment, all }: { deployment: Deployment; all: Deployment[] }) {
   if (!mayChange(deployment)) return <ReadOnly />;
   const [running, previous] = all.filter(({ State }) => State === "completed");

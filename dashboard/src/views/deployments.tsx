@@ -26,7 +26,7 @@ function changeLines({ Changes, RollbackTo, Steps, State, Waiting }: Deployment)
   ];
 }
 
-/** `running` would have the green of a service that runs. */
+/** Avoids the state `running`, which would be shown in green like a running service. */
 export function deploymentState({ State, Cancelled }: Deployment): string {
   return Cancelled ? "cancelled" : State === "running" ? "in progress" : State;
 }
@@ -71,7 +71,7 @@ function hasRunningJob({ Steps }: Deployment): boolean {
   );
 }
 
-/** Buttons that cancel a deployment, or restore a completed one that a later one has followed. */
+/** Buttons that cancel a deployment, or restore a completed one that has been superseded. */
 export function DeploymentActions({ deployment, all }: { deployment: Deployment; all: Deployment[] }) {
   if (!mayChange(deployment)) return null;
   const { Stack: ID, Number: To, State, EndedAt } = deployment;
@@ -113,7 +113,7 @@ export function DeploymentsView() {
   );
 }
 
-/** Of all stacks, or of one. */
+/** Lists the deployments of one stack, or of all. */
 export function Deployments({ stack }: { stack?: string }) {
   const { value, error } = useRead("GET /creel/deployments", { stack });
   const empty = (

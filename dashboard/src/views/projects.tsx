@@ -47,7 +47,10 @@ const COLUMNS: Column<Row>[] = [
   { title: "Expires", class: "narrow", cell: ({ ExpiresAt }) => <Time at={ExpiresAt} /> },
 ];
 
-/** A card for each project, with its environments and then its previews. `states`: of the stacks that have services. */
+/**
+ * A card for each project, with its environments and then its previews. `states` has the states of the stacks
+ * that have services.
+ */
 export function Projects({ states }: { states: Map<string, string> }) {
   const { value = [], error } = useRead("GET /creel/projects", {});
   const rows = searched(

@@ -10,7 +10,7 @@ import { Why } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 
 const nodeName = ({ NodeID }: TaskSummary) => cluster.nodes.get(NodeID)?.Name ?? "";
-/** A task that is ready has not started. */
+/** The task state `ready` means that it has not started yet. */
 const stateOf = ({ State }: TaskSummary) => (State === "ready" ? "waiting" : State);
 
 const COLUMNS: Column<TaskSummary>[] = [
@@ -64,7 +64,7 @@ export function TaskTable({ tasks, rows }: { tasks: TaskSummary[]; rows?: number
 }
 
 export function TaskView({ id }: { id: string }) {
-  // a task that ends while it is looked at keeps its name
+  // remembers the task, so that the page keeps its name if it exits while being viewed
   const seen = useRef<TaskSummary>(null);
   const live = cluster.tasks.get(id);
   const task = live ?? seen.current;

@@ -9,7 +9,7 @@ import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
 
-/** Measuring reads all directories of all volumes. */
+/** Refreshed rarely, because measuring walks the directory trees of all volumes. */
 const SIZES_MS = 10 * 60_000;
 
 const keyOf = ({ Name, NodeID }: ClusterVolume) => `${Name} ${NodeID}`;
