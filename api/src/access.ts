@@ -3,10 +3,13 @@ import type { ParsedUrlQuery } from "node:querystring";
 import { CreelError } from "@creel/shared";
 import type { RestKey } from "@creel/shared/api/rest";
 
-/** `read` shows something, `deploy` changes or enters what belongs to a stack, `admin` is everything else. */
+/**
+ * The permission that a route requires: `read` to view, `deploy` to change or access a stack's resources,
+ * `admin` for the rest.
+ */
 export type Need = "read" | "deploy" | "admin";
 
-/** What a route is about. The first parameter of its path names such an object. */
+/** The kind of object that a route acts on. The first parameter of its path identifies the object. */
 export type ObjectKind =
   | "alert"
   | "backup"
@@ -36,17 +39,17 @@ export interface RestRoute {
   path: string;
   needs: Need;
   kind: ObjectKind;
-  /** Whether it can change anything. */
+  /** Whether it can change state. */
   changes: boolean;
   /** Whether it is served on the connections that managers forward to a task's container. */
   forwarded: boolean;
-  /** Whether the handler reads the body as a stream, so that the check does not see it. */
+  /** Whether the handler reads the body as a stream, so that guards cannot inspect it. */
   streamsBody: boolean;
-  /** What the connection can be upgraded to. */
+  /** The protocol to which the connection can be upgraded. */
   protocol?: "tcp" | "h2c" | "websocket";
 }
 
-/** Who has sent a request. */
+/** The authenticated sender of a request. */
 export interface Caller {
   name: string;
   role: "viewer" | "deployer" | "admin";
@@ -58,46 +61,49 @@ export interface Caller {
   container?: string;
   /** The client's certificate (PEM), if that is what identifies the caller. */
   certificate?(): string | undefined;
-  /** Finds out more, which for a local socket takes a moment. Never rejects. */
+  /** Resolves the caller's origin, which takes a moment for a local socket. Never rejects. */
   origin?(): Promise<Origin>;
 }
 
-/** Who a caller is and where they come from, as the audit log has it. */
+/** A caller's identity and origin, as recorded in the audit log. */
 export interface Origin {
   user: string;
   via: string;
   from?: string;
 }
 
-/** Finds out who has sent a request to one listener, before its body is read. Throws to refuse it. */
+/** Authenticates a request on one listener, before its body is read. Throws to reject it. */
 export type Identify = (request: IncomingMessage) => Caller | Promise<Caller>;
 
 /** The caller on a listener that only administrators can reach. */
 export const LOCAL_ADMIN: Caller = { name: "", role: "admin", stacks: [], via: "local" };
 
-/** One request to a route, as the check sees it. */
+/** A request to a route, as guards see it. */
 export interface Call {
   id: string;
   caller: Caller;
   route: RestRoute;
-  /** As it was sent, with version and query. */
+  /** The raw URL, including the API version and query. */
   url: string;
   params: Readonly<Record<string, string>>;
   query: ParsedUrlQuery;
   headers: IncomingHttpHeaders;
-  /** Parsed JSON, not yet validated. Fields match in any case, so read it with the route's schema. */
+  /** Parsed JSON, not yet validated. Field names are case-insensitive, so read it with the route's schema. */
   body: unknown;
-  /** Whether it is a request within a plan, which changes only a copy of the cluster. */
+  /** Whether the request is part of a plan (a dry run), which changes only a copy of the cluster. */
   planned: boolean;
 }
 
-/** A part of the check of all calls. */
+/** Hooks that run for every call, such as for authorization and auditing. */
 export interface Guard {
-  /** Runs before the handler or the upgrade. Throws to refuse the call. */
+  /** Runs before the handler or the upgrade. Throws to reject the call. */
   request?(call: Call): void | Promise<void>;
-  /** Returns what is sent in place of a successful JSON response, or throws. It does not see streams. */
+  /** Returns a replacement for a successful JSON response, or throws. Not called for streams. */
   response?(call: Call, body: unknown, status: number): unknown;
-  /** Runs once for each call, also a refused one. `status` is 0 if the client left before the response. */
+  /**
+   * Runs once for each call, including rejected ones. `status` is 0 if the client disconnected before the
+   * response.
+   */
   finished?(call: Call, status: number, error?: CreelError): void;
 }
 
@@ -110,7 +116,10 @@ const FULL_ID = /^[0-9a-f]{64}$/;
 
 const callers = new WeakMap<IncomingMessage, Caller>();
 
-/** The one check that every call passes before its route serves it. Rejects with the reason for a refusal. */
+/**
+ * The access check that every call must pass before its handler runs. Rejects with the reason if it is
+ * denied.
+ */
 export async function checkCall(guards: readonly Guard[], call: Call): Promise<void> {
   const { caller, route } = call;
   if (!ALLOWED[caller.role].includes(route.needs))
@@ -121,16 +130,16 @@ export async function checkCall(guards: readonly Guard[], call: Call): Promise<v
 }
 
 function isAboutItsContainer({ caller, route, params: { id = "" } }: Call): boolean {
-  // nobody can guess the whole id of an exec
+  // a full exec id is unguessable
   return route.forwarded && (route.kind === "exec" ? FULL_ID.test(id) : id === caller.container);
 }
 
-/** Records who has sent a request, for {@link callerOf}. */
+/** Records the caller of a request, for {@link callerOf}. */
 export function setCaller(request: IncomingMessage, caller: Caller): void {
   callers.set(request, caller);
 }
 
-/** Who has sent the request that a handler serves. */
+/** Returns the authenticated caller of a request. */
 export function callerOf({ raw }: { raw: IncomingMessage }): Caller {
   return callers.get(raw)!;
 }

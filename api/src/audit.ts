@@ -10,15 +10,15 @@ import type { AuditTopic, ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 
 const MAX_TEXT = 200;
-/** For the changes of a deployment, and for grants. */
+/** The length limit for the details of deployments and grants. */
 const MAX_DETAIL = 1_000;
 const DEPLOYS = /^POST \/creel\/stacks\/:name\/(deploy|rollback)$/;
 const NODE_KINDS: ObjectKind[] = ["build", "container", "exec", "image"];
-/** They change nothing, but give away secrets. */
+/** Reads that are audited because they reveal secrets. */
 const RECORDED_READS = /^GET \/(creel\/backup|swarm\/unlockkey|debug\/heap)$/;
-/** Parts of something that has an entry already. */
+/** Follow-up calls of operations that already have an entry. */
 const NOT_RECORDED = /^POST \/(session|exec\/.*|containers\/:id\/(wait|resize)|creel\/services\/:id\/wake)$/;
-/** Where the path does not say it as `creel` does. */
+/** Action names for routes whose path differs from the `creel` command. */
 const ACTIONS: Record<string, string> = {
   "POST /build": "build",
   "POST /grpc": "build",
@@ -38,7 +38,10 @@ const ACTIONS: Record<string, string> = {
 
 type Subject = Pick<AuditEntry, "Object" | "Detail">;
 
-/** Records each call that changes something or is refused. Of a request it keeps names, and nothing else. */
+/**
+ * Writes an audit entry for each call that changes state or is denied. Only names are recorded from the
+ * request.
+ */
 export function auditGuard({
   audit,
   cluster,
@@ -53,7 +56,7 @@ export function auditGuard({
   return {
     async request(call) {
       if (!isRecorded(call)) return;
-      // now, while the client is there and the object has its name
+      // resolved now, while the client is connected and the object still has its name
       void call.caller.origin?.();
       const isActive = cluster.local().isManager && cluster.local().state === "active";
       const view = isActive && !NODE_KINDS.includes(call.route.kind) ? await cluster.view() : undefined;
@@ -92,12 +95,14 @@ export function auditGuard({
   };
 }
 
-/** Other errors may quote values of the request. */
+/**
+ * Returns only the code of errors other than `not_allowed`, whose messages may quote values from the request.
+ */
 function causeOf({ code, message }: CreelError): string {
   return code === "not_allowed" ? message.slice(message.indexOf("may not")) : code.replaceAll("_", " ");
 }
 
-/** Short, and without anything that a terminal would act on. */
+/** Truncates the text, and replaces control characters that a terminal would interpret. */
 function plain(text: string, length = MAX_TEXT): string {
   return text.slice(0, length).replace(/[\p{Cc}\p{Cf}]/gu, "?");
 }
@@ -152,7 +157,7 @@ function nameOf(view: ClusterView, kind: ObjectKind, ref: string): string | unde
   return view[`${kind}s`]().find(({ id, spec }) => id === ref || spec?.name === ref)?.spec?.name;
 }
 
-/** The image and the number of replicas, where they are new. */
+/** The image and the replica count, if they have changed. */
 function serviceDetail(body: unknown, isRollback: boolean, existing: Service | undefined): string {
   if (isRollback) return "rollback";
   const image = field(body, "TaskTemplate", "ContainerSpec", "Image");
@@ -168,7 +173,7 @@ function serviceDetail(body: unknown, isRollback: boolean, existing: Service | u
   ].join(", ");
 }
 
-/** The names of what a deployment changes, and of the fields that it changes there. */
+/** Lists the objects that a deployment changes, with the names of the changed fields. */
 function deploymentDetail({ Deployment, New }: DeployResponse): string {
   const { Number: number, RollbackTo, Commit, Changes } = Deployment;
   if (!New) return `the same as deployment ${number}`;
@@ -180,7 +185,9 @@ function deploymentDetail({ Deployment, New }: DeployResponse): string {
   return `${head.filter(Boolean).join(", ")}: ${changes.join(", ") || "no change"}`;
 }
 
-/** The names of the variables. A request that fails, as it does with a value in place of a name, has no detail. */
+/**
+ * Lists the variable names. A failed request gets no detail, since it may have a value in place of a name.
+ */
 function envDetail(body: unknown): string {
   const listed = (verb: string, names: unknown[]) =>
     names.filter((name) => typeof name === "string").map((name) => `${verb} ${name}`);
@@ -206,7 +213,7 @@ function userDetail(body: unknown): string {
     .join(" ");
 }
 
-/** A field of a body, as the schemas find it: in any case, and of two the last. */
+/** Looks up a body field as the schemas do: case-insensitively, and the last duplicate wins. */
 function field(value: unknown, ...path: string[]): unknown {
   const [name, ...rest] = path;
   if (name === undefined) return value;

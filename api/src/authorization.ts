@@ -4,13 +4,13 @@ import type { Call, Guard } from "./access.ts";
 import type { EngineBackend } from "./backend.ts";
 
 const TIMEOUT_MS = 10_000;
-/** Plugins get a larger response without its body. A request's body is never left out. */
+/** Larger response bodies are not sent to plugins. A request's body is always sent. */
 const MAX_RESPONSE_BODY = 1 << 20;
 const CREDENTIALS = /^(authorization|x-registry-auth|x-registry-config|x-unlock-key)$/;
 
 /**
- * Asks Docker's authorization plugins about each call, in the order of `plugins`, and about its response. Any answer but a yes
- * refuses it.
+ * Submits each call and its response to Docker's authorization plugins, in the order of `plugins`. Anything
+ * but an explicit allow denies it.
  */
 export function authorizationGuard(engine: EngineBackend, plugins: () => readonly string[]): Guard {
   /** The calls that were allowed, and whose response the plugins have not seen yet. */
@@ -40,7 +40,7 @@ export function authorizationGuard(engine: EngineBackend, plugins: () => readonl
   }
   return {
     async request(call) {
-      // they have seen a plan's requests in its body, and it changes nothing
+      // plugins have already seen a plan's requests in its body, and a plan changes nothing
       if (plugins().length === 0 || call.planned) return;
       await ask("AuthZReq", requestOf(call));
       open.add(call);
@@ -57,7 +57,8 @@ export function authorizationGuard(engine: EngineBackend, plugins: () => readonl
       return body;
     },
     finished(call, status) {
-      // an empty response, an error or a stream is sent already: plugins that keep track of objects still learn of it
+      // an empty response, error or stream has already been sent; plugins that track objects are still
+      // notified
       if (open.delete(call))
         ask("AuthZRes", { ...requestOf(call), ResponseStatusCode: status }).catch(() => {});
     },
@@ -65,7 +66,7 @@ export function authorizationGuard(engine: EngineBackend, plugins: () => readonl
 }
 
 function requestOf({ caller, route, url, headers, body }: Call): object {
-  // Any body that a route reads as JSON is sent as such, whatever type the client has given it.
+  // A body that a route parses as JSON is sent to plugins as JSON, regardless of the client's content type.
   const hasBody = body !== undefined && route.key !== "POST /auth";
   const shown = Object.entries({ ...headers, ...(hasBody && { "content-type": "application/json" }) })
     .filter(([name]) => !CREDENTIALS.test(name))

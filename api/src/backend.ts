@@ -16,16 +16,16 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { Image, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 
-/** This node's place in a cluster, at one moment. The texts are empty while it is `inactive`. */
+/** A snapshot of this node's cluster membership. The strings are empty while it is `inactive`. */
 export interface LocalNode {
   state: SwarmInfo["LocalNodeState"];
   id: string;
   clusterId: string;
   addr: string;
-  /** What is wrong with its membership. */
+  /** The problem with its membership, if any. */
   error: string;
   isManager: boolean;
-  /** Those that it knows. */
+  /** The managers that this node knows. */
   managers(): { nodeId: string; addr: string }[];
 }
 
@@ -34,7 +34,9 @@ export interface RequestedAddresses {
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
-  /** A program has chosen them, so the node follows them as if they were left out. */
+  /**
+   * The addresses were detected automatically, so the node follows address changes as if they were omitted.
+   */
   followAddress?: boolean;
 }
 
@@ -43,17 +45,26 @@ export interface RestoreRequest extends RequestedAddresses {
   backup: Buffer;
   /** Empty unless the managers were locked when the backup was made. */
   unlockKey: string;
-  /** Of the repository that the backup is from; empty for a file of `creel cluster backup`. */
+  /** The password of the backup's repository; empty for a file from `creel cluster backup`. */
   password: string;
-  /** For practice: the cluster only reads its repository, and runs no schedule, alert or certificate order. */
+  /**
+   * A recovery drill: the cluster only reads its repository, and runs no schedules, alerts or certificate
+   * orders.
+   */
   rehearsal: boolean;
 }
 
-/** How this node enters and leaves a cluster. Each change resolves once the node is ready; a string is the node's id. */
+/**
+ * Joins and leaves a cluster. Each method resolves once the node is ready; a returned string is the node's
+ * id.
+ */
 export interface MembershipBackend {
   init(request: NewClusterOptions & RequestedAddresses & { forceNewCluster: boolean }): Promise<string>;
   join(request: JoinOptions & RequestedAddresses): Promise<void>;
-  /** An empty address stays, and `remoteAddrs` are further managers to try. `isLocal`: the machine has the advertised address. */
+  /**
+   * Empty addresses are unchanged, and `remoteAddrs` are additional managers to try. `isLocal`: the
+   * advertised address belongs to this machine.
+   */
   setAddress(
     request: Omit<RequestedAddresses, "listenAddr"> & { remoteAddrs: string[] },
   ): Promise<{ addr: string; isLocal: boolean }>;
@@ -82,11 +93,11 @@ export interface NodeImage extends Omit<FoundImage, "image"> {
   onWorker: boolean;
 }
 
-/** What the nodes have answered about an image's name. */
+/** The nodes' responses to an image lookup. */
 export interface NodeImages {
-  /** This node's come first. */
+  /** This node's images come first. */
   found: NodeImage[];
-  /** Host names of the managers that did not answer. */
+  /** Host names of the managers that did not respond. */
   silent: string[];
 }
 
@@ -117,18 +128,19 @@ export interface ClusterBackend {
   /** The manager's view and requests, which a plan replaces. `linearizable`: includes every change that was acknowledged before the call. */
   view(options?: { linearizable?: boolean; timeoutMs?: number }): Promise<ClusterView>;
   control(request: ControlRequest): Promise<ControlReply>;
-  /** The images that a name may mean on this node, and for a manager on all nodes. */
+  /** Finds the images that match a name on this node or, on a manager, on all nodes. */
   findImages(ref: string): Promise<NodeImages>;
   /** Returns the same object for as long as its connection lasts. */
   buildNode(node: Node): BuildNode;
   /** Makes all nodes, or those with the given labels, fetch an image from this node. Ends when `signal` aborts. */
   distributeImage(request: DistributeImageRequest, signal: AbortSignal): AsyncIterable<DistributionProgress>;
   /**
-   * Reserves an address for a container of this node on a cluster network (id or name) and sets the network up on this
-   * node. An empty `address` stands for any. Call `release` once the container is connected, or will not be.
+   * Reserves an address for a container of this node on a cluster network (id or name) and sets the network
+   * up on this node. An empty `address` allocates any free one. Call `release` once the container is
+   * connected, or the attempt is abandoned.
    */
   attachNetwork(network: string, address: string): Promise<{ address: string; release(): void }>;
-  /** The volumes and images that services need on this node, also while they have no containers here. */
+  /** The volumes and images that services need on this node, even while they have no containers here. */
   needs(): ServiceNeeds;
   onEvent(listener: (event: ClusterEvent) => void): () => void;
 }
@@ -154,10 +166,13 @@ export interface ManagerBackend
 /** The copy of the cluster that a plan changes. */
 export type PlannedCluster = Pick<ClusterBackend, "view" | "control">;
 
-/** Changes of the cluster, changes of a node's containers and images, and refused requests are kept apart. */
+/**
+ * The audit log stores cluster changes, changes to a node's containers and images, and denied requests
+ * separately.
+ */
 export type AuditTopic = "cluster" | "node" | "refused";
 
-/** The record of who has changed what. */
+/** The audit log. */
 export interface AuditBackend {
   add(topic: AuditTopic, entry: AuditEntry): void;
   /** On a manager the entries of all nodes, otherwise this node's. */

@@ -1,7 +1,7 @@
 import { statfs } from "node:fs/promises";
 import type { EngineBackend } from "./backend.ts";
 
-/** The sizes of a prune of the build cache, in bytes; 0: not given. */
+/** The size limits of a build cache prune, in bytes; 0: not set. */
 export interface CacheLimits {
   reservedSpace: number;
   maxUsedSpace: number;

@@ -7,8 +7,9 @@ import { SERVICE_LABEL } from "@creel/shared/task-template";
 import type { ApiContext } from "./context.ts";
 
 /**
- * The id of the running container that would have this name under Compose, unless a container really has it; otherwise `name`.
- * Requests that stop or remove a container do not use this, so that an old `docker rm -f db` cannot hit a task.
+ * Resolves a Compose container name to the id of the running container that replaces it. Returns `name` if
+ * there is none, or if a container really has that name. Requests that stop or remove a container do not use
+ * this, so that an old `docker rm -f db` cannot hit a task.
  */
 export async function resolveComposeName(context: ApiContext, name: string): Promise<string> {
   const { cluster, engine } = context;
@@ -27,11 +28,11 @@ export async function resolveComposeName(context: ApiContext, name: string): Pro
       `several services have the container name ${name}: use one of ${names}`,
     );
   }
-  // during an update, the older one has the traffic
+  // during an update, the older container serves the traffic
   return found.toSorted((a, b) => Number(a.createdNanos) - Number(b.createdNanos))[0]?.id ?? name;
 }
 
-/** Environments of one project have the same `container_name`. Only managers know whose it is. */
+/** Environments of one project have the same `container_name`. Only managers know which one owns it. */
 async function ofOwner({ cluster }: ApiContext, name: string, containers: Container[]): Promise<Container[]> {
   if (!cluster.local().isManager) return containers;
   const view = await cluster.view();

@@ -41,11 +41,11 @@ export interface ApiContext {
   metrics: MetricsBackend;
   clock: Clock;
   logger: Logger;
-  /** What checks each call besides the caller's role, in this order. */
+  /** The guards that check each call in addition to the caller's role, in order. */
   guards?: readonly Guard[];
-  /** The names of the plugins among these. */
+  /** The names of the authorization plugins among the guards. */
   authorizationPlugins?(): string[];
-  /** Measures what the data root holds besides the engine's objects. */
+  /** Measures the files in the data root that are not the engine's objects. */
   measureOwnFiles?(): Promise<OwnFiles>;
   /** Records which tags are removed with a stack's history. */
   stackTags?: {
@@ -59,7 +59,7 @@ export interface ApiContext {
   examineMachine?(): Promise<Finding[]>;
   /** Tells the leader that this machine is about to shut down; resolves after the handover. */
   expectShutdown?(): Promise<void>;
-  /** Resolves when this manager's port for users has followed a change of them. */
+  /** Resolves when this manager's user-facing port reflects the latest change to the users. */
   userPortSettled?(): Promise<void>;
   /** The current host name. */
   hostname(): string;

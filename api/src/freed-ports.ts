@@ -7,7 +7,10 @@ import type { ApiContext } from "./context.ts";
 const REPORT_MS = 8_000;
 const POLL_MS = 200;
 
-/** Waits for the nodes' next report if a port that the specs newly publish seems taken: its program may just have exited. */
+/**
+ * Waits for the nodes' next report if a newly published port seems to be in use: its process may have just
+ * exited.
+ */
 export async function awaitFreedPorts({ cluster, clock }: ApiContext, specs: ServiceSpec[]): Promise<void> {
   const wanted = specs.flatMap(ingressPorts);
   if (wanted.length === 0) return;

@@ -1,5 +1,6 @@
-// A tag gets another digest without a change for this cluster when its layers are recompressed, or when its index gets
-// new attestations or images for other platforms. The image id, which covers the config and all files, then stays.
+// A tag's digest can change without any effect on this cluster: when its layers are recompressed, or its
+// index gets new attestations or images for other platforms. The image id, which covers the config and all
+// files, then stays the same.
 import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";

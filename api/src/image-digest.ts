@@ -7,19 +7,22 @@ import type { ApiContext } from "./context.ts";
 /** Reproducible builds have no creation time, or one of 1970 or 1980. */
 const NO_REAL_TIME = BigInt(Date.UTC(2000, 0)) * 1_000_000n;
 
-/** How long to wait for a registry: short if a node has an image that can be used instead, and it has not responded yet. */
+/**
+ * The registry timeout. It is short if a node has a usable fallback image, and the registry has not responded
+ * yet.
+ */
 const NODE_IMAGE_TIMEOUT_MS = 5_000;
 const REMOTE_IMAGE_TIMEOUT_MS = 60_000;
 
 /** What resolving an image needs. */
 export type ImageContext = Pick<ApiContext, "engine" | "registry" | "cluster">;
 
-/** The image that a name means. */
+/** The image to which a name resolves. */
 export interface ResolvedImage {
   image: ResolveReply;
-  /** For the user: which image was taken, and from where. */
+  /** For the user: which image was chosen, and from where. */
   source: string;
-  /** Which other images the name might have meant, and who could not be asked. */
+  /** Warnings about other candidate images, and about sources that could not be queried. */
   warnings: string[];
   /** When it got the tag on a node, in seconds since the epoch; absent if it has none there. */
   taggedAt?: number | undefined;
@@ -37,7 +40,10 @@ export function builtAt({ image, isBuild, taggedAt = 0 }: ResolvedImage): number
   return Math.max(created, isBuild ? taggedAt : 0) || undefined;
 }
 
-/** Decides which image a name means, by the rule in docs/reference/service-lifecycle.md. `pull`: `missing` takes a node's image first, `never` only that. */
+/**
+ * Resolves a name to an image, by the rule in docs/reference/service-lifecycle.md. With `pull` set to
+ * `missing`, a node's image is preferred; with `never`, only that is used.
+ */
 export async function resolveImage(
   context: ImageContext,
   ref: string,
@@ -58,7 +64,8 @@ export async function resolveImage(
       { ref: name, auth, registry: context.registry(), withConfig, architectures: [] },
       { timeoutMs: best && isTrusted(best) && !withConfig ? NODE_IMAGE_TIMEOUT_MS : REMOTE_IMAGE_TIMEOUT_MS },
     );
-  // If no node that responds has what services run, an image that was tagged before their last update may be older.
+  // If no responding node has the image that services run, one that was tagged before their last update may
+  // be outdated.
   const mayBeOutdated =
     digestOf(ref) === undefined &&
     !found.some(({ image }) => deployed.has(image.digest)) &&
@@ -80,7 +87,8 @@ export async function resolveImage(
   if (pull === "never")
     throw CreelError.withText("no_such_image", `no node has ${ref}, and its pull policy is never`);
   if (best && digestOf(ref) !== undefined && best.image.platforms.length > 0) return fromNode(best);
-  // A build whose name has no registry is not looked for on Docker Hub, where anybody may have taken that name.
+  // A built image whose name has no registry is not looked up on Docker Hub, where anyone could have claimed
+  // that name.
   const mayBePushed =
     hasRegistry(ref) || (ref.includes("/") && Boolean(auth?.username || auth?.identityToken));
   if (best && isTrusted(best) && isBuild && !mayBePushed) return fromNode(best);
@@ -109,11 +117,12 @@ export async function resolveImage(
     const isCreatedLater = remoteTime > NO_REAL_TIME && BigInt(best.image.createdNanos) > remoteTime;
     // A build from the cache keeps an old creation time.
     const isTaggedLater = known.some(({ since }) => since > 0 && since < best.since);
-    // A registry's tag may have been set back, so only an image that it has never seen is newer.
+    // A registry's tag may have been rolled back, so a local image is only newer if the registry has never
+    // had it.
     const isPushed = () =>
       lookUp(`${withoutTag(ref)}@${best.image.digest}`, false).then(
         () => true,
-        // the registry has just answered for the tag, so a failure is taken for an unknown digest
+        // the registry has just resolved the tag, so a failure is treated as an unknown digest
         () => false,
       );
     if (isBuild ? isCreatedLater || isTaggedLater : isCreatedLater && !best.tagged && !(await isPushed()))
@@ -142,7 +151,10 @@ export async function deployedDigests({ cluster }: ImageContext, ref: string): P
   return deployed;
 }
 
-/** The image that got the tag last. An image that tasks have run counts if it is newer, and the node with its tag is gone. */
+/**
+ * The most recently tagged image. An image that tasks have run wins if it is newer, and the node that had its
+ * tag is gone.
+ */
 function newest(images: NodeImage[]): NodeImage | undefined {
   const created = ({ image }: NodeImage) => Number(BigInt(image.createdNanos) / 1_000_000n);
   const sorted = images.toSorted((a, b) => b.since - a.since || created(b) - created(a));
@@ -154,7 +166,7 @@ function newest(images: NodeImage[]): NodeImage | undefined {
   return sorted.find((each) => !each.tagged && hasLostTag(each)) ?? best;
 }
 
-/** A warning for other images that have got the tag at or after `since`. */
+/** Warns about other images that were given the tag at or after `since`. */
 function passedOver(ref: string, found: NodeImage[], taken: ResolveReply, since: number): string[] {
   const others = found.filter(
     (each) => each.tagged && each.since >= since && each.image.digest !== taken.digest,

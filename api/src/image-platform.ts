@@ -21,7 +21,10 @@ export async function checkImagePlatform(context: ApiContext, ref: string, platf
   );
 }
 
-/** Throws if a client asks for another platform than this node's, which is the only one that is taken from archives. */
+/**
+ * Throws if a client requests a platform other than this node's, which is the only one that is loaded from
+ * archives.
+ */
 export async function checkNodePlatform(context: ApiContext, platform: string): Promise<void> {
   const wanted = parsePlatform(platform);
   if (wanted === "") return;

@@ -6,8 +6,8 @@ const MAX_WAIT_MS = 30_000;
 const POLL_MS = 50;
 
 /**
- * Rotates a cluster that was just created to the user's root certificate, and waits for that, as it changes the join tokens. If the
- * root is refused, the node leaves the new cluster.
+ * Rotates a cluster that was just created to the user's root certificate, and waits for that, as it changes
+ * the join tokens. If the root is rejected, the node leaves the new cluster.
  */
 export async function rotateToGivenRoot(
   { cluster, membership, clock }: ApiContext,

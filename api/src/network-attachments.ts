@@ -8,8 +8,9 @@ const RELEASE_TIMEOUT_MS = 3_000;
 const POLL_INTERVAL_MS = 100;
 
 /**
- * Runs `connect` with addresses reserved on those of the `networks` that belong to the cluster, where the managers
- * assign them. The engine handles local networks, and rejects unknown ones. `connect` is told what a container on them does not get.
+ * Runs `connect` with addresses reserved on those of the `networks` that belong to the cluster, where the
+ * managers assign them. The engine handles local networks, and rejects unknown ones. `connect` receives
+ * warnings about the networks' options that have no effect.
  */
 export async function withNetworkAttachments<T>(
   { engine, cluster }: ApiContext,

@@ -16,7 +16,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "./backend.ts";
 import { volumePattern } from "./volume-pattern.ts";
 
-/** Bounds the work for a request. Volumes of further templates count as orphaned, and stay. */
+/** Bounds the work for a request. Volumes of further templates count as orphaned, and are retained. */
 const MAX_PATTERNS = 200;
 
 /** Those of the stack's `volumes` that are orphaned. `inFiles`: what its compose files declare, if the client has them. */

@@ -10,7 +10,10 @@ import { RestTable } from "./http/rest-table.ts";
 import { serveRest } from "./http/serve-rest.ts";
 import { override } from "./override.ts";
 
-/** Runs requests through the regular handlers and their check, but on a copy of the cluster. So a plan fails with the same errors. */
+/**
+ * Runs requests through the regular handlers and access checks, but on a copy of the cluster, so that a plan
+ * fails with the same errors.
+ */
 export class PlanningApi {
   readonly #app: FastifyInstance;
   #error: unknown;
@@ -48,7 +51,7 @@ export class PlanningApi {
       ...(Body !== undefined && Body !== null && { payload: Body as object }),
     };
     const malformed = () => invalid(`the request ${Method} ${Path} is malformed`);
-    // these failures come before any route is found
+    // these failures occur before routing
     const { statusCode } = await this.#app.inject(request).catch(() => Promise.reject(malformed()));
     if (statusCode >= 400) throw this.#error ?? malformed();
   }

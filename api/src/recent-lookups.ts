@@ -7,15 +7,16 @@ const MAX_LOOKUPS = 256;
 
 /** A client's request for an image's digest. */
 export interface Lookup {
-  /** Whether the client has asked by the tag alone. */
+  /** Whether the request had only a tag. */
   byTag: boolean;
   /** Undefined if the request has failed. */
   result: ResolvedImage | undefined;
 }
 
 /**
- * The images that clients have just asked about. Docker's client resolves a tag and then sends the digest, or after a failure
- * the tag; its request does not tell that from a user who has typed a digest, or `--no-resolve-image`.
+ * Recent image lookups by clients. Docker's client resolves a tag and then sends the digest, or the tag if
+ * the lookup failed. That request alone looks the same as a digest that the user typed, or as
+ * `--no-resolve-image`.
  */
 export class RecentLookups {
   readonly #clock: Clock;
@@ -32,7 +33,7 @@ export class RecentLookups {
     dropOldest(this.#lookups, MAX_LOOKUPS);
   }
 
-  /** The last request that has led to this reference. */
+  /** The most recent lookup that resolved to this reference. */
   of(ref: string): Lookup | undefined {
     const lookup = this.#lookups.get(fullName(withoutDigest(ref)));
     const isRecent = lookup !== undefined && this.#clock.now() - lookup.at < KEPT_MS;

@@ -26,7 +26,10 @@ import { Upgrades } from "./http/upgrade.ts";
 import { checkVersion, versionOf } from "./http/version.ts";
 
 const HEADERS_TIMEOUT_MS = 15_000;
-/** As dockerd's: `docker build` sends the credentials for all registries, and build arguments, in headers and URL. */
+/**
+ * The same limit as dockerd's: `docker build` sends all registry credentials and build arguments in headers
+ * and the URL.
+ */
 const MAX_HEADERS = 1 << 20;
 /** How often Node looks for connections that exceed their time limit. */
 const CHECK_INTERVAL_MS = 5_000;
@@ -38,7 +41,7 @@ const MAX_PARAM_LENGTH = 16 << 10;
 
 /** The REST API of one node, to be served on any number of listeners. */
 export interface Api {
-  /** Every route with what it needs. */
+  /** Every route with its required permission. */
   readonly restRoutes: readonly RestRoute[];
   /**
    * A server for one listener, not yet listening; with `tls` it serves HTTPS. Without `identify`, whoever can connect is an
@@ -104,7 +107,8 @@ export async function createApi(context: ApiContext): Promise<Api> {
       server.maxConnections = MAX_CONNECTIONS;
       server.on("clientError", answerClientError);
       server.on("upgrade", (request, socket, head) => void upgrades.serve(identify, request, socket, head));
-      // Attached clients close their side and read on. Node allows that by itself only without TLS.
+      // Attached clients half-close the connection and keep reading. Node only allows that by default without
+      // TLS.
       server.on("secureConnection", (socket: { allowHalfOpen: boolean }) => {
         socket.allowHalfOpen = true;
       });

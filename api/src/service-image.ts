@@ -14,24 +14,28 @@ const STACK_IMAGE = "com.docker.stack.image";
 /** How to resolve a service's image. */
 export interface PinOptions {
   auth: RegistryAuth | undefined;
-  /** The service's spec until now; undefined for a new service. */
+  /** The service's current spec; undefined for a new service. */
   existing: ServiceSpec | undefined;
-  /** `changed`: if the request names another image or is forced. `client`: only if it is forced, as the client does the rest. */
+  /**
+   * `changed`: if the request names another image or is forced. `client`: only if it is forced, since the
+   * client resolves it otherwise.
+   */
   resolve: "always" | "changed" | "client" | "never";
-  /** What the client has asked about this image before the request. */
+  /** The client's lookup of this image before the request. */
   lookup: Lookup | undefined;
 }
 
 /** What the user is told about a service's image. */
 export interface PinResult {
-  /** Which image a tag was taken to mean; undefined if none was resolved. */
+  /** The image to which a tag was resolved; undefined if none was resolved. */
   source?: string;
   warnings: string[];
 }
 
 /**
- * Adds the tag's current digest to the service's image, so that all tasks run the same version, and keeps the tasks to the
- * image's platforms. If the tag cannot be resolved, a service that had it keeps its digest; otherwise the image remains unpinned.
+ * Adds the tag's current digest to the service's image, so that all tasks run the same version, and restricts
+ * the tasks to the image's platforms. If the tag cannot be resolved, a service that had it keeps its digest;
+ * otherwise the image remains unpinned.
  */
 export async function pinImage(
   context: ImageContext,
@@ -64,8 +68,8 @@ type Pin = (
 ) => Promise<PinResult & { resolved?: ResolveReply }>;
 
 /**
- * The request leaves the image as it is. A forced update takes what its tag means now, unless the user has named the digest, or the
- * service has gone back from that image.
+ * Handles a request that does not change the image. A forced update resolves the tag again, unless the user
+ * specified the digest, or the service was rolled back from the resulting image.
  */
 const keepOrRefresh: Pin = async (context, spec, options) => {
   const { existing, resolve } = options;
@@ -97,7 +101,10 @@ const keepOrRefresh: Pin = async (context, spec, options) => {
   };
 };
 
-/** What has become of the spec's image, if the service has had it, or was to get it, and does not run it. */
+/**
+ * Why the service does not run the spec's image, if it was deployed or attempted before, such as "was rolled
+ * back".
+ */
 async function whyNotTaken({ cluster }: ImageContext, spec: ServiceSpec): Promise<string | undefined> {
   const digest = digestOf(imageOf(spec));
   if (digest === digestOf(spec.rolledBackFrom ?? "")) return "was rolled back";
@@ -125,13 +132,13 @@ const keepDigest: Pin = async (context, spec, { auth, resolve, lookup }) => {
 
 /** The request names a tag. */
 const resolveTag: Pin = async (context, spec, { auth, existing, resolve, lookup }) => {
-  // a lookup that has led to the tag alone has failed
+  // a lookup that yielded only the tag has failed
   if (resolve === "never" || (resolve === "client" && !lookup)) return { warnings: [] };
   const container = spec.task.container;
   const tag = withDefaultTag(container.image);
   const found = resolve === "client" ? "it could not be resolved" : await tryResolve(context, tag, auth);
   if (typeof found === "object") {
-    // without the tag that was not asked for: clients compare the name with theirs
+    // does not add the default tag, since clients compare the name with their own
     container.image = `${container.image}@${found.image.digest}`;
     spec.imageByTag = true;
     return { resolved: found.image, source: found.source, warnings: found.warnings };
@@ -170,7 +177,10 @@ function isTagOfStack(spec: ServiceSpec): boolean {
   );
 }
 
-/** Without 32-bit ARM's name, as with Docker's client, since nodes and images disagree on its variants. */
+/**
+ * Like Docker's client, omits the architecture for 32-bit ARM, since nodes and images disagree on its
+ * variants.
+ */
 function platformsOf(image: ResolveReply | undefined): Platform[] {
   return (image?.platforms ?? [])
     .filter(({ os }) => os !== "unknown")

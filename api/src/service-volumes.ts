@@ -7,8 +7,9 @@ const INSPECT_TIMEOUT_MS = 5_000;
 const MAX_MOUNTS = 100;
 
 /**
- * Writes the driver into the mounts that name none, if this node finds a plugin's volume of global scope by their name. Their
- * tasks then run on any node with the plugin. A volume that the service already mounts stays what it is.
+ * Sets the driver of mounts that specify none, if this node has a plugin volume of that name with global
+ * scope. Their tasks can then run on any node with the plugin. Volumes that the service already mounts are
+ * unchanged.
  */
 export async function nameGlobalDrivers(
   engine: EngineBackend,
@@ -21,7 +22,7 @@ export async function nameGlobalDrivers(
     open.slice(0, MAX_MOUNTS).map(async (mount) => {
       const before = volumesOf(existing).find(({ source }) => source === mount.source);
       if (before && ["", "local"].includes(before.volumeDriver)) return;
-      // without an answer, the volume counts as one of a node, to which the task returns
+      // if the lookup fails, the volume is treated as node-local, so the task stays on its node
       const volume = await engine.volumes
         .inspect({ name: mount.source }, { timeoutMs: INSPECT_TIMEOUT_MS })
         .catch(() => undefined);

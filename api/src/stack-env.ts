@@ -1,4 +1,5 @@
-// Puts the values of `creel env` in place of their placeholders, before a deployment or a one-off task is checked and stored.
+// Substitutes the values of `creel env` for their placeholders, before a deployment or a one-off task is
+// checked and stored.
 import { CreelError, invalid } from "@creel/shared";
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { DeployBody } from "@creel/shared/api/stacks";
@@ -10,22 +11,28 @@ import type { ClusterView } from "./backend.ts";
 import { checkStack } from "./roles/deployments.ts";
 import { Scope } from "./roles/scope.ts";
 
-/** What the values may add to one request: a short one could else fill the memory. */
+/**
+ * Limits the bytes that substitution adds to one request, since a small request could otherwise exhaust
+ * memory.
+ */
 const MAX_INSERTED = 16 << 20;
 const MAX_STACKS = 8;
 
 type Files = DeployBody["Secrets"];
 type Fill = (text: string) => string;
 
-/** The values that one request takes. */
+/** The values that one request uses. */
 export class EnvValues {
   readonly #stacks: string[];
   readonly #values: Map<string, string>;
-  /** The names of the variables that each object has taken: by `service NAME`, `secret NAME` and `config NAME`. */
+  /**
+   * The names of the variables that each object uses, keyed by `service NAME`, `secret NAME` and `config
+   * NAME`.
+   */
   readonly #taken = new Map<string, Set<string>>();
   #room = MAX_INSERTED;
 
-  /** `stacks`: whose values count, the first one's before the others. Throws unless they are the caller's. */
+  /** `stacks` provide the values, in order of precedence. Throws unless they belong to the caller. */
   constructor(view: ClusterView, caller: Caller, stacks: string[]) {
     if (stacks.length > MAX_STACKS) throw invalid(`values can come from at most ${MAX_STACKS} stacks`);
     if (caller.role !== "admin") for (const stack of stacks) checkStack(new Scope(caller, view), stack);
@@ -34,14 +41,17 @@ export class EnvValues {
     this.#values = new Map(all.map(({ name, value }) => [name, value]));
   }
 
-  /** Puts the values into the services, secrets and configs of a deployment. */
+  /** Substitutes the values in a deployment's services, secrets and configs. */
   fillStack({ Services, Secrets, Configs }: DeployBody): void {
     this.#fillFiles("secret", Secrets);
     this.#fillFiles("config", Configs);
     for (const { Spec } of Services) this.fillService(Spec);
   }
 
-  /** Puts the values into the fields of a service that only its own stack's users see. Throws if another field asks for one. */
+  /**
+   * Substitutes the values in those fields of a service that only its own stack's users see. Throws if any
+   * other field has a placeholder.
+   */
   fillService(spec: ServiceBody): void {
     const container = spec.TaskTemplate?.ContainerSpec;
     if (this.#stacks.length === 0 || !container) return;
@@ -62,7 +72,7 @@ export class EnvValues {
       throw invalid(`${object} has the cluster's value of ${left} in a field that others can read`);
   }
 
-  /** The values that a service has got: itself, and by its secrets and configs. */
+  /** The values that a service uses, directly or through its secrets and configs. */
   takenBy({ Name, TaskTemplate }: ServiceBody): string[] {
     const { Secrets, Configs } = TaskTemplate?.ContainerSpec ?? {};
     const objects = [
@@ -74,7 +84,7 @@ export class EnvValues {
     return [...names].sort().flatMap((name) => this.#values.get(name) ?? []);
   }
 
-  /** Does something with what was filled. Its error, which may quote that, has no value. */
+  /** Runs `work`, and redacts the values from its error, which may quote substituted fields. */
   async hideInErrors<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();
@@ -96,7 +106,7 @@ export class EnvValues {
     }
   }
 
-  /** For a text that nodes expand: the braces of a value stay text. */
+  /** Substitutes into a template that nodes expand, escaping the braces in values. */
   #fillTemplate(object: string, text: string): string {
     return text.includes("{{")
       ? replacePlaceholders(text, (name) => this.#take(object, name).replaceAll("{", '{{"{"}}'))
@@ -115,7 +125,7 @@ export class EnvValues {
   }
 }
 
-/** A warning for a client of an earlier release, which fills the variables by itself. */
+/** A warning for a client of an earlier release, which substitutes the variables itself. */
 export function ignoredValues(view: ClusterView, stack: string, { ValuesFrom }: DeployBody): string[] {
   return ValuesFrom || envOf(view, stack).length === 0
     ? []
@@ -124,7 +134,7 @@ export function ignoredValues(view: ClusterView, stack: string, { ValuesFrom }: 
       ];
 }
 
-/** The name in `NAME=value` is shown in plans and to viewers, so it takes none. */
+/** Substitutes only in the value of `NAME=value`, since the name is shown in plans and to viewers. */
 function afterName(fill: Fill): Fill {
   return (entry) => {
     const start = entry.indexOf("=") + 1;

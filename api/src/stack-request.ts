@@ -23,7 +23,7 @@ import { pinImage } from "./service-image.ts";
 import { nameGlobalDrivers } from "./service-volumes.ts";
 import type { EnvValues } from "./stack-env.ts";
 
-/** The objects and values in the body of a deployment, as the managers take them. */
+/** Converts the objects and values in a deployment's body to the managers' format. */
 export async function readStack(
   context: ApiContext,
   lookups: RecentLookups,
@@ -83,7 +83,7 @@ function networkOf(body: NonNullable<DeployBody["Networks"]>[number]): NetworkSp
   return fromOverlayCreate(body);
 }
 
-/** The client has resolved the tags, or does not want that. */
+/** The client has either resolved the tags already, or opted out of that. */
 async function readService(
   context: ApiContext,
   view: ClusterView,

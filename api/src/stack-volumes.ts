@@ -1,4 +1,5 @@
-// A node creates a volume when a task first mounts it, and later changes only its labels. So a deployment has to look before it begins.
+// A node creates a volume when a task first mounts it, and later changes only its labels. A deployment must
+// therefore check existing volumes before it starts.
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
 import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -55,13 +56,16 @@ export async function checkStackVolumes(
       "creel up",
     ];
     const message = `volume ${name} exists with another ${[...new Set(keys)].join(", ")}, which cannot be changed: give it another name in the file (name: ${name}-2), or remove it, with any data that the node keeps in it:\n  ${commands.join("\n  ")}`;
-    // the services run like that already
+    // the deployed services already have this mismatch
     if (before && haveSameDefinition(before, wanted)) return message;
     throw invalid(message);
   });
 }
 
-/** Names the changes of labels that nodes do not make when a task mounts the volume. Creel's own count as the services have them. */
+/**
+ * Warns about label changes that nodes do not apply when a task mounts the volume. For Creel's own labels,
+ * the services' values apply.
+ */
 function labelWarnings(
   before: WantedVolume,
   { name, labels }: WantedVolume,
@@ -94,7 +98,9 @@ const areSame = (a: object, b: object): boolean => isDeepStrictEqual({ ...a }, {
 const haveSameDefinition = (a: WantedVolume, b: WantedVolume): boolean =>
   a.driver === b.driver && areSame(a.options, b.options);
 
-/** For a node that cannot tell: its volume is as the deployed services describe it. */
+/**
+ * For a node that cannot compare volumes: assumes that its volume matches the deployed services' definition.
+ */
 function assumedComparison(wanted: WantedVolume, before = wanted): VolumeComparison {
   const { name, driver, options } = wanted;
   const otherOptions = Object.keys({ ...options, ...before.options }).filter(

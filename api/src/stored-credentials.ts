@@ -18,7 +18,10 @@ export function storedCredentials(
   return [...new Map(all.map((auth) => [JSON.stringify(auth), auth])).values()];
 }
 
-/** Tries each login, and then none: stored credentials may have expired, and a public image needs none. */
+/**
+ * Tries each login, and then anonymous access: stored credentials may have expired, and a public image needs
+ * none.
+ */
 export async function withCredentials<T>(
   logins: RegistryAuth[],
   lookUp: (auth: RegistryAuth | undefined) => Promise<T>,

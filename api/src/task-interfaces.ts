@@ -4,9 +4,9 @@ import type { Container, InterfaceCounters, Stats } from "@creel/shared/api/cont
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterBackend } from "./backend.ts";
 
-/** Further tasks are not asked about, so that large networks are shown quickly. */
+/** Only this many tasks are queried, so that large networks are shown quickly. */
 export const MAX_TASKS = 50;
-/** A node may have been lost. */
+/** Short, since a node may be unreachable. */
 const TIMEOUT_MS = 3_000;
 
 /** A task's interface on a network, with the kernel's counters. */
@@ -16,7 +16,10 @@ export interface TaskInterface {
   counters: InterfaceCounters;
 }
 
-/** Asks the task's node for the interface of the task on a network; undefined if it has none. Rejects if the node does not answer. */
+/**
+ * Asks the task's node for the interface of the task on a network; undefined if it has none. Rejects if the
+ * node does not respond.
+ */
 export async function taskInterface(
   cluster: ClusterBackend,
   task: Task,
@@ -33,7 +36,7 @@ export async function taskInterface(
   return counters && { endpointId: endpoint.EndpointID, name: endpoint.Interface, counters };
 }
 
-/** The interfaces of running tasks on a network, by task id. Those whose nodes do not answer are missing. */
+/** The interfaces of running tasks on a network, by task id. Tasks whose nodes do not respond are omitted. */
 export async function taskInterfaces(
   cluster: ClusterBackend,
   tasks: Task[],
@@ -46,7 +49,7 @@ export async function taskInterfaces(
   );
   const found = await Promise.all(
     attached.slice(0, MAX_TASKS).map(async (task) => {
-      // a task whose node does not answer is listed without its interface
+      // a task whose node does not respond is listed without its interface
       const known = await taskInterface(cluster, task, networkId).catch(() => undefined);
       return known ? [[task.id, known] as const] : [];
     }),
@@ -57,7 +60,7 @@ export async function taskInterfaces(
 /** Sends a request to the API of the task's node. */
 async function read(cluster: ClusterBackend, task: Task, path: string): Promise<unknown> {
   const connection = (await cluster.requireManager()).connectToTask(task.id);
-  // the request reports errors, but no longer listens when it has its response
+  // the request reports errors, but removes its listener once it has a response
   connection.on("error", () => {});
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const options = { createConnection: () => connection, path, headers: { host: "task" }, signal };

@@ -3,7 +3,10 @@ import { type Clock, invalid } from "@creel/shared";
 /** How long readers wait for an entry. */
 const WAIT_MS = 10_000;
 
-/** A map whose readers wait for an entry, for a bounded time: the calls of BuildKit's clients come in any order. */
+/**
+ * A map whose readers wait for an entry, with a timeout, because the calls of BuildKit's clients arrive in
+ * any order.
+ */
 export class AwaitableMap<T> {
   readonly #entries = new Map<string, T>();
   readonly #waiting = new Map<string, Set<(value: T) => void>>();

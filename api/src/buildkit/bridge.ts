@@ -49,12 +49,12 @@ export function bridgeService({ context, handlers, jobs, solver }: Shared): LLBB
       try {
         finish(job, request, (id) => solver.reference(id));
       } catch (error) {
-        // Control.Solve answers with it
+        // Control.Solve returns this error
         job.fail(error);
       }
       return {};
     }),
-    // results are complete when Solve answers
+    // results are already evaluated when Solve returns
     evaluate: handlers.unary(({ ref }) => {
       solver.reference(ref);
       return {};

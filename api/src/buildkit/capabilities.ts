@@ -1,6 +1,6 @@
 import type { Capability } from "@creel/shared/gen/moby/buildkit/v1/frontend/gateway.ts";
 
-/** What LLBBridge can do. Clients refuse everything that is not listed, and name it. */
+/** LLBBridge's capabilities. Clients fail with an error that names any capability that is not listed. */
 const FRONTEND = [
   "solve.base",
   "return",
@@ -16,7 +16,10 @@ const FRONTEND = [
   "gateway.solve.evaluate",
 ];
 
-/** What definitions in LLB may have: files from URLs, and archives that are unpacked. Clients also look for other features here. */
+/**
+ * The supported LLB capabilities: remote files, and unpacking archives. Clients also look up other features
+ * in this list.
+ */
 const LLB = [
   "source.http",
   "source.http.checksum",

@@ -20,7 +20,7 @@ import type { Solver } from "./solver.ts";
 import { parseFilters, toPruneRequests, toUsageRecord } from "./usage.ts";
 import { buildkitVersion, describeWorker } from "./worker.ts";
 
-/** How long a finished build can still be asked for its progress: the client's calls come in any order. */
+/** How long a finished build's progress remains available, since the client's calls arrive in any order. */
 const KEEP_MS = 10_000;
 
 /** What both services of BuildKit's API share. */
@@ -111,7 +111,10 @@ async function solve(
   }
 }
 
-/** Rules that come with the request are not evaluated here: to ignore them would let in what they forbid. */
+/**
+ * Rejects inline source policies. They are not evaluated, and ignoring them would allow the sources that they
+ * forbid.
+ */
 function checkSourcePolicy({ sourcePolicy }: SolveRequest): void {
   if (sourcePolicy.length === 0) return;
   throw new CreelError("unsupported", {
@@ -119,7 +122,7 @@ function checkSourcePolicy({ sourcePolicy }: SolveRequest): void {
   });
 }
 
-/** A session within this connection: its bytes are copied to the engine's, as those of `POST /session`. */
+/** Opens a session within this connection, and proxies it to the engine like `POST /session`. */
 function openSession({ sessions }: Shared): handleBidiStreamingCall<BytesMessage, BytesMessage> {
   return async (call) => {
     try {

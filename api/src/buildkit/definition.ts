@@ -8,7 +8,7 @@ import {
 
 const RESULT = "creel://result/";
 
-/** What a definition in LLB stands for. Creel knows those that docker's clients make. */
+/** The meaning of an LLB definition. Only the definitions that Docker's clients generate are supported. */
 export type DefinitionTarget =
   | { kind: "empty" }
   /** A result of this server, by the id of its reference. */
@@ -16,10 +16,10 @@ export type DefinitionTarget =
   | {
       kind: "http";
       url: string;
-      /** Empty: by the URL. */
+      /** Empty: derived from the URL. */
       fileName: string;
       checksum: string;
-      /** An archive becomes the directory's content. */
+      /** Extracts an archive into the directory. */
       unpack: boolean;
       description: string;
     }

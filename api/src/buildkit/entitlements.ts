@@ -4,7 +4,7 @@ import type { ApiContext } from "../context.ts";
 /** The entitlement for `RUN --security=insecure`. */
 export const INSECURE = "security.insecure";
 
-/** Refuses the entitlements that this node does not grant. */
+/** Rejects entitlements that this node does not grant. */
 export function checkEntitlements({ allowInsecureBuilds }: ApiContext, entitlements: string[]): void {
   const granted = ["network.host", ...(allowInsecureBuilds ? [INSECURE] : [])];
   const refused = entitlements.find((name) => !granted.includes(name));

@@ -2,11 +2,11 @@ import { isCreelError, messageOf } from "@creel/shared";
 import { Status } from "@creel/shared/gen/moby/buildkit/v1/definition.ts";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 
-/** The longest message: it is sent in a header. */
+/** Limits the message's length, since it is sent in a header. */
 const MAX_MESSAGE = 16 << 10;
 /** Details that are larger in total are left out, as clients limit the size of headers. */
 const MAX_DETAILS = 1 << 20;
-/** Of a larger Dockerfile, only the lines around an error are sent. */
+/** For a larger Dockerfile, only the lines around an error are sent. */
 const MAX_SOURCE = 128 << 10;
 /** As many lines as the client shows before and after the marked ones. */
 const SHOWN_AROUND = 5;
@@ -24,19 +24,19 @@ export class StatusError extends Error {
   }
 }
 
-/** The error for a request to BuildKit's frontend that Creel does not know; clients react to its type. */
+/** The error for an unknown frontend subrequest. Clients check its type. */
 export function unsupportedRequest(name: string): StatusError {
   const detail = { typeUrl: `${TYPE}Subrequest+json`, value: json({ name }) };
   return new StatusError(status.UNIMPLEMENTED, `unsupported request ${name}`, [detail]);
 }
 
-/** The error for a capability that a client needs of the frontend, and that it does not have. */
+/** The error for a frontend capability that a client requires, but that is not supported. */
 export function unsupportedCapability(name: string): StatusError {
   const detail = { typeUrl: `${TYPE}FrontendCap+json`, value: json({ name }) };
   return new StatusError(status.UNIMPLEMENTED, `unsupported frontend capability ${name}`, [detail]);
 }
 
-/** A part of a Dockerfile that an error is about. */
+/** The Dockerfile lines to which an error refers. */
 export interface FailedSource {
   name: string;
   text: string;
@@ -44,8 +44,8 @@ export interface FailedSource {
 }
 
 /**
- * Converts whatever a build throws. Most errors have the code UNKNOWN: clients print the name of any other code before
- * the message.
+ * Converts a build error to a gRPC status. Most errors have the code UNKNOWN: clients print the name of any
+ * other code before the message.
  */
 export function toStatus(error: unknown): Status {
   if (error instanceof StatusError) return error.status;
@@ -88,7 +88,7 @@ function toDetail({ name, text, lines }: FailedSource): Status["details"][number
   return { typeUrl: `${TYPE}Source+json`, value };
 }
 
-/** Empties the lines that the client does not show, so that the others keep their numbers. */
+/** Blanks the lines that the client does not show, which preserves the line numbers of the rest. */
 function around(text: string, lines: FailedSource["lines"]): string {
   return text
     .split("\n")

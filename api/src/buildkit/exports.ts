@@ -39,7 +39,7 @@ function readType(type: string, attributes: Exporter["attributes"]): Output["typ
   return type;
 }
 
-/** Exports a result to all outputs at once. Returns what clients learn of the image. */
+/** Exports a result to all outputs concurrently. Returns the image metadata for the client. */
 export async function exportResult(
   job: Job,
   result: BuildResult,

@@ -73,13 +73,13 @@ export class ClientFiles {
     return this.#builds.listFiles(request, { signal: this.#signal });
   }
 
-  /** The engine keeps what is fetched as long as this call lasts. */
+  /** The engine retains fetched files for as long as this call lasts. */
   #begin(): Promise<string> {
     this.#id ??= (async () => {
       const replies = this.#builds.begin({}, { signal: this.#signal })[Symbol.asyncIterator]();
       const { value } = await replies.next();
       if (value === undefined) throw new CreelError("stopped", { what: "the build" });
-      // only ends the call: the first reply has the answer
+      // only waits for the call's end: the first reply had the id
       replies.next().catch(() => {});
       return value.id;
     })();

@@ -4,13 +4,13 @@ import { firstOf } from "@creel/shared/streams";
 import type { handleServerStreamingCall, handleUnaryCall, Metadata } from "@grpc/grpc-js";
 import { toServiceError } from "./errors.ts";
 
-/** Who calls: `signal` aborts when the call is cancelled or its connection ends. */
+/** The context of a gRPC call. `signal` aborts when the call is cancelled or its connection closes. */
 export interface Caller {
   metadata: Metadata;
   signal: AbortSignal;
 }
 
-/** Makes gRPC handlers of async functions. */
+/** Adapts async functions to gRPC handlers. */
 export class Handlers {
   readonly #logger: Logger;
 

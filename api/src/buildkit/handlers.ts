@@ -19,12 +19,13 @@ import { readSessionHeaders } from "./sessions.ts";
 import { Solver } from "./solver.ts";
 import type { BuildTargets } from "./targets.ts";
 
-/** As large as BuildKit's. */
+/** The same limit as BuildKit's. */
 const MAX_MESSAGE = 16 << 20;
 
 /**
- * BuildKit's API, with which docker build, buildx, bake and compose build images. Each connection of `POST /grpc` becomes
- * one of a gRPC server. On those of `POST /session`, the client is the server, and the engine its client.
+ * BuildKit's API, with which docker build, buildx, bake and compose build images. Each `POST /grpc`
+ * connection is handed to a gRPC server. On a `POST /session` connection the roles are reversed: the client
+ * is the gRPC server, and the engine calls it.
  */
 export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: BuildTargets): void {
   const { sessions } = targets.local;
@@ -51,7 +52,7 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: 
       await flushed(client);
       if (client.destroyed) return;
       if (head.length > 0) client.unshift(head);
-      // HTTP/1 servers leave their half of a connection open, on which HTTP/2 would go on
+      // HTTP/1 servers allow half-open connections, which HTTP/2 would keep using
       client.once("end", () => client.destroy());
       // with TLS, Node takes the protocol from the handshake, which was before the upgrade
       if (client instanceof TLSSocket) client.alpnProtocol = "h2";
@@ -78,17 +79,23 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: 
   );
 }
 
-/** Leaves a connection to the engine, which has a descriptor of it too. It gets what has been read here. */
+/**
+ * Hands a connection over to the engine, which has its own descriptor for it, and forwards the bytes already
+ * read.
+ */
 async function handOver(client: Duplex, engine: Duplex, head: Buffer): Promise<void> {
   await flushed(client);
   const read = [head];
   for (let data = client.read(); data !== null; data = client.read()) read.push(data);
   client.destroy();
-  // it closes with the session
+  // the socket closes when the session ends
   engine.end(Buffer.concat(read)).resume();
 }
 
-/** Resolves when the response is written: Node's HTTP/2 takes over the handle, and aborts the process on older writes. */
+/**
+ * Resolves when the response is flushed. Node's HTTP/2 takes over the handle, and aborts the process if
+ * earlier writes are pending.
+ */
 function flushed(client: Duplex): Promise<void> {
   return new Promise((resolve) => client.write("", () => resolve()));
 }

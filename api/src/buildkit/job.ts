@@ -16,18 +16,18 @@ export interface Reference {
   job: Job;
   /** Present for the result of a Dockerfile. */
   result?: BuildResult;
-  /** Where else its files come from, so that another build can use it as its context. */
+  /** The source of its files otherwise, so that another build can use it as its context. */
   target?: DefinitionTarget;
   /** Its files; undefined where it has none. */
   files: FileSource | undefined;
 }
 
-/** Reports the parts of a step, as `exporting layers`. */
+/** Reports the sub-steps of a step, such as `exporting layers`. */
 export interface StepReporter {
   part(id: string, progress?: { current: number; total: number; completed?: boolean }): void;
 }
 
-/** One build of a client: from Control.Solve, which its `signal` follows, to the last export. */
+/** A client's build, from Control.Solve to the last export. Its `signal` aborts with that call. */
 export class Job {
   readonly ref: string;
   readonly session: string;
@@ -68,7 +68,7 @@ export class Job {
     if (signal.aborted) onAbort();
   }
 
-  /** The builder's side, begun at the first use: clients also open builds only to ask for capabilities. */
+  /** Starts the builder's build lazily, since clients also open builds just to query capabilities. */
   build(): Promise<Build> {
     this.#build ??= this.#context.builder.begin((event) => {
       const status = toStatusResponse(event, this.#context.clock.now());
@@ -135,8 +135,8 @@ export class Job {
   }
 
   /**
-   * The digest of a step for the client. Bake and compose show several builds at once, and would take steps with the same
-   * digest for one.
+   * The digest of a step for the client. Bake and compose show several builds at once, and would merge steps
+   * that have the same digest.
    */
   #digestOf(step: string): string {
     return this.#digests.getOrInsertComputed(
@@ -145,7 +145,7 @@ export class Job {
     );
   }
 
-  /** Ends all that still runs, and the client's progress. */
+  /** Cancels everything that is still running, and ends the progress stream. */
   end(): void {
     this.progress.end();
     this.#build?.then(

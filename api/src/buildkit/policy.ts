@@ -8,7 +8,10 @@ import { OTHER_BUILDER } from "./other-builder.ts";
 const ALLOW = 0;
 const DENY = 1;
 
-/** Asks the source policy that a client serves on its session. Whatever it does not allow fails the build. */
+/**
+ * Checks a source against the policy that the client serves on its session. Anything but an allow fails the
+ * build.
+ */
 export async function checkPolicy(
   builds: PromiseClient<BuildsServer>,
   session: string,

@@ -9,12 +9,12 @@ const MAX_MESSAGE = 512 << 10;
 const CLIPPED = Buffer.from("[output clipped: the client does not read it fast enough]\n");
 
 /**
- * A build's progress, for any number of readers. It is kept until it was read once; later readers get each step's last
- * state first.
+ * A build's progress stream, for any number of readers. Messages are buffered until they have been read once;
+ * later readers first get each step's latest state.
  */
 export class Progress {
   readonly #vertexes = new Map<string, Vertex>();
-  /** What at least one reader has not read; the first has the number `#offset`. */
+  /** Messages that at least one reader has not read. The first has the sequence number `#offset`. */
   readonly #entries: StatusResponse[] = [];
   #offset = 0;
   #kept = 0;
@@ -23,7 +23,7 @@ export class Progress {
   readonly #clipped = new Set<string>();
   #wake = Promise.withResolvers<void>();
 
-  /** Adds a message. Output is dropped, and the client is notified, while it does not read. */
+  /** Adds a message. While the client is not reading, output is dropped with a notice. */
   add(status: StatusResponse): void {
     if (this.#ended) return;
     for (const vertex of status.vertexes) this.#vertexes.set(vertex.digest, vertex);
@@ -65,7 +65,7 @@ export class Progress {
     }
   }
 
-  /** Joins the messages that a reader has not read, up to a size. */
+  /** Merges a reader's unread messages, up to a size limit. */
   #take(reader: { position: number }): StatusResponse | undefined {
     const joined = statusOf({});
     let size = 0;

@@ -9,8 +9,8 @@ import { AwaitableMap } from "./awaitable-map.ts";
 const PREFIX = "x-docker-expose-session-";
 
 /**
- * The open sessions: connections on which a client serves its files, secrets and credentials. The engine is their gRPC
- * client; this process copies the bytes of those that the engine cannot read itself.
+ * The open sessions: connections on which a client serves its files, secrets and credentials. The engine is
+ * their gRPC client; this process proxies those that the engine cannot read itself.
  */
 export class Sessions {
   /** Includes sessions that are still opening, so that their builds get the cause if the engine does not respond. */
@@ -22,7 +22,10 @@ export class Sessions {
     this.#open = new AwaitableMap(clock);
   }
 
-  /** Announces a session to the engine. The caller joins the client's connection with the engine's, unless that is `taken`. */
+  /**
+   * Registers a session with the engine. Unless the engine has `taken` the client's connection, the caller
+   * must proxy it.
+   */
   async open(request: OpenSessionRequest): Promise<{ engine: Socket; taken: boolean }> {
     const opened = this.#builds
       .openSession(request)
@@ -75,7 +78,7 @@ function queryUnescape(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch {
-    // a name with a stray % is taken as it is
+    // a name with a malformed % escape is used unchanged
     return text;
   }
 }

@@ -11,7 +11,7 @@ import type { Job, Reference } from "./job.ts";
 import type { Sessions } from "./sessions.ts";
 import { answerRequest } from "./subrequests/mod.ts";
 
-/** What a client wants to have built: by a frontend, or as a definition in LLB. */
+/** A solve request: a frontend with options, or an LLB definition. */
 export interface SolveInput {
   frontend: string;
   options: Record<string, string>;
@@ -19,13 +19,13 @@ export interface SolveInput {
   definition: Definition | undefined;
 }
 
-/** The answer to it: something to refer to, and metadata. */
+/** The result of a solve request: a reference and metadata. */
 export interface Solved {
   reference: Reference | undefined;
   metadata: Record<string, Buffer>;
 }
 
-/** Builds what clients ask for, and keeps the results that they refer to while their build lasts. */
+/** Runs solve requests, and retains their references for the duration of the build. */
 export class Solver {
   readonly #sessions: Sessions;
   readonly #references = new Map<string, Reference>();
@@ -44,7 +44,7 @@ export class Solver {
     return { reference: await this.#solveTarget(job, target), metadata: {} };
   }
 
-  /** Finds what a client refers to. */
+  /** Looks up a reference by its id. */
   reference(id: string): Reference {
     const found = this.#references.get(id);
     if (found) return found;
@@ -136,7 +136,10 @@ export class Solver {
 
 const DOCKERFILE = "dockerfile.v0";
 
-/** `gateway.v0` runs an image as the frontend. Those with BuildKit's Dockerfile parser are replaced by Creel's. */
+/**
+ * `gateway.v0` runs an image as the frontend. Images of BuildKit's Dockerfile frontend are replaced by the
+ * built-in parser.
+ */
 function checkFrontend(frontend: string, options: Options): void {
   if (frontend === DOCKERFILE) return;
   const source = options.get("source") ?? "";

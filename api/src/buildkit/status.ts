@@ -11,7 +11,7 @@ import type { SourceRange } from "@creel/shared/gen/moby/buildkit/v1/definition.
 /** How BuildKit's clients recognize a step that was stopped because another one failed. */
 const CANCELED = "context canceled";
 
-/** How the ids of transfers from the client begin, as "transferring context:". */
+/** The id prefix of transfers from the client, as in "transferring context:". */
 const TRANSFERRING = "transferring";
 
 /** A progress message with the given parts. */
@@ -78,7 +78,7 @@ function toVertexStatus(event: BuildEvent & { type: "transfer" }, now: number): 
   return {
     id,
     vertex: step,
-    // what happens, which clients can ask for without the id
+    // the action, which clients can look up without the id
     name: id.startsWith(TRANSFERRING) ? TRANSFERRING : "",
     current,
     total,

@@ -42,7 +42,8 @@ export class BuildTargets {
   #targetOf(node: BuildNode): BuildTarget {
     const { clock, logger, registry } = this.#context;
     const { builds, images } = node.engine;
-    // `FROM` means this node's image wherever the steps run. It is sent only after the check of the user's role.
+    // `FROM` refers to this node's image, wherever the steps run. The image is sent only after the user's
+    // role is checked.
     const inspect: EngineBackend["images"]["inspect"] = async (request, options) => {
       const image = await images.inspect(request, options);
       await node.sendImage(image, options);

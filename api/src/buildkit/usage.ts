@@ -29,7 +29,9 @@ export function toUsageRecord(record: BuildCacheRecord): UsageRecord {
   };
 }
 
-/** Converts `docker buildx prune`: to several requests if it has several filters, one of which must match. */
+/**
+ * Converts `docker buildx prune` to one request per filter, since a record needs to match only one of them.
+ */
 export function toPruneRequests(request: PruneRequest, keepBytes: number, now: number): PruneBuildsRequest[] {
   const seconds = BigInt(request.keepDuration || "0") / NANOS_PER_SECOND;
   const age = seconds > 0n && { unusedSinceSeconds: Math.floor(now / 1000) - Number(seconds) };
@@ -57,7 +59,7 @@ export function parseFilters(filters: string[], now: number): BuildCacheFilter[]
 
 function parseCondition(condition: string): [key: string, value: string] {
   const [, key = "", operator, value = ""] = /^([\w-]+)(?:(==|~=)(.*))?$/s.exec(condition.trim()) ?? [];
-  // only ids are matched by their beginning
+  // only ids support prefix matching
   if (key === "" || (operator === "~=" && key !== "id")) {
     throw new CreelError("invalid_filter", { filter: condition });
   }

@@ -18,7 +18,7 @@ export async function describeWorker({ engine, facts, hostname }: ApiContext): P
     id: facts.id,
     labels: {
       [`${LABEL}hostname`]: hostname(),
-      // what `host-gateway` stands for in --add-host
+      // the address of `host-gateway` in --add-host
       ...(gateway !== "" && { [`${LABEL}moby.host-gateway-ip`]: gateway }),
     },
     platforms: [

@@ -21,7 +21,10 @@ export interface Inspected {
 const DEFAULT_CPU_PERIOD = 100_000;
 const CONDITIONS: Record<string, string> = { "": "none", no: "none", "on-failure": "on-failure" };
 
-/** The keys of the compose file in which they differ. Only ports are shown with their values, since others may be secret. */
+/**
+ * The compose file keys in which the two differ. Only ports are shown with their values, since other values
+ * may be secret.
+ */
 export function differingKeys(
   wanted: ServiceSpec,
   container: DockerContainer,
@@ -41,13 +44,16 @@ function portsText({ endpoint }: ServiceSpec): string {
   return endpoint?.ports.map(text).join(" ") || "none";
 }
 
-/** Docker adds to a container what it would refuse in a request. */
+/** Removes the fields that Docker adds to a container, but would reject in a create request. */
 function requestOf({ Config, HostConfig }: Inspected): CreateContainer {
   const SecurityOpt = HostConfig.SecurityOpt?.filter((option) => !option.startsWith("label"));
   return { ...Config, Hostname: "", ExposedPorts: {}, HostConfig: { ...HostConfig, SecurityOpt } };
 }
 
-/** The service that would create this container. What a container does not show, such as its placement, is as `wanted`. */
+/**
+ * The service spec that would create this container. Settings that a container does not show, such as
+ * placement, are copied from `wanted`.
+ */
 function runningSpec(
   wanted: ServiceSpec,
   container: DockerContainer,
@@ -86,7 +92,7 @@ function runningSpec(
         memory: resources?.memory,
         pidsLimit: resources?.pidsLimit,
       },
-      // an earlier migration has taken the policy from a stopped container
+      // an earlier migration may have cleared a stopped container's restart policy
       restart: task.restart && condition && container.running ? { ...task.restart, condition } : task.restart,
       logDriver: { name: log?.driver, options: log?.options },
       container: {

@@ -6,11 +6,14 @@ import type { Healthcheck, ContainerSpec as ImageSpec } from "@creel/shared/gen/
 
 const DEFAULTS = { shmSize: 64 << 20, graceMs: 10_000, maxPids: 4 << 20 };
 const LOCAL_LOGS = ["", "json-file", "local"];
-/** The engines' own labels, and the settings that are added for Creel. */
+/** Matches labels that Docker sets itself, and Creel's own settings. */
 const ENGINE_LABEL = /^(com\.docker|desktop\.docker|creel)\./;
 const PLACEHOLDER = /\{\{-?\s*\.(Task|Service|Node)\./;
 
-/** The spec in one notation, with its image's defaults, and without what the migration of data and secrets compares by itself. */
+/**
+ * Normalizes a spec: applies its image's defaults, and omits the fields that the migration of data and
+ * secrets compares separately.
+ */
 export function effectiveSpec(spec: ServiceSpec, image: ImageSpec, wanted: ServiceSpec): ServiceSpec {
   const { container, limits, logDriver } = spec.task;
   const { command, args, runOptions, privileged } = container;
@@ -67,7 +70,7 @@ export function effectiveSpec(spec: ServiceSpec, image: ImageSpec, wanted: Servi
   });
 }
 
-/** Later ones override earlier ones. Those that differ from task to task are left out. */
+/** Later variables override earlier ones. Variables that differ between tasks are omitted. */
 function variablesOf(lines: string[], wanted: ContainerSpec): string[] {
   const nameOf = (line: string): string => line.split("=", 1)[0] ?? "";
   const byName = new Map(lines.map((line) => [nameOf(line), line.replaceAll('{{"{{"}}', "{{")]));
@@ -88,7 +91,10 @@ function capabilities(names: string[], except: string[] = []): string[] {
   return left.includes("ALL") ? ["ALL"] : left;
 }
 
-/** Sources change in a migration. Compose mounts secrets and configs, and the API socket may become `use_api_socket`. */
+/**
+ * Returns only the targets, since sources change in a migration. Compose mounts secrets and configs, and the
+ * API socket may become `use_api_socket`.
+ */
 function mountPoints(
   { mounts, sent, secrets, configs }: ContainerSpec,
   image: ImageSpec,

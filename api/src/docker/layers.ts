@@ -1,4 +1,4 @@
-// Plans which containers hand over their writable layers. A layer fits only the image that it was written on.
+// Plans which containers hand over their writable layers. A layer is only valid on top of its original image.
 
 import type { MigrationDraft } from "@creel/manager";
 import { nodesWithout } from "@creel/shared/features";
@@ -13,13 +13,13 @@ const MAX_NAMED = 3;
 const filesText = ({ name, writtenFiles: files }: DockerContainer): string =>
   `the files that ${name} has written outside its volumes (${files.slice(0, MAX_NAMED).join(", ")}${files.length > MAX_NAMED ? " and more" : ""})`;
 
-/** The replica that takes the container's place, named as its tasks are. */
+/** The replica that replaces the container, named like its tasks. */
 function replicaFor({ name, mode }: ServiceSpec, slot: number, nodeId: string): string | undefined {
   if (mode?.$case === "replicated") return slot <= mode.value.replicas ? `${name}.${slot}` : undefined;
   return mode?.$case === "replicatedJob" ? `${name}.${slot > 1 ? slot - 1 : nodeId}` : `${name}.${nodeId}`;
 }
 
-/** From Docker to the replicas of a service. */
+/** Plans the transfer of layers from Docker to a service's replicas. */
 export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
   const { plan, lines, risks } = draft;
   const hasRun = draft.content.services.some((each) => each.spec === spec && each.hasRun);
@@ -57,7 +57,7 @@ export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
   }
 }
 
-/** From the replicas of a stack back to Docker. */
+/** Plans the transfer of layers from a stack's replicas back to Docker. */
 export function planReturnOfLayers(draft: MigrationDraft): void {
   const { view, plan, lines, risks } = draft;
   const origin = view.of(DOCKER_ORIGINS).get(draft.stack)?.plan;

@@ -1,4 +1,4 @@
-// What clients learn of a project in Docker.
+// Converts the details of a Docker project for clients.
 import { invalid } from "@creel/shared";
 import type { DockerFiles } from "@creel/shared/api/docker";
 import type { DockerSurvey } from "@creel/shared/gen/cluster/v1/docker.ts";

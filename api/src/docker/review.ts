@@ -96,7 +96,9 @@ function compareSettings(
   }
 }
 
-/** A changed service may be the fix, so it is only a risk. */
+/**
+ * If the service differs from the container, the change may fix it, so a failing container is only a risk.
+ */
 function checkHealth(
   { risks, blockers }: MigrationDraft,
   { mode }: ServiceSpec,
@@ -117,7 +119,7 @@ function checkHealth(
   else if (Health?.Status === "starting") risks.add(`${container.name} has not passed its health check yet`);
 }
 
-/** What the container reaches only because Docker runs it. */
+/** Checks for resources that the container can only access under Docker. */
 function checkAccess(draft: MigrationDraft, spec: ServiceSpec, { nodeId }: Container): void {
   const { view, stack, risks, lines } = draft;
   const { rootDir = "", hostGateway = "" } = draft.surveys.byNode.get(nodeId) ?? {};

@@ -17,7 +17,7 @@ export function attachHandlers(rest: RestTable, context: ApiContext): void {
     toStream(({ params, query }) => attach(context, params.id, query)),
     async ({ params, query }, reply) => {
       const hijack = await attach(context, params.id, query).catch(unless("no_such_container"));
-      // clients without the upgrade print the response as it is
+      // clients that do not upgrade print the response body verbatim
       if (!hijack) return reply.code(404).type(RAW_STREAM).send(`No such container: ${params.id}\r\n`);
       await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
     },

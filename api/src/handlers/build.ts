@@ -27,9 +27,12 @@ import {
 } from "../map/build-output.ts";
 import { type BuildOptions, toBuildOptions } from "../map/build-request.ts";
 
-/** The `buildid` of a request that has only the context of another one's build begins with this. */
+/** The `buildid` prefix of a request that only uploads the context for another request's build. */
 const UPLOAD_PREFIX = "upload-request:";
-/** How long the last line waits until the build's files are deleted. After a failure, the next try may need their room. */
+/**
+ * How long the last line waits until the build's files are deleted. After a failure, a retry may need their
+ * disk space.
+ */
 const DELETION_MS = { succeeded: 100, failed: 5_000 };
 /** Docker Hub's name in the credentials of a session. */
 const HUB_IN_SESSIONS = "registry-1.docker.io";
@@ -95,7 +98,7 @@ async function serveBuild(
   const quiet = new LastLines();
   const send = (lines: BuildLine[]) => (options.quiet ? quiet.add(lines) : response.add(lines));
   let build: Build | undefined;
-  /** What is interrupted after a failure is not reported. */
+  /** Steps that are interrupted after a failure are not reported. */
   let hasFailed = false;
   try {
     // clients open the session at the same time
@@ -104,7 +107,7 @@ async function serveBuild(
     // the output waits for the end of the body, which the builder reads only if it has the context or the Dockerfile
     if (options.remote !== "" && !options.isDockerfileInBody) request.raw.resume();
     build = await builder.begin((event) => hasFailed || send(output.event(event)), signal);
-    // `creel` of any release sends no User-Agent, and gets the same images as BuildKit's clients
+    // no release of `creel` sends a User-Agent; it gets the same images as BuildKit's clients
     const classic = request.headers["user-agent"] === undefined ? undefined : options.request.classic;
     const result = await build.solve({
       ...options.request,
@@ -141,7 +144,7 @@ function isUrl(remote: string): boolean {
   return !["", "client-session", "upload-request"].includes(remote);
 }
 
-/** Where the build reads its files. */
+/** Determines the sources of the build context and the Dockerfile. */
 async function contextOf(
   { id, remote, isDockerfileInBody, request: { session } }: BuildOptions,
   ids: BuildIds,

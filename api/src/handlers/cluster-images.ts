@@ -9,7 +9,10 @@ import { bodyOf } from "../schema/body.ts";
 
 const readPush = bodyOf(PushToNodesSchema);
 
-/** `POST /creel/images/push` distributes an image of this node to other nodes, and reports progress in lines of JSON. */
+/**
+ * `POST /creel/images/push` distributes an image of this node to other nodes, and reports progress as JSON
+ * lines.
+ */
 export function clusterImageHandlers(rest: RestTable, { cluster, engine }: ApiContext): void {
   rest.add("POST /creel/images/push", "deploy:image", async (request, reply) => {
     const { Name, NodeLabels } = readPush(request.body);

@@ -14,7 +14,7 @@ import { localName, managedPlugins } from "./plugins.ts";
 
 const readInstall = bodyOf(ClusterPluginSchema);
 
-/** The plugins that every node has. The managers only keep the list; each node installs them itself. */
+/** Cluster-wide plugins. The managers only store the list; each node installs them itself. */
 export function clusterPluginHandlers(rest: RestTable, context: ApiContext): void {
   const { cluster } = context;
   const plugins = managedPlugins(context);

@@ -93,7 +93,8 @@ export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext):
     return (await admin()).restore({ ...request, Node: request.Node ? await nodeId(request.Node) : "" });
   });
 
-  // a route of its own: a release without times would ignore the field, and restore something else
+  // a separate route: a release without point-in-time recovery would ignore the field, and restore the wrong
+  // data
   rest.add("POST /creel/backups/restore-to-time", "admin:backup", async ({ body }) => {
     const { Time, ...request } = readRestoreToTime(body);
     return (await admin()).restore(

@@ -60,7 +60,7 @@ export function containerLifecycleHandlers(rest: RestTable, context: ApiContext)
     const update = await containers
       .update({
         id: request.params.id,
-        // for the engine, 0 changes nothing
+        // the engine treats 0 as "unchanged"
         resources: toResources({ ...resources, ...(resources.PidsLimit === 0 && { PidsLimit: -1 }) }),
         restart: policy?.Name ? toRestartPolicy(policy) : undefined,
       })
@@ -95,7 +95,7 @@ export function containerLifecycleHandlers(rest: RestTable, context: ApiContext)
         throw invalid(`invalid condition: "${condition}"; use one of ${CONDITIONS.join(", ")}`);
       }
       const signal = disconnectSignal(reply.raw);
-      // the client takes the headers as a sign that no exit from now on is missed
+      // the headers tell the client that no later exit will be missed
       const onWaiting = () => openStream(reply, "application/json");
       const result = await waitForExit(context, request.params.id, condition, signal, onWaiting);
       if (!reply.sent) openStream(reply, "application/json");

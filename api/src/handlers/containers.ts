@@ -69,7 +69,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
       const created = await containers.create({ name, spec });
       return { id: created.id, warnings: [...ofNetworks, ...created.warnings] };
     }).catch((error: unknown) => {
-      // Docker's client takes any 404 for a missing image, which it would pull
+      // Docker's client treats any 404 as a missing image, which it would pull
       if (
         !isCreelError(error) ||
         !["no_such_network", "no_such_plugin", "no_such_volume"].includes(error.code)
@@ -87,7 +87,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     return { ...toInspect(container), ...(flag(request.query, "size") && (await sizeOf(container))) };
   });
 
-  // a container as another one that links to it calls it
+  // a container by its link alias
   rest.add("GET /containers/:id/:alias/json", "admin:container", async ({ params }) =>
     toInspect(await containers.inspect({ id: `${params.id}/${params.alias}` })),
   );
@@ -101,7 +101,8 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("GET /containers/:id/top", { access: "admin:container", forwarded: true }, async (request) => {
     const psArgs = text(request.query, "ps_args");
-    // rows are chosen by the column PID, so another column of that name would show the node's processes
+    // rows are filtered by the PID column, so a second column with that name would expose the node's
+    // processes
     if (callerOf(request).via === "task" && /^[^=]*=.*PID/s.test(psArgs))
       throw invalid("no other column of ps can be named PID");
     const id = await resolveComposeName(context, request.params.id);
@@ -121,7 +122,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   rest.add("DELETE /containers/:id", "admin:container", ({ params, query }, reply) =>
     remove(params.id, query, reply),
   );
-  // a container as another one that links to it calls it
+  // a container by its link alias
   rest.add("DELETE /containers/:id/:alias", "admin:container", ({ params, query }, reply) =>
     remove(`${params.id}/${params.alias}`, query, reply),
   );
@@ -158,7 +159,9 @@ function isLive(container: Container): boolean {
   return ["running", "paused", "restarting"].includes(container.state.status);
 }
 
-/** The mounts of other containers, `NAME[:ro|:rw]` each; of two mounts with the same target, the last one. */
+/**
+ * Resolves `VolumesFrom` entries (`NAME[:ro|:rw]`) to mounts. If two have the same target, the last one wins.
+ */
 async function inheritedMounts(context: ApiContext, from: string[]): Promise<Mount[]> {
   const mounts = new Map<string, Mount>();
   for (const entry of from) {
@@ -166,7 +169,7 @@ async function inheritedMounts(context: ApiContext, from: string[]): Promise<Mou
     if (!["", "ro", "rw", "z", "Z"].includes(mode))
       throw invalid(`invalid mode: ${mode} in volumes-from ${entry}`);
     const other = await context.engine.containers.inspect({ id }).catch((error: unknown) => {
-      // Docker's client takes any 404 for a missing image, which it would pull
+      // Docker's client treats any 404 as a missing image, which it would pull
       if (!isCreelError(error, "no_such_container")) throw error;
       throw CreelError.withText("invalid_parameter", error.message);
     });
@@ -174,7 +177,7 @@ async function inheritedMounts(context: ApiContext, from: string[]): Promise<Mou
       if (mount.type === "tmpfs") continue;
       const source = mount.type === "volume" ? mount.volumeName : mount.source;
       const readOnly = mount.readOnly || mode === "ro";
-      // the other container's volume is not filled from this one's image
+      // the other container's volume is not populated from this container's image
       mounts.set(mount.target, { ...mount, source, readOnly, noCopy: mount.type === "volume" });
     }
   }

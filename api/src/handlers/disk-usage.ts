@@ -9,7 +9,7 @@ import { neededVolumes, refCountOf, toVolume } from "./volumes.ts";
 
 const TYPES = ["container", "image", "volume", "build-cache"];
 
-/** `docker system df`: what images, containers, volumes and the build cache take on disk. */
+/** `docker system df`: the disk usage of images, containers, volumes and the build cache. */
 export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
   const { engine } = context;
 
@@ -54,7 +54,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
           ...toVolume(volume),
           UsageData: {
             Size: volume.size,
-            // clients call the size of one without references reclaimable
+            // clients report a volume without references as reclaimable
             RefCount: refCountOf(volume, containers.containers) || Number(needed.has(volume.name)),
           },
         })) ?? null,
@@ -64,7 +64,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
   });
 }
 
-/** The disk space of a container's own files; nothing if it was removed meanwhile. */
+/** The disk usage of a container's writable layer; empty if the container has been removed meanwhile. */
 async function sizeOf({ engine }: ApiContext, id: string) {
   const size = await engine.containers.size({ id }).catch(unless("no_such_container"));
   return size ? { SizeRw: size.own, SizeRootFs: size.rootFs } : {};

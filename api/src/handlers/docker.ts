@@ -29,7 +29,7 @@ const readFrom = bodyOf(FromDockerSchema);
 const readFiles = bodyOf(DockerFilesSchema);
 const readTo = bodyOf(ToDockerSchema);
 
-/** What migrations use of the deployments' handlers. */
+/** The parts of the deployment handlers that migrations use. */
 export interface Deployer {
   /** Runs `use` with the deployment of a request's body. */
   read<T>(
@@ -38,7 +38,7 @@ export interface Deployer {
     body: DeployBody,
     stack: string,
   ): Promise<T>;
-  /** Throws if the managers would refuse it. */
+  /** Throws if the managers would reject the deployment. */
   rehearse(deploy: Deploy, external: string[]): Promise<unknown>;
 }
 
@@ -73,7 +73,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
     ).id;
   }
 
-  /** The calls are nested, so that errors of `use` show the secret values of no stack. */
+  /** The calls are nested, so that errors from `use` hide the secret values of all stacks. */
   function readStacks<T>(
     request: StackRequest,
     [first, ...others]: MigratedStackBody[],
@@ -180,7 +180,7 @@ function toResponse({ drafts, connected }: PlannedMigration, Procedure?: string)
   };
 }
 
-/** Docker still has these ports during the rehearsal. */
+/** Omits the ports that Docker still holds during the dry run. */
 function withoutPorts(deploy: Deploy, taken: string[]): Deploy {
   const content = deploy.content && StackContent.fromPartial(deploy.content);
   for (const {

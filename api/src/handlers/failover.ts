@@ -3,7 +3,7 @@ import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findNode } from "../map/find.ts";
 
-/** Automatic failover, and what a node's death would do. */
+/** Automatic failover, and simulations of node failures. */
 export function failoverHandlers(rest: RestTable, { cluster }: ApiContext): void {
   rest.add("GET /creel/failover", "read:cluster", async () =>
     (await cluster.requireManager()).features.failover.list(),

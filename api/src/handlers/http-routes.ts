@@ -76,7 +76,7 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     const host = routeHost(name) ?? refuse(name, "a host name");
     const allow = Allow?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ?? [];
     const all = await (await cluster.requireManager()).features.sites.list(false);
-    // the host may have got routes of its own since its maintenance began
+    // routes may have been added for the host since its maintenance began
     const earlier = On ? [] : all.filter(({ HostsInMaintenance }) => HostsInMaintenance?.includes(host));
     const named = [...routesServing(all, host), ...earlier].filter(
       ({ Path }) => path === undefined || Path === path || `${Path}/` === path,
@@ -162,7 +162,7 @@ function refuse(value: string, expected: string): never {
   throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
 }
 
-/** Only the certificates: a key in the same file is not stored. */
+/** Extracts the certificates, so that a key in the same file is not stored. */
 function certificatesIn(pem: string): string {
   const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [""];
   try {

@@ -60,7 +60,7 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
   });
 }
 
-/** Loaded tags are the user's, even if `creel up` had built the same image. */
+/** Marks loaded tags as user-owned, even if `creel up` had built the same image. */
 async function* keepingTags(
   { stackTags }: ApiContext,
   progress: AsyncIterable<Progress>,

@@ -9,7 +9,7 @@ import { selectLogs } from "../service-logs/selection.ts";
 
 const NEWLINE = Buffer.from("\n");
 
-/** The logs of services and stacks, with those that the nodes keep of removed tasks. */
+/** The logs of services and stacks, including the retained logs of removed tasks. */
 export function logHandlers(rest: RestTable, context: ApiContext): void {
   rest.add("GET /creel/logs", "read:service", async ({ query }, reply) => {
     const options = { ...logsRequest("", query), pattern: text(query, "grep") };
@@ -28,7 +28,7 @@ export function logHandlers(rest: RestTable, context: ApiContext): void {
   });
 }
 
-/** A task's last line may have none, and the next line's details would seem to be its text. */
+/** A task's last line may lack a newline, and the next line's details would then appear to be part of it. */
 function withNewline(line: LogLine): LogLine {
   return line.text.at(-1) === 10 ? line : { ...line, text: Buffer.concat([line.text, NEWLINE]) };
 }

@@ -29,7 +29,10 @@ const BUILTIN = ["bridge", "host", "none"];
 const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
 const NO_MANAGER = ["not_a_manager", "worker_not_manager"] as const;
 
-/** The networks of this node and, on a manager, those of the cluster; of these with `ref` only the ones that it may mean. */
+/**
+ * Lists this node's networks and, on a manager, the cluster's. With `ref`, the cluster's are limited to
+ * possible matches.
+ */
 async function allNetworks({ engine, cluster }: ApiContext, ref = ""): Promise<DockerNetwork[]> {
   // waits for a manager that is starting
   if (cluster.local().state === "pending") await cluster.view().catch(() => {});
@@ -47,7 +50,7 @@ async function allNetworks({ engine, cluster }: ApiContext, ref = ""): Promise<D
   return [...local.filter(({ Driver }) => Driver !== "overlay"), ...overlays];
 }
 
-/** A manager says that a network does not exist only if it has the cluster's current state. */
+/** A manager only reports a network as missing after checking the cluster's current state. */
 async function findNetwork(context: ApiContext, id: string, scope = ""): Promise<DockerNetwork> {
   try {
     return await findKnownNetwork(context, id, scope);
@@ -62,7 +65,7 @@ async function findNetwork(context: ApiContext, id: string, scope = ""): Promise
 
 async function findKnownNetwork(context: ApiContext, id: string, scope: string): Promise<DockerNetwork> {
   const networks = (await allNetworks(context, id))
-    // services can use the network `host` of their nodes, so that it counts as one of the cluster, too
+    // services can use their nodes' `host` network, so it counts as a cluster network too
     .filter(({ Scope, Driver }) => ["", Scope].includes(scope) || (scope === "swarm" && Driver === "host"))
     .map((network) => ({ id: network.Id, network }));
   return findOne(networks, id, ({ network }) => network.Name, "no_such_network").network;

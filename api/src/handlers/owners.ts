@@ -3,7 +3,7 @@ import { Owners } from "@creel/shared/owners";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
 
-/** To which stacks the things belong that have no label to say so. */
+/** The owning stacks of resources that have no stack label. */
 export function ownerHandlers(rest: RestTable, { cluster }: ApiContext): void {
   rest.add("GET /creel/owners", "read:stack", async () =>
     new Owners(await cluster.view({ linearizable: true }))

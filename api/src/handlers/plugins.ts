@@ -36,7 +36,7 @@ export function managedPlugins({
   );
 }
 
-/** The name that a plugin gets on a node: the given one, or that in its registry. */
+/** A plugin's name on a node: the given name, or else its registry reference. */
 export function localName(name: string | null | undefined, remote: string): string {
   return newImageName(name || withoutDigest(remote));
 }

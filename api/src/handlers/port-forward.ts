@@ -5,11 +5,11 @@ import { integer } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toStream } from "../http/upgrade.ts";
 
-/** Each connection takes a process while it is being opened. */
+/** Limited because opening a connection needs a process. */
 const AT_ONCE = 4;
 const MAX_QUEUED = 256;
 
-/** `POST /creel/containers/{id}/forward` makes the connection one to a port within a container. */
+/** `POST /creel/containers/{id}/forward` tunnels the connection to a port in a container. */
 export function portForwardHandlers(rest: RestTable, { engine }: ApiContext): void {
   const turns = new Semaphore(AT_ONCE, MAX_QUEUED);
   rest.upgrade(

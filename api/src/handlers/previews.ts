@@ -24,7 +24,7 @@ export function previewHandlers(rest: RestTable, { cluster }: ApiContext): void 
 
   rest.add("POST /creel/previews/:name", "deploy:stack", async ({ params: { name }, body }, reply) => {
     const value = fromOpenPreview(name, readOpen(body));
-    // the jobs of a CI make several at once
+    // CI jobs may create several previews concurrently
     await retryOutOfSequence(() => cluster.control({ kind: { $case: "openPreview", value } }));
     return reply.code(204).send();
   });
@@ -75,7 +75,7 @@ function changed(stored: PreviewSettings, change: ReturnType<typeof readSettings
   };
 }
 
-/** Refuses to remove what is not there: after a slip of the pen, it would stay allowed. */
+/** Rejects the removal of a missing entry: after a typo, the intended entry would stay allowed. */
 function edited<T>(list: T[], added: T[], removed: T[], textOf: (entry: T) => string): T[] {
   const entries = new Map([...list, ...added].map((entry) => [textOf(entry), entry]));
   for (const text of removed.map(textOf))

@@ -35,7 +35,7 @@ const TASKS_MS = 5 * 60_000;
 export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): void {
   const currentView = () => cluster.view({ linearizable: true });
 
-  /** Clients take the status of this error as that of an older daemon, and then do the work themselves. */
+  /** Clients interpret this error's status as an older daemon, and then do the work themselves. */
   async function viewIfSupported(): Promise<ClusterView> {
     const view = await currentView();
     const outdated = nodesWithout(RUNNING_PROCEDURES, view.nodes()).map(hostnameOf);
@@ -46,7 +46,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   }
 
   async function start(kind: ControlRequest["kind"]): Promise<Procedure> {
-    // requests at the same time compete for the next number
+    // concurrent requests conflict over the next number
     const { id } = await retryOutOfSequence(() => cluster.control({ kind }));
     return find(await cluster.view(), id);
   }
@@ -137,7 +137,7 @@ function fromRemoval(
   return { stack: validStackName(stack), volumes: Volumes ? volumes : undefined, target: fromTarget(Target) };
 }
 
-/** The volumes that stay because the stack no longer declares them. */
+/** The volumes that are retained because the stack no longer declares them. */
 function orphansOf(view: ClusterView, { stack, volumes }: RemoveStack, body: RemoveStackBody): string[] {
   if (!volumes || body.AllVolumes) return [];
   const owned = removableVolumes(view, stack, withStoredDeclarations(view, stack, volumes)).volumes;

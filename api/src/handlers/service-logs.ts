@@ -15,7 +15,7 @@ import { render, taskDetails } from "../service-logs/lines.ts";
 import { LogMerger } from "../service-logs/merge.ts";
 import { hasLogs, TaskLogs } from "../service-logs/read.ts";
 
-/** How often new tasks are looked for while following. */
+/** The interval of polling for new tasks while following. */
 const POLL_INTERVAL_MS = 1000;
 
 export function serviceLogHandlers(rest: RestTable, context: ApiContext): void {
@@ -75,7 +75,7 @@ async function sendLogs(
   response.end();
 }
 
-/** Reads the log of each task, also of those that are created meanwhile. */
+/** Reads the log of each task, including tasks that are created meanwhile. */
 async function findTasks(
   context: ApiContext,
   options: LogsRequest,

@@ -189,7 +189,10 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   });
 }
 
-/** The warnings of a response. Where the image is from is one of them for Docker's client, which shows nothing else. */
+/**
+ * The warnings of a response. For Docker's client, which displays only warnings, they include the image's
+ * source.
+ */
 function notes(request: FastifyRequest, { source, warnings }: PinResult, more: string[]): ServiceNotes {
   const all = [...(source !== undefined && isDockerClient(request) ? [source] : []), ...warnings, ...more];
   return {

@@ -9,7 +9,7 @@ import { bodyOf } from "../schema/body.ts";
 
 const readChange = bodyOf(EnvChangeSchema);
 
-/** The values that the cluster keeps for stacks. */
+/** The values of `creel env`, which the cluster stores for stacks. */
 export function stackEnvHandlers(rest: RestTable, { cluster }: ApiContext): void {
   rest.add("GET /creel/env", "read:stack", async ({ query }) => {
     const wanted = text(query, "stack");

@@ -8,7 +8,7 @@ import type { RestTable } from "../http/rest-table.ts";
 import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 
-/** Hands out the images that a stack runs, so that another cluster can run the same. */
+/** Exports the images that a stack runs, so that another cluster can run the same ones. */
 export function stackImageHandlers(rest: RestTable, { cluster, engine }: ApiContext): void {
   rest.add("GET /creel/stacks/:name/image", "deploy:stack", async (request, reply) => {
     const [stack, image] = [request.params.name, text(request.query, "image")];

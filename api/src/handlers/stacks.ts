@@ -93,7 +93,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return (await cluster.requireManager()).features.policy.ineffectiveIn(deploy, isStrict);
   }
 
-  /** A deployment of some services keeps the others. */
+  /** A partial deployment keeps the stack's other services. */
   async function policiesIn({ stack, content, partial }: Deploy): Promise<StackPlan["Policies"]> {
     const view = await currentView();
     const given = content?.services ?? [];
@@ -105,7 +105,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     );
   }
 
-  /** Starts or plans the deployment of a request, with the cluster's values in it. */
+  /** Starts or plans the deployment of a request, with the values of `creel env` substituted. */
   async function withDeploy<T>(
     request: StackRequest,
     use: (deploy: Deploy, warnings: string[], external: string[]) => Promise<T>,
@@ -127,7 +127,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     });
   }
 
-  /** Carries the deployment through on a copy of the cluster; throws if the managers refuse any part of it. */
+  /** Dry-runs the deployment on a copy of the cluster; throws if the managers reject any part of it. */
   async function rehearse(
     deploy: Deploy,
     external: string[],
@@ -146,7 +146,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       plan,
       changes: isNew ? toChanges(deployment, before) : [],
       warnings: isNew ? deployment.warnings : [],
-      // last, so that nodes are asked only about volumes that the caller may mount
+      // last, so that nodes are only queried about volumes that the caller may mount
       volumeWarnings: deploy.content ? await checkStackVolumes(cluster, deploy.content, external) : [],
     };
   }

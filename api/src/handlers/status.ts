@@ -8,7 +8,7 @@ import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { findNode, findService } from "../map/find.ts";
 
-/** How the cluster is, and what it uses. None of these needs a leader. */
+/** Cluster status and resource usage. None of these routes needs a leader. */
 export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
   const monitor = async () => (await cluster.requireManager()).monitor;
 

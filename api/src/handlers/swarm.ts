@@ -47,7 +47,7 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
     const { SigningCACert, SigningCAKey } = body.Spec?.CAConfig ?? {};
     if ((SigningCACert || SigningCAKey) && !body.ForceNewCluster)
       await rotateToGivenRoot(context, SigningCACert ?? "", SigningCAKey ?? "");
-    // Fastify sends a string as it is
+    // Fastify would send a string without JSON encoding
     reply.type("application/json");
     return JSON.stringify(id);
   });
@@ -123,7 +123,7 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
   });
 }
 
-/** What `init` and `join` say about this node. */
+/** The node options in an `init` or `join` request. */
 function nodeOptions(body: ReturnType<typeof readInit | typeof readJoin>) {
   const availability = availabilityOf(body.Availability || "active");
   if (availability === undefined)

@@ -79,7 +79,7 @@ export function systemHandlers(rest: RestTable, context: ApiContext): void {
     const signal = disconnectSignal(reply.raw);
     const response = openStream(reply, "application/json");
     const tasks = filters.has(TASK) || (filters.get("type")?.includes(TASK) ?? false);
-    // with either time, all that is kept comes first
+    // if `since` or `until` is given, retained events are replayed first
     const from = since === "0" && text(query, "since") + text(query, "until") !== "" ? "1" : since;
     for await (const event of context.events.read(from, until, tasks, signal)) {
       if (eventMatches(filters, event) && !(await writeLine(response, toEvent(event)))) break;

@@ -13,7 +13,7 @@ import { findNode, findTask } from "../map/find.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 
-/** The REST routes that make the connection one to the REST API of the node of a task, or of a volume. */
+/** The REST routes that tunnel a connection to the REST API on a task's or volume's node. */
 export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext): void {
   rest.upgrade(
     "POST /creel/tasks/:id/connect",
@@ -50,7 +50,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
 /** Waits for the node before the upgrade: afterwards no error could reach the client. */
 async function whenConnected(connection: Duplex, node: string): Promise<Hijack> {
   const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
-  // `once` reports an error, and later the proxy, which closes the client's connection
+  // errors are reported by `once`, and later by the proxy, which closes the client's connection
   connection.on("error", () => {});
   try {
     await once(connection, "connect", { signal });

@@ -6,8 +6,8 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ApiContext } from "../context.ts";
 
 /**
- * Refuses to start the container of a task by hand while another task writes to one of its volumes. The agent would stop it,
- * but only after it has opened the volume.
+ * Refuses to start the container of a task manually while another task writes to one of its volumes. The
+ * agent would stop it, but only after it has opened the volume.
  */
 export async function checkStartOfTask({ cluster, engine }: ApiContext, id: string): Promise<void> {
   if (cluster.local().state === "inactive") return;

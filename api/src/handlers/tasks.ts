@@ -57,8 +57,8 @@ export function taskHandlers(rest: RestTable, context: ApiContext): void {
 }
 
 /**
- * A removed service's tasks are listed only until they have ended. `docker stack rm --detach=false` adds up the responses that have a
- * finished task, and never ends once the sum is above the number of tasks.
+ * A removed service's tasks are listed only until they have exited. `docker stack rm --detach=false` counts
+ * the responses that contain a finished task, and hangs once the count exceeds the number of tasks.
  */
 function isListed(view: ClusterView, { serviceId, status }: Task): boolean {
   const hasEnded = (status?.state ?? 0) > TaskState.TASK_STATE_RUNNING;

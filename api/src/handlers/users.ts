@@ -25,7 +25,7 @@ const DEFAULT_LIFETIME_SECONDS = 365 * 24 * 60 * 60;
 const DEFAULT_ENTRIES = 100;
 const MAX_ENTRIES = 10_000;
 
-/** The cluster's users, and the record of what everybody has changed. */
+/** The cluster's users, and the audit log. */
 export function userHandlers(rest: RestTable, context: ApiContext): void {
   const { cluster, audit } = context;
   async function change<T>(call: (users: FeatureApis["users"]) => Promise<T>): Promise<T> {

@@ -7,7 +7,10 @@ import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { toDeployment } from "../map/deployment.ts";
 
-/** So often a line is repeated, and the leader is asked: a manager that is cut off must not go on judging by its old state. */
+/**
+ * The interval at which a line is repeated and confirmed with the leader, so that a partitioned manager does
+ * not keep reporting from stale state.
+ */
 const CONFIRM_MS = 1_000;
 
 /** Whether services have converged. */

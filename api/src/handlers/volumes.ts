@@ -23,7 +23,7 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
   const { volumes, containers } = context.engine;
   const usageTest = async () => {
     const all = (await containers.list({ all: true, labels: {} })).containers;
-    // asked each time, as a prune can take minutes
+    // evaluated for each volume, as a prune can take minutes
     const isNeeded = ({ name }: Volume) => context.cluster.needs().volumes.some((each) => each.name === name);
     const isKeptForUndo = ({ labels, createdNanos }: Volume) =>
       Object.hasOwn(labels, REPLACED_LABEL) && Number(createdNanos) / 1e6 + UNDO_MS > context.clock.now();
@@ -120,7 +120,9 @@ async function removeEndedTasks({ engine }: ApiContext, name: string): Promise<v
   for (const { id } of users) await engine.containers.remove({ id, force: false, volumes: false });
 }
 
-/** The names of the volumes with the data of services, each with that of a service which may sleep, if it has one. */
+/**
+ * Maps each volume with service data to the name of a service that mounts it and may sleep, if there is one.
+ */
 export function neededVolumes({ cluster }: ApiContext): Map<string, string> {
   return new Map(cluster.needs().volumes.map(({ name, sleeper }) => [name, sleeper]));
 }

@@ -8,7 +8,7 @@ import { taskName } from "@creel/shared/task-template";
 import type { ClusterBackend, ClusterView } from "../backend.ts";
 import { MAX_TASKS, type TaskInterface, taskInterface } from "../task-interfaces.ts";
 
-/** A service on a network, with those of its tasks that are wanted. */
+/** A service on a network, with its matching tasks. */
 interface Found {
   service: Service;
   network: Network;
@@ -123,7 +123,7 @@ async function describe(
   };
 }
 
-/** The counters of an interface in words. */
+/** Formats an interface's counters. */
 function countersText({ counters }: TaskInterface): string {
   const dropped = counters.rx_dropped + counters.tx_dropped;
   return `${counters.rx_packets} packets received, ${counters.tx_packets} sent, ${dropped} dropped`;

@@ -7,8 +7,8 @@ import { connectStreamSocket, sendBody } from "./proxy.ts";
 import { disconnectSignal, openStream } from "./stream.ts";
 
 /**
- * Sends an archive from the engine. An error before the first byte becomes an error response; a later one aborts the
- * connection, so that the client does not take a truncated archive for a complete one.
+ * Sends an archive from the engine. An error before the first byte becomes an error response; a later one
+ * aborts the connection, so that the client does not mistake a truncated archive for a complete one.
  */
 export async function sendArchive(
   reply: FastifyReply,

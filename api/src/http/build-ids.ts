@@ -27,12 +27,12 @@ export class BuildIds {
     };
   }
 
-  /** Cancels a build; without effect if it does not run. */
+  /** Cancels a build; does nothing if it is not running. */
   cancel(id: string): void {
     this.#running.get(id)?.abort();
   }
 
-  /** The context of a build that the client sends in a request of its own. */
+  /** Waits for a build context that the client uploads in a separate request. */
   async takeUpload(id: string): Promise<IncomingMessage> {
     const upload = this.#upload(id);
     try {

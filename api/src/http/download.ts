@@ -4,15 +4,17 @@ import type { Progress } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApiContext } from "../context.ts";
 import { connectStreamSocket } from "./proxy.ts";
 
-/** The bytes that the engine writes to its socket. They end only after it has reported success. */
+/**
+ * The bytes that the engine writes to its socket. The stream ends only after the engine has reported success.
+ */
 async function* bytesOf(progress: AsyncIterable<Progress>): AsyncGenerator<Buffer> {
   for await (const { kind } of progress)
     if (kind?.$case === "socket") yield* await connectStreamSocket(kind.value);
 }
 
 /**
- * Downloads `address` as a stream; without a scheme, `http://` is assumed. The engine makes the connection, so that it has
- * the proxies and the trust of all others.
+ * Downloads `address` as a stream; without a scheme, `http://` is assumed. The engine makes the connection,
+ * so that it uses the same proxies and CA certificates as its other connections.
  */
 export async function download(context: ApiContext, address: string, signal: AbortSignal): Promise<Readable> {
   const url = URL.parse(/^[a-z]+:\/\//i.test(address) ? address : `http://${address}`);
@@ -21,10 +23,10 @@ export async function download(context: ApiContext, address: string, signal: Abo
   const bytes = bytesOf(
     context.engine.images.download({ url: url.href, registry: context.registry() }, { signal }),
   );
-  // a refusal is thrown here, before the response begins
+  // a failed request throws here, before the response begins
   const first = await bytes.next();
   const body = Readable.from(bytes, { objectMode: false });
   if (!first.done) body.unshift(first.value);
-  // its reader sees the error; one that comes when there is none must not end the process
+  // the reader still gets the error; without a reader, it must not crash the process
   return body.on("error", () => {});
 }

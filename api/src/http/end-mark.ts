@@ -1,4 +1,4 @@
-// The frame that tells a client that it has all output of a process: see END_MARK_HEADER.
+// The end-of-output frame, which tells a client that a process's output is complete: see END_MARK_HEADER.
 import { Transform } from "node:stream";
 import type { ApiContext } from "../context.ts";
 import { frame } from "./stdcopy.ts";
@@ -6,7 +6,9 @@ import { frame } from "./stdcopy.ts";
 /** An empty frame of stream 0. */
 export const END_MARK = frame(0, Buffer.alloc(0));
 
-/** Passes the engine's frames on, and adds the mark, unless they have ended because the engine has. */
+/**
+ * Forwards the engine's frames and appends the end mark, unless the stream ended because the engine exited.
+ */
 export function withEndMark({ engine }: ApiContext["engine"]): Transform {
   const instance = (): Promise<string | undefined> =>
     engine.info({}).then(

@@ -4,12 +4,12 @@ import type { FastifyReply } from "fastify";
 import { discardBody } from "./request-body.ts";
 import { openStream, writeLine } from "./stream.ts";
 
-/** Lines are discarded while the client has more than this left to read, in bytes. */
+/** Lines are discarded while more than this many bytes are buffered for the client. */
 const MAX_UNREAD = 16 << 20;
 
 /**
- * A response of JSON lines for events that cannot wait for the client. Nothing is sent before the request's body has been
- * read, because many clients read the response only then.
+ * A response of JSON lines for event sources that do not support backpressure. Nothing is sent before the
+ * request's body has been read, because many clients read the response only then.
  */
 export class EventLines {
   readonly #reply: FastifyReply;

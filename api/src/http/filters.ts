@@ -5,7 +5,7 @@ import { anyOf, type Filters } from "@creel/shared/filters";
 
 // The flag "l" makes regular expressions from clients match in linear time, as Go's do.
 setFlagsFromString("--enable-experimental-regexp-engine");
-/** The names in a filter are matched with every object of a list. */
+/** Limited because each name pattern is matched against every listed object. */
 const MAX_PATTERNS = 64 << 10;
 
 /**
@@ -58,7 +58,7 @@ function matches(name: string, wanted: string): boolean {
   try {
     return new RegExp(wanted, "l").test(name);
   } catch {
-    // what is no pattern matches only itself
+    // an invalid pattern only matches literally
     return false;
   }
 }

@@ -5,7 +5,7 @@ import { clientSocket } from "./client-socket.ts";
 
 /** How long output waits for a client that does not read the response's header. */
 const TIMEOUT_MS = 5_000;
-/** The wait where it cannot be seen what the client has read. */
+/** A fixed delay for when the client's read position cannot be observed. */
 const GUESS_MS = 100;
 
 /**
@@ -20,7 +20,7 @@ export async function headerRead({ engine, clock }: ApiContext, request: Incomin
       await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * TIMEOUT_MS });
       return;
     } catch {
-      // the engine may not look at other processes, or is of an earlier release
+      // the engine may lack permission to inspect other processes, or be of an earlier release
     }
   }
   if (request.headers["user-agent"]?.includes("docker-sdk-python")) await sleep(clock, GUESS_MS);

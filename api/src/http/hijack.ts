@@ -8,9 +8,9 @@ import { frame, framed, unframed } from "./stdcopy.ts";
 
 /** A connection that becomes a stream to or from a container, as with attach and exec. */
 export interface Hijack {
-  /** Whether the client gets the output as it is, as it expects of a terminal. Otherwise it is framed. */
+  /** Whether the client gets raw output, as it expects from a terminal. Otherwise the output is framed. */
   raw: boolean;
-  /** Whether the engine sends it so; `raw` by default. */
+  /** Whether the engine sends raw output; defaults to `raw`. */
   engineRaw?: boolean;
   /** Marks the end of the output, for a client that asks for that and gets the engine's frames. */
   markEnd?(): Transform;
@@ -56,11 +56,11 @@ export function takeSocket(reply: FastifyReply, contentType: string, protocol = 
   for (const [name, value] of Object.entries(reply.getHeaders())) {
     if (value !== undefined && name !== "content-type") headers[name] = String(value);
   }
-  // the response ends here: without this, it would count as pending for ever
+  // ends the response, which would otherwise count as pending forever
   reply.raw.writeHead(200);
   reply.raw.detachSocket(socket);
   reply.raw.emit("close");
-  // a listener takes the connection from Node's parser, which would read what the client sends next as a request
+  // adding a listener detaches Node's HTTP parser, which would parse the client's next bytes as a request
   socket.on("data", () => {}).pause();
   for (const event of ["data", "end", "drain", "timeout"]) socket.removeAllListeners(event);
   socket.setTimeout(0);

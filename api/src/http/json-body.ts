@@ -8,20 +8,23 @@ import { JsonShape } from "./json-shape.ts";
 
 /** The largest JSON body that is accepted, in bytes. */
 const MAX_BODY = 10 << 20;
-/** How much of a body that is refused is read and discarded before the connection is closed. */
+/** How much of a rejected body is read and discarded before the connection is closed. */
 const MAX_DISCARDED = 256 << 20;
 const BODY_TIMEOUT_MS = 30_000;
 /** How long a connection stays open for the response to an incomplete body. */
 const LINGER_MS = 1_000;
 
-/** Memory for the bodies of all requests in progress, which the largest one fits into. */
+/** The memory budget for the bodies of all requests in progress. It fits the largest allowed body. */
 const MAX_MEMORY = 128 << 20;
-/** A body is in memory as bytes, as text and as values. */
+/** Estimates a body's memory: it is held as bytes, as text and as parsed values. */
 const memoryOf = (bytes: number, values: number) => 3 * bytes + 100 * values;
-/** So much of each body is not counted, so that ordinary requests are served while large ones have all the memory. */
+/**
+ * This much of each body is exempt from the budget, so that small requests are served while large ones
+ * exhaust it.
+ */
 const FREE_MEMORY = 128 << 10;
 let usedMemory = 0;
-/** Bodies beyond that are parsed one at a time, each followed by as much time for other work. */
+/** Larger bodies are parsed one at a time, each followed by an equally long pause for other work. */
 const largeBodies = new Semaphore(1);
 const MAX_PAUSE_MS = 100;
 
@@ -41,9 +44,9 @@ export function parseJsonBodies(app: FastifyInstance): void {
 }
 
 /**
- * Reads a JSON body within the limits of size, shape, time and memory; it counts as in memory until `response` closes. The
- * rest of a body that is refused is read and discarded, up to a limit, because a client that is still writing does not read
- * the response.
+ * Reads a JSON body within the limits for size, shape, time and memory. It counts towards the memory budget
+ * until `response` closes. The rest of a rejected body is read and discarded, up to a limit, because a client
+ * that is still writing does not read the response.
  */
 export function readJson(body: Readable, request: IncomingMessage, response: EventEmitter): Promise<unknown> {
   return new Promise((resolve, reject) => {
@@ -75,9 +78,9 @@ export function readJson(body: Readable, request: IncomingMessage, response: Eve
       void largeBodies.run(async () => {
         const began = performance.now();
         settle();
-        // a response may be a stream without an end
+        // a response may be an endless stream
         setTimeout(() => hold(0), BODY_TIMEOUT_MS).unref();
-        // the route reads the values before this
+        // lets the route read the values before the pause is measured
         await setImmediate();
         await delay(Math.min(performance.now() - began, MAX_PAUSE_MS));
       });

@@ -7,7 +7,10 @@ const MAX_DEPTH = 100;
 
 const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"\\,[]{}');
 
-/** Measures JSON before it is parsed: parsing takes time and memory by the number of values more than by their size. */
+/**
+ * Measures JSON before it is parsed, since parsing time and memory depend more on the number of values than
+ * on their size.
+ */
 export class JsonShape {
   #values = 0;
   #depth = 0;
@@ -19,7 +22,7 @@ export class JsonShape {
     return this.#values;
   }
 
-  /** Takes the next part of the text. Throws if that has too many values or levels. */
+  /** Consumes the next chunk of the text. Throws if the text has too many values or is nested too deeply. */
   add(part: Uint8Array): void {
     for (let i = 0; i < part.length; i++) {
       const byte = part[i];

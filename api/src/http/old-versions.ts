@@ -47,7 +47,7 @@ const CHANGES: Change[] = [
     request: changeCreate((host) => {
       for (const mount of host.Mounts ?? []) {
         delete mount.BindOptions?.CreateMountpoint;
-        // later versions refuse options of other types
+        // later versions reject options for other mount types
         if (mount.Type !== "bind") delete mount.BindOptions;
         if (mount.Type !== "volume") delete mount.VolumeOptions;
         if (mount.Type !== "tmpfs") delete mount.TmpfsOptions;
@@ -158,7 +158,7 @@ function formatOf({ raw }: FastifyRequest): string {
 function changeCreate(change: (hostConfig: HostConfig) => void): (request: FastifyRequest) => void {
   return (request) => {
     const body = CreateContainerSchema.read(request.body ?? {});
-    // the route reports what is wrong
+    // the route reports the validation error
     if (body instanceof Wrong) return;
     const HostConfig = { ...body.HostConfig };
     change(HostConfig);
@@ -171,6 +171,6 @@ function addFilter(query: Query, key: string, value: string): void {
     const filters = JSON.parse((query.filters as string) || "{}") as object;
     query.filters = JSON.stringify({ [key]: [value], ...filters });
   } catch {
-    // the route reports what is wrong
+    // the route reports the validation error
   }
 }

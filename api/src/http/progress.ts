@@ -2,8 +2,8 @@ import type { FastifyReply } from "fastify";
 import { errorMessageLine, openStream, writeLine } from "./stream.ts";
 
 /**
- * Responds with progress messages as lines of JSON. An error before the first line becomes an error response, and a
- * later one an error line, as Docker's clients expect.
+ * Responds with progress messages as JSON lines. An error before the first line becomes an error response,
+ * and a later one an error line, as Docker's clients expect.
  */
 export async function sendProgress(messages: AsyncIterable<unknown>, reply: FastifyReply): Promise<void> {
   const send = (line: unknown) => {

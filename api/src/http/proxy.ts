@@ -85,7 +85,10 @@ export function proxy(
   });
 }
 
-/** Sends a last message and closes. Reads what the client still sends, or it would not see the message. */
+/**
+ * Sends a final message and closes. Drains the client's remaining input, or the client would not see the
+ * message.
+ */
 export function endWithMessage(client: Duplex, message: Buffer): void {
   const linger = setTimeout(() => client.destroy(), LINGER_MS);
   client.once("close", () => clearTimeout(linger));

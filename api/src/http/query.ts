@@ -22,7 +22,7 @@ export function texts<Name extends string>(query: Query<Name>, name: NoInfer<Nam
   return value === undefined ? [] : Array.isArray(value) ? value : [value];
 }
 
-/** A path; one that no file can have is refused. */
+/** Returns the path, or throws if one of its components is too long for a file name. */
 export function checkPath(name: string, path: string): string {
   if (path.split("/").every((part) => Buffer.byteLength(part) <= MAX_FILE_NAME)) return path;
   throw invalid(`invalid value for ${name}: file name too long: the limit is ${MAX_FILE_NAME} bytes`);

@@ -27,7 +27,10 @@ export function readRegistryAuth(header: string | string[] | undefined): Registr
   return isFiller(String(header ?? "")) ? undefined : toRegistryAuth(readHeader("X-Registry-Auth", header));
 }
 
-/** dockerd needs the header for a push, and takes anything: clients without credentials send `X`, `123` or `{}`. */
+/**
+ * dockerd requires the header for a push, but accepts any value: clients without credentials send `X`, `123`
+ * or `{}`.
+ */
 function isFiller(header: string): boolean {
   return (
     header === "{}" ||
@@ -51,7 +54,9 @@ export function readRegistryConfig(header: string | string[] | undefined): Map<s
   );
 }
 
-/** The host of a registry by which its credentials are found; Docker Hub has several names. */
+/**
+ * Normalizes a registry to the host under which its credentials are looked up; Docker Hub has several names.
+ */
 export function registryKey(registry: string): string {
   const host = registry.replace(/^https?:\/\//i, "").replace(/\/.*$/s, "");
   return ["", "index.docker.io", "registry-1.docker.io"].includes(host) ? "docker.io" : host;

@@ -3,9 +3,9 @@ import { Socket } from "node:net";
 import { PassThrough, type Readable } from "node:stream";
 import { CreelError } from "@creel/shared";
 
-/** How much of a body that nothing uses is read before the response is sent anyway. */
+/** How much of an unused body is read before the response is sent anyway. */
 const MAX_DISCARDED = 256 << 20;
-/** How long a client may go on sending a body after its last response. */
+/** How long a client may keep sending a body after its last response. */
 const LINGER_MS = 5_000;
 
 /**

@@ -5,9 +5,9 @@ import { API_VERSION } from "@creel/shared/api/system";
 import type { FastifyError } from "fastify";
 import type { ApiContext } from "../context.ts";
 
-/** Longer paths are cut in the log. */
+/** Longer paths are truncated in the log. */
 const MAX_LOGGED_PATH = 512;
-/** Errors repeat what the user typed; longer ones are cut. */
+/** Errors may quote user input, so longer ones are truncated. */
 const MAX_ERROR_TEXT = 2_000;
 
 /** Headers that describe the server, for every response. */
@@ -40,7 +40,10 @@ export function recordRequest(
   logger.debug({ request: id, method, path: pathOf(url), status, ms: Math.round(ms) }, "request");
 }
 
-/** Calls `listener` once, when a response is complete or its client has left. The status is 0 if none was sent. */
+/**
+ * Calls `listener` once, when a response is complete or its client has disconnected. The status is 0 if none
+ * was sent.
+ */
 export function onceAnswered(response: ServerResponse, listener: (status: number) => void): void {
   const answered = () => {
     response.off("finish", answered).off("close", answered);

@@ -7,7 +7,10 @@ import type { Upgrade } from "./upgrade.ts";
 
 type Access = `${Need}:${ObjectKind}`;
 
-/** What a route needs, and what it is about. By default all methods but GET and HEAD count as changes. */
+/**
+ * A route's required permission and object kind. By default, all methods except GET and HEAD count as
+ * changes.
+ */
 export type Declaration =
   | Access
   | ({ access: Access } & Partial<Pick<RestRoute, "changes" | "forwarded" | "streamsBody">>);
@@ -38,10 +41,10 @@ export function notUpgraded({ headers: { upgrade } }: FastifyRequest, protocol: 
   return invalid(`${fault}: it needs the headers Connection: Upgrade and Upgrade: ${protocol}`);
 }
 
-/** All routes of an API with what each needs. Nothing is served that is not in it. */
+/** All routes of an API, with their required permissions. No other route is served. */
 export class RestTable {
   readonly #entries = new Map<RestKey, RestEntry>();
-  /** What is to be done when the API closes. */
+  /** Functions to run when the API closes. */
   readonly cleanups: (() => unknown)[] = [];
 
   get entries(): RestEntry[] {

@@ -13,7 +13,7 @@ export interface Checks {
   planned: boolean;
 }
 
-/** What is known of a request in progress. */
+/** The state of a request in progress. */
 interface Served {
   entry: RestEntry;
   call?: Call;
@@ -22,9 +22,9 @@ interface Served {
 
 const served = new WeakMap<FastifyRequest, Served>();
 
-/** Registers the table's routes with Fastify, each behind the check. */
+/** Registers the table's routes with Fastify, each behind the access check. */
 export function serveRest(app: FastifyInstance, table: RestTable, checks: Checks): void {
-  // Fastify's wildcard can only end a path, so routes with a `*name` share one of its routes
+  // Fastify only allows a wildcard at the end of a path, so routes with a `*name` share one Fastify route
   const groups = Map.groupBy(table.entries, ({ route }) => `${route.method} ${fastifyPath(route.path)}`);
   const { streamed = [], parsed = [] } = Object.groupBy(groups.values(), ([{ route }]) =>
     route.streamsBody ? "streamed" : "parsed",
@@ -91,7 +91,10 @@ function fastifyPath(path: string): string {
   return path.replace(/\*.*/, "*");
 }
 
-/** Finds the route whose path ends like the request's, and sets the parameter for the name before that end. */
+/**
+ * Finds the route whose suffix matches the request's path, and sets the `*name` parameter to the part before
+ * it.
+ */
 function matchName(entries: RestEntry[], request: FastifyRequest): RestEntry | undefined {
   const rest = (request.params as Record<string, string>)["*"]!;
   for (const entry of entries) {

@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** How long requests that are pending at a shutdown get to be answered. */
+/** The grace period for pending requests at shutdown. */
 const GRACE_MS = 5_000;
 /** For responses that have begun: they may be almost complete, or streams that never end by themselves. */
 const STREAM_GRACE_MS = 250;

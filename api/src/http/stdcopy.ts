@@ -14,7 +14,7 @@ export function framed(): Transform {
   return new Transform({ transform: (data: Buffer, _encoding, done) => done(null, frame(1, data)) });
 }
 
-/** Removes the frames, whose parts may arrive in pieces of any size. */
+/** Strips the frame headers. Input chunks may be split at any byte. */
 export function unframed(): Transform {
   let header = Buffer.alloc(0);
   let rest = 0;

@@ -27,7 +27,7 @@ export async function sendStream(reply: FastifyReply, contentType: string, sourc
   try {
     await pipeline(source, raw);
   } catch {
-    // the status is sent already: the client sees a body that is cut off
+    // the status has already been sent, so the client sees a truncated body
     source.destroy();
     raw.destroy();
   }

@@ -28,7 +28,7 @@ export function nanosToSeconds(nanos: string): number {
   return nanos === "" ? 0 : Number(BigInt(nanos) / 1_000_000_000n);
 }
 
-/** Whether `a` is later than `b`, without the cost of big numbers. */
+/** Whether `a` is later than `b`, without the cost of BigInt. */
 export function isLater(a: string, b: string): boolean {
   return a.length === b.length ? a > b : a.length > b.length;
 }

@@ -16,22 +16,24 @@ import { checkVersion, isBefore, stripVersion, versionOf } from "./version.ts";
 /** The largest message that is read from a WebSocket. */
 const MAX_MESSAGE = 16 << 20;
 
-/** A request with an `Upgrade` header that has passed the check. */
+/** A request with an `Upgrade` header that has passed the access check. */
 export type UpgradeRequest<Params> = Omit<Call, "params"> & { params: Params; socket: Socket };
 
 /** Serves a connection from the end of the response's headers on; `head` is what the client has already sent. */
 export type ServeConnection = (client: Duplex, head: Buffer, headerRead?: Promise<void>) => Promise<void>;
 
-/** How a route turns a connection into something else than HTTP/1.1. */
+/** How a route upgrades a connection from HTTP/1.1 to another protocol. */
 export interface Upgrade<Params = Call["params"]> {
   protocol: NonNullable<RestRoute["protocol"]>;
   /** Whether a JSON body precedes the stream. */
   hasBody?: boolean;
-  /** What it throws becomes an error response. */
+  /** An error that it throws becomes an error response. */
   prepare(request: UpgradeRequest<Params>, version: string): Promise<Upgraded>;
 }
 
-/** The response's status line and additional headers, and who serves the connection after it. */
+/**
+ * The response's status line and additional headers, and the function that serves the connection afterwards.
+ */
 interface Upgraded {
   status?: string;
   headers?: Record<string, string>;
@@ -70,7 +72,7 @@ export function toHttp2<Params>(
   return { protocol: "h2c", prepare: async (request) => ({ serve: await open(request) }) };
 }
 
-/** Serves the requests that upgrade their connection, which Fastify does not get. */
+/** Serves upgrade requests, which bypass Fastify. */
 export class Upgrades {
   readonly #context: ApiContext;
   readonly #routes: { route: RestRoute; upgrade: Upgrade; pattern: RegExp }[];

@@ -1,4 +1,4 @@
-/** The architecture's name in Go (GOARCH), which Docker uses, for a machine's name as of `uname -m`. */
+/** Converts a `uname -m` machine name to Go's architecture name (GOARCH), which Docker uses. */
 export function goArchitecture(machine: string): string {
   return { x86_64: "amd64", aarch64: "arm64", armv7l: "arm" }[machine] ?? machine;
 }

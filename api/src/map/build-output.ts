@@ -12,17 +12,17 @@ export type BuildLine = Record<string, unknown>;
 export interface BuildOutput {
   /** Lines that can be sent after this event. */
   event(event: BuildEvent): BuildLine[];
-  /** The last lines of a build that succeeded; `image` is the id of the new image, or empty without one. */
+  /** The last lines of a build that succeeded. `image` is the id of the new image, or empty without one. */
   succeeded(image: string, names: string[]): BuildLine[];
   /** The last lines of a build that failed. */
   failed(error: unknown): BuildLine[];
 }
 
-/** How much output of a step is kept until the steps before it have ended, in characters. */
+/** How much of a step's output is buffered until the preceding steps have finished, in characters. */
 const MAX_HELD = 2 << 20;
 const MAX_RECENT = 10_000;
 const STDERR = 2;
-/** Clients print what commands write to standard error in red. */
+/** Clients print a command's standard error in red. */
 const [RED, RESET] = ["\x1b[91m", "\x1b[0m"];
 
 const text = (stream: string): BuildLine => ({ stream });
@@ -53,8 +53,8 @@ interface Step {
 }
 
 /**
- * The images of recent builds' steps. An instruction such as ENV runs nothing and is in no cache: it counts as cached if
- * its image is known.
+ * The images of recent builds' steps. An instruction such as ENV runs nothing and has no cache entry, so it
+ * counts as cached if its image is known.
  */
 export class RecentImages {
   readonly #ids = new Set<string>();
@@ -75,7 +75,7 @@ export class RecentImages {
  */
 export class ClassicOutput implements BuildOutput {
   readonly #steps = new Map<string, Step>();
-  /** Steps that are no instruction of the Dockerfile, such as loading the context. */
+  /** Steps that are not Dockerfile instructions, such as loading the context. */
   readonly #internal = new Set<string>();
   readonly #images: RecentImages;
   readonly #isRemote: boolean;
@@ -151,7 +151,7 @@ export class ClassicOutput implements BuildOutput {
     }
   }
 
-  /** What has not been shown yet of the instructions up to `last`. */
+  /** The remaining output of the instructions up to `last`. */
   #rest(last: number): BuildLine[] {
     const rest = [...this.#steps.values()]
       .filter(({ instruction: { number } }) => number >= this.#current && number <= last)
@@ -199,7 +199,9 @@ function containerLine(id: string): BuildLine[] {
   return [text(` ---> Running in ${shortId(id)}\n`)];
 }
 
-/** The lines of an output, which may end within a character; the next one of the step continues it. */
+/**
+ * Decodes an output chunk. It may end in the middle of a character, which the step's next chunk completes.
+ */
 function decode({ stream, data }: BuildEvent & { type: "output" }, step: Step | undefined): BuildLine[] {
   const decoder = step?.decoders.get(stream) ?? new StringDecoder("utf8");
   step?.decoders.set(stream, decoder);

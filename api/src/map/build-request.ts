@@ -24,7 +24,7 @@ export interface BuildOptions {
   /** The new image's names, with tags. */
   names: string[];
   target: BuildTarget;
-  /** Further contexts by name: `docker-image://NAME`, or a URL. */
+  /** Additional named contexts: `docker-image://NAME`, or a URL. */
   contexts: Record<string, string>;
   entitlements: string[];
   request: Omit<BuildRequest, "context" | "dockerfile" | "namedContexts" | "credentials">;
@@ -62,7 +62,7 @@ export function toBuildOptions(query: Query): BuildOptions {
       platform: value("platform"),
       noCache: flag(query, "nocache"),
       pull: flag(query, "pull"),
-      // BuildKit's clients name images in a registry here, which do not restrict what is taken from the local cache
+      // BuildKit's clients list registry images here, which do not restrict the use of the local cache
       cacheFrom: version === "1" && cacheFrom.length > 0 ? cacheFrom : undefined,
       cacheImages: cacheFrom,
       classic: version === "1" ? { argNames: buildArgs.map(([name]) => name) } : undefined,

@@ -8,7 +8,10 @@ const CAPABILITIES = new Set(
   SYS_PACCT SYS_PTRACE SYS_RAWIO SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG WAKE_ALARM ALL`.split(/\s+/),
 );
 
-/** Returns `names`, which may have any case and the prefix CAP_; throws for an unknown one, as the engine does at the start. */
+/**
+ * Validates and returns capability names, which are case-insensitive and may have the prefix CAP_. Throws for
+ * an unknown one, as the engine would at start.
+ */
 export function checkCapabilities(names: string[]): string[] {
   const plain = names.map((name) => name.trim().toUpperCase().replace(/^CAP_/, ""));
   const unknown = plain.find((name) => !CAPABILITIES.has(name));

@@ -53,19 +53,19 @@ export function toConfig(container: Container): Api.Container["Config"] {
   };
 }
 
-/** The fields of the requested health check over the image's, without defaults. */
+/** The requested health check merged over the image's, without defaults. */
 function healthcheckOf({
   spec,
   imageHealthcheck,
   mergedHealthcheck,
 }: Container): Api.Container["Config"]["Healthcheck"] {
-  // without its image, a container has only the values in effect
+  // if its image is gone, only the container's effective values are known
   const image = fromHealthcheck(imageHealthcheck ?? (spec.healthcheck ? undefined : mergedHealthcheck));
   const own = fromHealthcheck(spec.healthcheck);
   return own ? { ...image, ...withoutNulls(own) } : image;
 }
 
-/** `HostConfig` of inspect: the requested configuration over Docker's defaults. */
+/** `HostConfig` of inspect: the requested configuration merged over Docker's defaults. */
 export function toHostConfig(container: Container): Api.Container["HostConfig"] {
   const spec = container.spec;
   const requested = originalBody(spec).HostConfig ?? {};
@@ -146,7 +146,7 @@ export function toHostConfig(container: Container): Api.Container["HostConfig"] 
   };
 }
 
-/** The requested fields with addresses, without text that is none. */
+/** The requested address fields, without values that are not valid addresses. */
 function withValidAddresses({ Dns, PortBindings }: HostConfig): Pick<HostConfig, "Dns" | "PortBindings"> {
   const bindings = Object.entries(PortBindings ?? {}).map(([port, hosts]) => [
     port,
@@ -169,7 +169,7 @@ export function networkModeOf(spec: ContainerSpec): string {
 
 const CONTAINER = "container:";
 
-/** Namespaces shared with another container, named by its id, which does not change like its name. */
+/** Namespaces shared with another container, identified by its id, since its name can change. */
 function sharedNamespaces(spec: ContainerSpec): Record<string, string> {
   const modes = { PidMode: spec.pidMode, IpcMode: spec.ipcMode };
   return Object.fromEntries(Object.entries(modes).filter(([, mode]) => mode.startsWith(CONTAINER)));

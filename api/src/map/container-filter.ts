@@ -135,7 +135,7 @@ function isNamed({ id, repoTags, repoDigests }: Image, name: string): boolean {
   return hex ? id.startsWith(`sha256:${hex}`) : names.includes(name) || names.includes(`${name}:latest`);
 }
 
-/** An image that is made from another begins with its layers and its history, and has more of that. */
+/** A derived image's layers and history begin with those of its ancestor, and are longer. */
 function descendsFrom(image: Image, ancestor: Image): boolean {
   const steps = ({ history }: Image) => history.map((step) => `${step.createdNanos} ${step.createdBy}`);
   const begins = (all: string[], start: string[]) => start.every((each, i) => all[i] === each);

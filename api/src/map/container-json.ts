@@ -40,7 +40,7 @@ export function toInspect(container: Container): AtLeast<Api.Container> {
   };
 }
 
-/** Entries of containers that are the same object as in the list before. */
+/** Caches list entries by container object, for containers that are unchanged since the previous list. */
 const entries = new WeakMap<Container, Api.ContainerEntry>();
 
 /** One entry of GET /containers/json. */
@@ -62,7 +62,7 @@ function toLastingEntry(container: Container): Api.ContainerEntry {
     Ports: toPortList(container.ports, exposedPorts(container)),
     Labels: container.mergedLabels,
     State: container.state.status,
-    // it depends on the time
+    // filled in for each request, since it depends on the current time
     Status: "",
     HostConfig: { NetworkMode: networkModeOf(spec) },
     NetworkSettings: { Networks: networksOf(container) },
@@ -70,7 +70,7 @@ function toLastingEntry(container: Container): Api.ContainerEntry {
   };
 }
 
-/** The container's name, and what others that link to it call it. */
+/** The container's name and its link aliases. */
 export function namesOf({ name, linkNames }: Container): string[] {
   return [name, ...linkNames].map((each) => `/${each}`);
 }

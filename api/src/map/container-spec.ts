@@ -161,7 +161,7 @@ function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): 
   const anonymous = Object.keys(body.Volumes ?? {}).map((target) =>
     withDriver(fromMount({ Type: "volume", Target: target })),
   );
-  // the last container that has a target gives it, and only then is a new volume made
+  // for each target, the last container's mount wins; a new volume is only created if none has it
   const overridable = new Map([...anonymous, ...inherited].map((mount) => [mount.target, mount]));
   return [...mounts, ...[...overridable.values()].filter(({ target }) => !targets.has(target))];
 }

@@ -13,7 +13,7 @@ const AT_CREATION = [
   ...["DeviceCgroupRules", "DeviceRequests", "CgroupParent", "Init"],
 ];
 
-/** Names the options of an endpoint that have no effect. */
+/** Returns warnings for the endpoint options that have no effect. */
 export function endpointWarnings(options: Record<string, string> | null | undefined): string[] {
   const unknown = Object.keys(options ?? {}).filter((name) => !ENDPOINT_OPTIONS.includes(name));
   return unknown.map((name) => `the network driver option ${name} has no effect`);
@@ -26,7 +26,7 @@ const WITHOUT_INTERFACE = new Map([
   ["container", "on another container's network"],
 ]);
 
-/** Names the fields of POST /containers/create that have no effect. */
+/** Returns warnings for the fields of POST /containers/create that have no effect. */
 export function createWarnings({ HostConfig, MacAddress, NetworkingConfig }: CreateContainer): string[] {
   const endpoints = Object.values(NetworkingConfig?.EndpointsConfig ?? {});
   const hasMac = Boolean(MacAddress) || endpoints.some((endpoint) => endpoint?.MacAddress);
@@ -40,7 +40,7 @@ export function createWarnings({ HostConfig, MacAddress, NetworkingConfig }: Cre
   ];
 }
 
-/** Separates what an update can change from warnings about the rest. */
+/** Splits an update into the fields that can be changed, and warnings about the rest. */
 export function splitUpdate(body: Update): { changes: Update; warnings: string[] } {
   const fields = Object.entries(body);
   const isSet = (value: unknown) => (Array.isArray(value) ? value.length > 0 : value && value !== -1);

@@ -13,7 +13,7 @@ import {
 
 type DeviceRequest = Static<typeof DeviceRequestSchema>;
 
-/** The full names of the devices that `--device vendor/class=name` and `--gpus` mean among those of the node. */
+/** Resolves `--device vendor/class=name` and `--gpus` to the full names of the node's devices. */
 export function requestedDevices(requests: DeviceRequest[], devices: NamedDevice[]): string[] {
   const known = devices.map(({ kind, name }) => `${kind}=${name}`);
   const names = requests.flatMap((request) =>

@@ -24,7 +24,7 @@ export function toTaskGeneric(resources: GenericResource[]): Api.GenericResource
   );
 }
 
-/** What a service reserves: for each kind the number of any resources, and those that it names. */
+/** A service's reservations: for each kind, a count of unnamed resources, and the named ones. */
 export function toReservedGeneric({ generic, named }: Reservations): Api.GenericResource[] | undefined {
   return nonEmpty(
     Object.entries(generic).flatMap(([kind, count]) => {
@@ -35,7 +35,7 @@ export function toReservedGeneric({ generic, named }: Reservations): Api.Generic
   );
 }
 
-/** Converts what a service reserves. Named resources also count for their kind. */
+/** Converts a service's reservations. Named resources also count towards their kind's total. */
 export function fromReservedGeneric(resources: ReservedResource[]): Pick<Reservations, "generic" | "named"> {
   const kinds = new Map<string, GenericResource>();
   for (const { DiscreteResourceSpec: any, NamedResourceSpec: one } of resources) {

@@ -1,7 +1,10 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import { ANY_HOST } from "@creel/shared/policy";
 
-/** The routes that get requests for a host: its own, and for the paths that these leave, those of its wildcard and of `*`. */
+/**
+ * The routes that serve a host: its own, and for the paths that these do not cover, those of its wildcard and
+ * of `*`.
+ */
 export function routesServing(routes: HttpRoute[], host: string): HttpRoute[] {
   const hosts = host.startsWith("*") ? [host] : [host, host.replace(/^[^.]+/, "*"), ANY_HOST];
   const found: HttpRoute[] = [];

@@ -205,7 +205,7 @@ export function toDockerMount(mount: Mount): ItemOf<ContainerSpec["Mounts"]> {
   return out;
 }
 
-/** `Mode` of a container's mounts by their targets: the options as `Binds` has them; `z` for other volumes with a name. */
+/** `Mode` of a container's mounts, by target: the options from `Binds`, or `z` for other named volumes. */
 export function modesOf({ Binds, Mounts }: HostConfig): Map<string, string> {
   const target = (path: string = ""): string => posix.resolve("/", path);
   const binds = (Binds ?? []).map((bind) => bind.split(":")).filter((parts) => parts.length > 1);

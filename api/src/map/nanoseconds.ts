@@ -1,6 +1,6 @@
 /**
- * Durations are nanoseconds in Docker's API. The cluster stores milliseconds, rounded up so that no short duration becomes 0,
- * which often means a default, and what to add to them for the exact value.
+ * Durations are nanoseconds in Docker's API. The cluster stores milliseconds, rounded up so that no short
+ * duration becomes 0, which often means a default, plus a correction that restores the exact value.
  */
 export function toMillis(nanos: number | null | undefined): number {
   const value = nanos ?? 0;
@@ -8,7 +8,9 @@ export function toMillis(nanos: number | null | undefined): number {
   return Number.isSafeInteger(value) ? Math.ceil(value / 1e6) : Math.round(value / 1e6);
 }
 
-/** What to add to {@link toMillis}, in nanoseconds: a negative number, or undefined for whole milliseconds. */
+/**
+ * The correction to {@link toMillis}, in nanoseconds: a negative number, or undefined for whole milliseconds.
+ */
 export function restOfMillis(nanos: number | null | undefined): number | undefined {
   const value = nanos ?? 0;
   return (Number.isSafeInteger(value) && value - toMillis(value) * 1e6) || undefined;
@@ -20,7 +22,9 @@ export function toNanos(millis: number, rest = 0): number {
   return exact <= Number.MAX_SAFE_INTEGER ? Number(exact) : exactNumber(exact.toString());
 }
 
-/** A JSON number that is too large to be exact as a JavaScript number. It is only good for writing JSON. */
+/**
+ * A JSON number that is too large to be exact as a JavaScript number. It can only be used for serialization.
+ */
 export function exactNumber(digits: string): number {
   return (JSON as unknown as { rawJSON(source: string): number }).rawJSON(digits);
 }

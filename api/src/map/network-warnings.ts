@@ -7,7 +7,7 @@ const PREFIX = "com.docker.network.";
 const BOOLEAN = /^([01tTfF]|true|True|TRUE|false|False|FALSE)$/;
 const GATEWAY_MODE = /^com\.docker\.network\.bridge\.gateway_mode_ipv[46]$/;
 const ANY = /^/;
-/** Addresses are given in turn, so that a released one is not used again at once. */
+/** Addresses are allocated sequentially, so that a released one is not reused immediately. */
 const SERIAL = "com.docker.network.ipam.serial";
 
 /** Docker's options that have an effect, with the values that do. Those that begin with `bridge.` are for bridges only. */
@@ -20,7 +20,7 @@ const OPTIONS = new Map<string, RegExp>([
   ["bridge.enable_ip_masquerade", BOOLEAN],
 ]);
 
-/** What a new network does not take literally from POST /networks/create. */
+/** Warnings about the settings of POST /networks/create that are adjusted or ignored. */
 export function networkWarnings(network: NetworkCreate): string[] {
   const { Name, IPAM } = network;
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet }) => {
@@ -52,7 +52,10 @@ export function ignoredOptions({ Driver, Scope, Internal, IPAM, Options }: Netwo
   return [...options, ...unknown.map((name) => `the IPAM option ${name} has no effect`)];
 }
 
-/** For a container on the network: these decide who reaches it, and Docker's client shows no warning of a new network. */
+/**
+ * Warnings for a container on the network. These options control who can reach it, and Docker's client shows
+ * no warnings when it creates a network.
+ */
 export function gatewayWarnings({ name, internal, options }: Network): string[] {
   return Object.entries(options)
     .filter(([key, mode]) => GATEWAY_MODE.test(key) && !hasGatewayMode(mode, internal))

@@ -165,7 +165,7 @@ export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
     throw new CreelError("unsupported", {
       message: `the IPAM driver ${ipamPlugin(body)} is not supported on overlay networks: use the default driver`,
     });
-  // The managers always allocate addresses in turn.
+  // The managers always allocate addresses sequentially.
   const { ipamOptions: _, ipRange6, auxAddresses6, ...addresses } = ipamConfig(body);
   if (ipRange6 !== "" || Object.keys(auxAddresses6).length > 0)
     throw new CreelError("unsupported", {

@@ -16,8 +16,8 @@ export function importedConfig(changes: string[]): Buffer {
 }
 
 /**
- * The same for a commit: those of the container's image (`document` is its whole configuration), then the container's, then
- * those of the request's body, then the instructions of `--change`.
+ * The container defaults of a committed image. Merges, in order: those of the container's image (`document`
+ * is its whole configuration), the container's, the request body's, and the instructions of `--change`.
  */
 export function committedConfig(
   document: Uint8Array,

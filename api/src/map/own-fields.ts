@@ -5,7 +5,7 @@ import { factsIn, labelsFor } from "@creel/shared/service-facts";
 import { keepOwnContainerFields } from "./service-container.ts";
 
 /**
- * Keeps the fields that Docker's API does not have if an update omits them, as clients that do not know them do. `null`
+ * Preserves Creel's own fields if an update omits them, as clients that only know Docker's API do. `null`
  * removes a field.
  */
 export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: existing }: Service): void {
@@ -13,13 +13,13 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
   if (container && before) keepOwnContainerFields(container, sent, before);
   if (factsIn(existing?.labels).isImpliedJob) keepJob(spec, existing);
-  // a policy that the client gives takes its place
+  // a restart policy from the client overrides it
   if (existing?.mayEnd && spec.task?.restart?.condition === existing.task?.restart?.condition)
     spec.mayEnd = true;
   keepAddresses(spec.endpoint?.ports ?? [], body, existing?.endpoint?.ports ?? []);
 }
 
-/** Each address is given out once, since a port may be published on several. */
+/** Each existing address is matched only once, since a port may be published on several. */
 function keepAddresses(ports: PortConfig[], body: ServiceBody, existing: PortConfig[]): void {
   const omitted = new Set(ports.filter((_, i) => !("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {}))));
   const sent = new HostPorts(ports.filter((port) => port.publishedPort !== 0 && !omitted.has(port)));
@@ -30,7 +30,7 @@ function keepAddresses(ports: PortConfig[], body: ServiceBody, existing: PortCon
   }
 }
 
-/** Other clients send the same compose file with the mode of a server. */
+/** Keeps a job's mode when other clients send the same compose file as a long-running service. */
 function keepJob(spec: ServiceSpec, existing: ServiceSpec): void {
   const { mode, task } = spec;
   const asJob = { replicated: "replicatedJob", global: "globalJob" }[(mode?.$case ?? "replicated") as string];

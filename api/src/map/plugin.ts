@@ -5,7 +5,7 @@ import type { Plugin as EnginePlugin } from "@creel/shared/gen/engine/v1/plugin.
 import { storedConfig } from "../plugins/config.ts";
 import { readSettings, settingsOf } from "../plugins/settings.ts";
 
-/** Converts a managed plugin. What was set may be a password, so only admins see it. */
+/** Converts a managed plugin. Its settings may contain passwords, so only admins see them. */
 export function toPlugin(plugin: EnginePlugin, isAdmin: boolean): Plugin {
   const config = storedConfig(plugin.config);
   const settings = settingsOf(config, readSettings(plugin.settings).values);

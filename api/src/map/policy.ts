@@ -24,7 +24,7 @@ const fact = (Name: string, Value: string, Reason: string, Guess = false): Polic
   Guess,
 });
 
-/** A service's policy for people. `stack`: the services that are deployed with it. */
+/** A service's policy in human-readable form. `stack` has the services that are deployed with it. */
 export function toPolicyFacts(
   view: ClusterView,
   spec: ServiceSpec,
@@ -85,7 +85,7 @@ function dataFacts(policy: ServicePolicy): PolicyFact[] {
   ];
 }
 
-/** The method alone: whether there is a backup depends on the cluster. */
+/** Describes only the method: whether backups are made depends on the cluster. */
 function backupFact({ backup }: ServicePolicy, mount: Mount): PolicyFact {
   const name = `backup method for ${mount.target}`;
   const label = backupExclusion(backup, mount);

@@ -101,7 +101,7 @@ export function toProjectStacks(view: ClusterView, only?: string): ProjectStack[
   );
 }
 
-/** The settings, with the defaults of what is not set. */
+/** The settings, with defaults filled in. */
 export function toPreviewSettings(view: ClusterView): PreviewSettings {
   const [limits, { reserved, copies }] = [previewLimits(view), previewSettings(view)];
   return {

@@ -30,7 +30,7 @@ export function untilNanos(filters: Filters, now: number): bigint[] {
   return (filters.get("until") ?? []).map((value) => parseUntil(value, now));
 }
 
-/** Returns a test of which objects may be removed; throws for an invalid time. */
+/** Returns a predicate for the objects that may be pruned; throws for an invalid time. */
 export function pruneTest(
   filters: Filters,
   now: number,

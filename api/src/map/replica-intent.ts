@@ -3,9 +3,10 @@ import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /**
- * What a client means by the number of replicas in an update of the service's `version`, which matters under a scaling rule.
- * Docker's API has one request for `service scale`, `service update` and `stack deploy`. The first two send back the spec that they
- * have read, which names its runtime; a spec that was made from a file does not.
+ * Infers the client's intent for the replica count in an update of the service's `version`, which matters
+ * with autoscaling. Docker's API uses the same request for `service scale`, `service update` and `stack
+ * deploy`. The first two send back the spec that they have read, which names its runtime; a spec generated
+ * from a file does not.
  */
 export function replicaIntent(
   body: ServiceBody,

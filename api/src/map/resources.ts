@@ -67,7 +67,7 @@ export function toResources(from: Static<typeof ResourcesSchema>): Resources {
   };
 }
 
-/** Warnings about limits that have no effect with version 2 of the kernel's control groups. */
+/** Warnings about limits that have no effect with cgroup v2. */
 export function limitWarnings(from: Static<typeof ResourcesSchema>): string[] {
   return (from.KernelMemory ?? 0) > 0 || (from.KernelMemoryTCP ?? 0) > 0
     ? ["Your kernel does not support kernel memory limit capabilities. Limitation discarded."]

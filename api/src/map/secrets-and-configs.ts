@@ -15,7 +15,7 @@ import { fromMillis } from "../http/time.ts";
 type SecretBody = NonNullable<ServiceContainer["Secrets"]>[number];
 type ConfigBody = NonNullable<ServiceContainer["Configs"]>[number];
 
-/** Without a repeated group, which would overflow the stack at some megabytes. */
+/** Avoids a repeated group, which would overflow the stack on inputs of a few megabytes. */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Splits the body of a secret or config into its spec and its data. */

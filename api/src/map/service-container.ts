@@ -21,14 +21,17 @@ import { fromRunOptions, fromSentFiles, toRunOptions, toSentFiles } from "./task
 type Name = keyof ServiceContainer;
 type NamesOf<T> = { [N in Name]-?: NonNullable<ServiceContainer[N]> extends T ? N : never }[Name];
 
-/** A container spec that is shown. `empty` names the sections that its client sent without content. */
+/**
+ * The context for converting a container spec to API form. `empty` lists the sections that its client sent
+ * empty.
+ */
 interface Showing {
   container: ContainerSpec;
   defaults: boolean;
   empty: string[];
 }
 
-/** How a stored field is read from the API's field `name`, and shown as that. */
+/** The mapping between a stored field and the API field `name`, in both directions. */
 interface Row<N extends Name | undefined, Stored> {
   name: N;
   read(container: ServiceContainer): Stored;
@@ -43,7 +46,7 @@ function field<N extends Name, Stored>(
   return { name, read: (container) => read(container[name]), show };
 }
 
-/** A field that is the same in both forms, and is not shown while it is empty. */
+/** A field that is the same in both forms, and is omitted from responses if it is empty. */
 function plain<T>(empty: () => T, show: (value: T) => T | undefined = (value) => value || undefined) {
   return <N extends NamesOf<T>>(name: N): Row<N, T> => ({
     name,
@@ -89,7 +92,7 @@ const hidden: Row<undefined, never> = {
   show: () => undefined,
 };
 
-/** A row for each stored field, in the order in which they are shown. Several may make one field of the API. */
+/** One row per stored field, in response order. Several rows may contribute to one API field. */
 const FIELDS = {
   image: field("Image", (image) => image ?? "", String),
   labels: map("Labels"),
@@ -166,7 +169,10 @@ export function toServiceContainer(
   return shown;
 }
 
-/** Keeps Creel's own fields that an update omits, as clients that do not know them do. `null` removes a field. */
+/**
+ * Preserves Creel's own fields if an update omits them, as clients that only know Docker's API do. `null`
+ * removes a field.
+ */
 export function keepOwnContainerFields(
   container: ContainerSpec,
   sent: ServiceContainer,

@@ -20,8 +20,8 @@ const HOST = "host";
 const unsupported = (message: string) => new CreelError("unsupported", { message });
 
 /**
- * Converts Docker's service spec. Checks only its form; the managers validate its values. `hostNetwork` is the id of this
- * node's network `host`, by which clients name that of all nodes.
+ * Converts Docker's service spec. Checks only its form; the managers validate its values. `hostNetwork` is
+ * the id of this node's network `host`, which clients use to refer to the host network of every node.
  */
 export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceSpec {
   return withMembers({
@@ -56,7 +56,7 @@ function emptySections({ TaskTemplate }: ServiceBody): string[] {
   return Object.entries(sent).flatMap(([name, isSent]) => (isSent ? [name] : []));
 }
 
-/** Replaces the network `host`, which is not one of the cluster. */
+/** Replaces an attachment to the network `host`, which is not a cluster network. */
 function withHostNetwork(task: TaskSpec, { EndpointSpec }: ServiceBody, hostNetwork: string): TaskSpec {
   const others = task.networks.filter(({ target }) => target !== HOST && target !== hostNetwork);
   if (others.length === task.networks.length) return task;

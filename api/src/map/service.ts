@@ -21,8 +21,8 @@ import { toServiceContainer } from "./service-container.ts";
 const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 
 /**
- * The addresses for an allocated one with their prefix lengths, as Docker formats addresses on overlay networks. Without its
- * network, an address stands for itself alone.
+ * The addresses for an allocation in CIDR notation, as Docker formats them on overlay networks. If the
+ * network is unknown, the prefix covers only the address.
  */
 export function withPrefixes(allocated: string, network: Network | undefined): string[] {
   if (allocated === "") return [];
@@ -109,8 +109,8 @@ export function toServiceStatus(
 }
 
 /**
- * The number of nodes on which a global service should run, including those where its task has ended by itself. For a job, those
- * where it has not completed.
+ * The number of nodes on which a global service should run, including those where its task has exited on its
+ * own. For a job, those where it has not completed.
  */
 function nodesToRunOn(service: Service, tasks: Task[], isReady: (nodeId: string) => boolean): number {
   const last = new Map<string, Task>();
@@ -269,7 +269,8 @@ export function toTemplate(
  */
 export function withStuckStatus(json: Api.Service, { updateStatus }: Service, stuck: string): Api.Service {
   const state = updateStatus?.state ?? "";
-  // Docker's client exits with 0 after a rollback, but a script that has not asked for one relies on the error.
+  // Docker's client exits with 0 after a rollback, but a script that did not request a rollback relies on an
+  // error.
   if (state === "rollback_started" && updateStatus?.insteadOfPause && stuck === "")
     return {
       ...json,

@@ -137,13 +137,13 @@ function toPath(stored: StackPath): RecordedPath {
   };
 }
 
-/** Undefined if the values are no tree: any client can store any. */
+/** Undefined if the values are not a valid file tree, since any client can store arbitrary data. */
 function toListing(view: ClusterView, { source, parts }: SentFiles): SentListing | undefined {
   let tree: FileTree;
   try {
     tree = FileTree.decode(Buffer.concat(parts.flatMap((id) => view.of(STACK_VALUES).get(id)?.data ?? [])));
   } catch {
-    // its tasks fail, and say so
+    // the service's tasks fail, and report the error
     return undefined;
   }
   return {

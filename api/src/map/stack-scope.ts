@@ -7,7 +7,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { type Claims, scopedTo } from "@creel/shared/stack-scope";
 import type { ClusterView } from "../backend.ts";
 
-/** The cluster's objects, each with what it is to the stack by labels, specs and records. */
+/** The cluster's objects, each with its relation to the stack according to labels, specs and records. */
 export function toScope(view: ClusterView, stack: string): ScopedObject[] {
   const all = new Map<string, Claims>();
   const claimsOn = (Kind: Claims["Kind"], Name: string): Claims =>
@@ -23,7 +23,7 @@ export function toScope(view: ClusterView, stack: string): ScopedObject[] {
   for (const { spec } of view.services()) {
     const user = spec.labels[STACK_LABEL] ?? "";
     for (const { kind, name, readOnly } of expandedUsesOf(view, spec)) {
-      // a preview only borrows what is not its own, and a path is the data of those who write to it
+      // a preview is not a user of other stacks' objects, and only writers count as users of a path
       const isGuest =
         kind === "path" ? readOnly : kind !== "volume" && user !== stack && previewOf(view, user);
       if (kind !== "device" && !isGuest) claimsOn(kind === "path" ? "volume" : kind, name).users.push(user);
@@ -34,7 +34,7 @@ export function toScope(view: ClusterView, stack: string): ScopedObject[] {
     const folders = paths.filter(isNodeData).map(({ nodePath }) => nodePath);
     for (const name of [...volumes, ...folders]) claimsOn("volume", name).users.push(id);
   }
-  // what a restore has replaced belongs to whoever has the volume
+  // the data that a restore has replaced belongs to the volume's owner
   for (const { volumes } of view.of(OPERATIONS).list())
     for (const { name, kept } of volumes.filter((each) => each.kept !== ""))
       Object.assign(claimsOn("volume", kept), { ...claimsOn("volume", name), Name: kept });

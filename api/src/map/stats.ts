@@ -5,7 +5,7 @@ import type { AtLeast } from "./at-least.ts";
 
 /** The response to GET /containers/{id}/stats; `before` is the previous sample, from which clients compute CPU usage. */
 export function toStats(now: ContainerStats, before: ContainerStats | undefined): AtLeast<Stats> {
-  // as dockerd, whose empty lists depend on the version of the kernel's control groups: only version 1 counts by processor
+  // like dockerd, whose empty lists depend on the cgroup version: only v1 has per-CPU counters
   const none = now.cpuEach.length > 0 ? [] : null;
   const toIo = (list: IoStats[]) =>
     list.length === 0
@@ -18,7 +18,7 @@ export function toStats(now: ContainerStats, before: ContainerStats | undefined)
     preread: fromNanos(before?.timeNanos ?? "0"),
     pids_stats: now.running ? { current: now.pids, ...(now.pidsLimit > 0 && { limit: now.pidsLimit }) } : {},
     blkio_stats: {
-      // clients add it up without a check
+      // clients sum this list without a null check
       io_service_bytes_recursive: toIo(now.ioBytes) ?? [],
       io_serviced_recursive: toIo(now.ioOperations),
       io_queue_recursive: none,

@@ -19,7 +19,7 @@ function toRaftTuning(spec: ClusterSpec | undefined): typeof RAFT {
   };
 }
 
-/** Names the settings of a cluster that have no effect. */
+/** Returns warnings for the cluster settings that have no effect. */
 export function swarmWarnings(spec: ClusterSpec | undefined): string[] {
   return Object.entries(toRaftTuning(spec)).flatMap(([name, value]) => {
     const used = RAFT[name as keyof typeof RAFT];

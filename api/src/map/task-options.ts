@@ -1,7 +1,7 @@
 import type { RunOptions as RunOptionsJson, SentFiles } from "@creel/shared/api/task-options";
 import { RunOptions, type SentFileList } from "@creel/shared/gen/cluster/v1/task_options.ts";
 
-/** The fields that have a value, with the first letter of each name changed, also in lists. */
+/** Keeps the fields that have a value, and changes the first letter of each name, also within lists. */
 function renamed(fields: object, change: (letter: string) => string): Record<string, unknown> {
   const given = Object.entries(fields).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : value || value === 0,

@@ -13,7 +13,7 @@ const LAST_RETRY_MS = 60_000;
 const PULL_TIMEOUT_MS = 30 * 60_000;
 const MAX_ERROR = 500;
 
-/** Makes this node have the cluster's plugins. What fails is reported, and tried again. */
+/** Reconciles this node's plugins with the cluster's list. Failures are reported and retried. */
 export class ClusterPluginSync {
   readonly #plugins: ManagedPlugins;
   readonly #clock: Clock;
@@ -33,12 +33,12 @@ export class ClusterPluginSync {
     this.#onChange = onChange;
   }
 
-  /** What this node has of the cluster's plugins, for its description. */
+  /** The state of the cluster's plugins on this node, for its description. */
   async states(): Promise<NodePlugin[]> {
     return [...(await this.#known()).values()];
   }
 
-  /** The leader has sent the cluster's plugins. */
+  /** Sets the desired plugins, as sent by the leader. */
   want(plugins: ClusterPlugin[]): void {
     this.#wanted = plugins;
     this.#backoff.reset();
@@ -65,7 +65,7 @@ export class ClusterPluginSync {
   #schedule(): void {
     this.#syncing = this.#syncing.then(async () => {
       this.#retry?.cancel();
-      // it is tried again below
+      // a failure is retried below
       const isDone = await this.#sync().catch(() => false);
       if (isDone || this.#stop.signal.aborted) return;
       this.#retry = this.#clock.after(this.#backoff.next(), () => this.#schedule());
@@ -128,7 +128,7 @@ export class ClusterPluginSync {
     await this.#plugins.enable(await this.#plugins.find(name), 0);
   }
 
-  /** Without force: the plugin may have the data of its volumes. */
+  /** Does not force the removal, since the plugin may hold the data of its volumes. */
   async #remove(plugin: Plugin | undefined): Promise<void> {
     if (!plugin || readSettings(plugin.settings).clusterVersion === undefined) return;
     if (plugin.enabled) await this.#plugins.disable(plugin, false);

@@ -2,7 +2,10 @@ import { CreelError, invalid } from "@creel/shared";
 import { type PluginConfig, PluginConfigSchema, type Privilege } from "@creel/shared/api/plugins";
 import { Wrong } from "@creel/shared/api/schema";
 
-/** Reads a plugin's config.json, and rejects a plugin that cannot run here. One of an unknown kind runs, and is not called. */
+/**
+ * Reads a plugin's config.json, and rejects a plugin that cannot run here. A plugin of an unknown kind runs,
+ * but is never called.
+ */
 export function readConfig(name: string, json: string): PluginConfig {
   const invalidPlugin = (why: string) => invalid(`plugin ${name}: ${why}`);
   const config = PluginConfigSchema.read(parse(json));
@@ -23,7 +26,7 @@ export function readConfig(name: string, json: string): PluginConfig {
   return config;
 }
 
-/** The same without the checks, for lists: an unreadable configuration is empty. */
+/** Like readConfig without validation, for lists: an unreadable configuration is treated as empty. */
 export function storedConfig(json: string): PluginConfig {
   const config = PluginConfigSchema.read(parse(json));
   return config instanceof Wrong ? {} : config;
@@ -33,7 +36,7 @@ function parse(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
-    // the caller refuses what is no JSON
+    // the caller rejects invalid JSON
     return undefined;
   }
 }
@@ -45,7 +48,7 @@ export function kindsOf(config: PluginConfig): string[] {
   );
 }
 
-/** What a plugin asks for, in Docker's words. */
+/** The privileges that a plugin requests, with Docker's descriptions. */
 export function privilegesOf({ Network, IpcHost, PidHost, Mounts, Linux }: PluginConfig): Privilege[] {
   const network = Network?.Type ?? "";
   const all: [name: string, description: string, values: (string | null | undefined | false)[]][] = [
@@ -70,7 +73,7 @@ export function privilegesOf({ Network, IpcHost, PidHost, Mounts, Linux }: Plugi
     .filter(({ Value }) => Value.length > 0);
 }
 
-/** Throws unless the user has granted exactly what the plugin asks for. */
+/** Throws unless the user has granted exactly the privileges that the plugin requests. */
 export function checkGranted(
   name: string,
   config: PluginConfig,

@@ -13,7 +13,10 @@ export interface RemotePlugin {
   auth: RegistryAuth | undefined;
 }
 
-/** When a plugin may be disabled although it is in use: always, or if only volumes and networks without containers use it. */
+/**
+ * Whether a plugin may be disabled while in use: always, or (`idle`) only if no container uses its volumes
+ * and networks.
+ */
 export type Force = boolean | "idle";
 
 /** Changes the managed plugins of this node, and publishes the events. */
@@ -40,7 +43,7 @@ export class ManagedPlugins {
     return this.#plugins.inspect({ name });
   }
 
-  /** What a registry has under a name. */
+  /** Looks up a plugin in its registry. */
   async resolve(
     reference: string,
     auth: RegistryAuth | undefined,
@@ -55,7 +58,9 @@ export class ManagedPlugins {
     return { reference, digest, auth, config: readConfig(reference, config) };
   }
 
-  /** Installs a plugin with these settings, or without them upgrades the one of this name. */
+  /**
+   * Installs a plugin with these settings or, if there are none, upgrades the installed plugin of this name.
+   */
   async *pull(
     name: string,
     { reference, digest, auth }: RemotePlugin,
@@ -67,7 +72,7 @@ export class ManagedPlugins {
     this.#emit("pull", await this.find(name));
   }
 
-  /** Creates a plugin of the archive that `send` gives to the engine. */
+  /** Creates a plugin from the archive that `send` streams to the engine. */
   async create(
     name: string,
     send: (progress: AsyncIterable<Progress>) => AsyncIterable<Progress>,

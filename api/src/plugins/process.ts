@@ -4,7 +4,7 @@ import { ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { PluginProcess } from "@creel/shared/gen/engine/v1/plugin.ts";
 import { kindsOf } from "./config.ts";
 
-/** How a plugin runs: in a container that has of the host only what its configuration asks for. */
+/** A plugin's process: a container with only the host access that its configuration requests. */
 export function processOf(
   name: string,
   config: PluginConfig,

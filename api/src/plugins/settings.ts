@@ -1,15 +1,15 @@
 import { invalid } from "@creel/shared";
 import type { PluginConfig, PluginSettings } from "@creel/shared/api/plugins";
 
-/** What creeld has the engine keep with a plugin. */
+/** The settings that creeld stores in the engine with a plugin. */
 export interface StoredSettings {
-  /** The values that were set, by `NAME.FIELD`. They outlast an upgrade. */
+  /** The values that were set, by `NAME.FIELD`. They survive an upgrade. */
   values: Record<string, string>;
   /** The version of the cluster's plugin that it was installed from. */
   clusterVersion?: number;
 }
 
-/** Reads what the engine has kept; it is empty for a new plugin. */
+/** Parses the stored settings, which are empty for a new plugin. */
 export function readSettings(json: string): StoredSettings {
   return json === "" ? { values: {} } : JSON.parse(json);
 }
@@ -44,7 +44,7 @@ export function withAssignments(
 
 /** The configuration's defaults with the values that were set. */
 export function settingsOf(config: PluginConfig, values: StoredSettings["values"]): PluginSettings {
-  // an upgrade may have made a setting fixed
+  // an upgrade may have made a setting read-only
   const given = (
     { Name, Settable }: NonNullable<PluginConfig["Args"]> | NonNullable<PluginConfig["Env"]>[number],
     field: string,

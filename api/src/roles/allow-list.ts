@@ -2,10 +2,10 @@ import { nearestLabel, needsAdmin } from "@creel/shared/labels";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Scope } from "./scope.ts";
 
-/** For each field that is allowed: true for any value, or a function that names what is not allowed in the value. */
+/** For each allowed field: true for any value, or a function that lists the disallowed parts of the value. */
 export type Allowed<T> = { [K in keyof T]?: true | ((value: NonNullable<T[K]>) => string[]) };
 
-/** What users call the fields that they ask for most often; other fields are named as they are stored. */
+/** User-facing names of the most commonly requested fields; other fields use their stored names. */
 const NAMES: Record<string, string> = {
   apparmorDisabled: "apparmor=unconfined",
   cgroupParent: "a cgroup parent",
@@ -21,7 +21,10 @@ const NAMES: Record<string, string> = {
   volumeOptions: "driver options of a volume",
 };
 
-/** Names what is set in `object` and not allowed. So a field that is added later is refused until it is listed. */
+/**
+ * Lists the fields that are set in `object` but not allowed. A newly added field is thus denied until it is
+ * listed.
+ */
 export function unlisted<T extends object>(object: T, allowed: Allowed<T>): string[] {
   return Object.entries(object).flatMap(([field, value]) => {
     const rule = allowed[field as keyof T];
@@ -37,15 +40,15 @@ function isUnset(value: unknown): boolean {
   return Object.keys(value).length === 0;
 }
 
-/** A rule that allows the values that pass `test`, and names the others as `what VALUE`. */
+/** A rule that allows the values that pass `test`, and reports the others as `what VALUE`. */
 export function only(what: string, test: RegExp): (values: string | string[]) => string[] {
   return (values) => [values].flat().flatMap((value) => (test.test(value) ? [] : `${what} ${value}`));
 }
 
-/** Each takes about a millisecond. */
+/** Limited because each suggestion takes about a millisecond. */
 const MAX_SUGGESTIONS = 50;
 
-/** Names the labels that the user may not set. */
+/** Lists the labels that the user may not set. */
 export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {
   return Object.entries(labels).flatMap(([name, value], i) => {
     if (name === STACK_LABEL) return scope.hasStack(value) ? [] : `the label ${name}=${value}`;

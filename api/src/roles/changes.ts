@@ -8,7 +8,10 @@ import { checkNotAmongPreviews, checkPrefix, checkServiceAmongPreviews } from ".
 import type { Scope } from "./scope.ts";
 import { checkEnvChange } from "./stack-env.ts";
 
-/** Refuses a change of the cluster that the deployer may not make. Every kind of change that is not listed here is refused. */
+/**
+ * Rejects a cluster change that the deployer may not make. Any kind of change that is not listed here is
+ * denied.
+ */
 export async function checkChange(
   scope: Scope,
   images: ImageContext,

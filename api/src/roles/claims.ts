@@ -1,4 +1,4 @@
-// Records what a deployer makes as their stack's, before it is made.
+// Records a stack's ownership of the objects that its deployer creates, before they are created.
 import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -12,10 +12,13 @@ import type { PlannedCluster } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { ownsVolume, stackOfSource } from "./volumes.ts";
 
-/** Of the records that the leader has yet to write, those that go with one claim. */
+/** Maximum number of the leader's pending ownership records that are written along with one claim. */
 const MAX_PENDING = 500;
 
-/** The write that makes it the stack's for good; none if it is. It fails if the record has changed since the scope's view. */
+/**
+ * The write that permanently assigns the object to the stack; none if it already is. It fails if the record
+ * has changed since the scope's view.
+ */
 function claim({ view }: Scope, kind: OwnedKind, key: string, stack: string): ObjectWrite[] {
   const id = ownershipId(kind, key);
   const record = view.of(OWNERSHIPS).get(id);
@@ -23,7 +26,7 @@ function claim({ view }: Scope, kind: OwnedKind, key: string, stack: string): Ob
   return [OWNERSHIPS.put({ id, meta: undefined, stack, presumed: false }, record?.meta?.version ?? ABSENT)];
 }
 
-/** The volumes of the task that the user may read and not write to. */
+/** The task's volumes to which the user has read-only access. */
 function onlyReadIn(scope: Scope, task: TaskSpec | undefined): string[] {
   const { granted } = scope;
   return (task?.container?.mounts ?? [])
@@ -46,7 +49,7 @@ export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[]
     const own = ungranted(task).map((source) => [source, stackOfSource(scope, source) ?? ""] as const);
     const service = view.serviceByName(name);
     const record = view.of(SERVICE_LIMITS).get(name);
-    // tasks of the present spec may still be started, and the service may go back to it
+    // tasks of the current spec may still be started, and the service may roll back to it
     const kept = ungranted(service?.spec?.task).flatMap((source) => {
       const stack = record?.volumes[source];
       return typeof stack === "string" ? [[source, stack] as const] : [];
@@ -65,7 +68,8 @@ export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[]
     ];
   });
   if (writes.length === 0) return [];
-  // A service with limits says nothing about who owns its image, and a leader of an earlier release has not recorded that.
+  // A service with limits is no evidence of who owns its image, and a leader of an earlier release has not
+  // recorded the owner.
   const pending = owners
     .unrecorded()
     .filter(({ kind }) => kind === "image")
@@ -83,11 +87,11 @@ export function objectClaims(scope: Scope, { kind }: ControlRequest, id: string)
   const of = ({ createSecret: "secret", createConfig: "config", createNetwork: "network" } as const)[
     kind.$case
   ];
-  // over whatever the leader has presumed meanwhile
+  // overwrites any owner that the leader has presumed meanwhile
   return stack ? [OWNERSHIPS.put({ id: ownershipId(of, id), meta: undefined, stack, presumed: false })] : [];
 }
 
-/** Records a repository as the stack's. False if another stack was faster. */
+/** Claims a repository for the stack. Returns false if another stack claimed it first. */
 export async function claimImage(
   scope: Scope,
   cluster: PlannedCluster,

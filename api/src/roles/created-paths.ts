@@ -11,8 +11,9 @@ export function isBelow(directory: string, path: string): boolean {
 }
 
 /**
- * The directories as path grants, with `:ro` if they were only mounted read-only. It leaves out those that are nested with
- * another path of the user, since a link in the outer one could lead anywhere, and those that another stack has got as well.
+ * The directories as path grants, with `:ro` if they were only mounted read-only. Excludes those that are
+ * nested with another path of the user, since a symlink in the outer one could point anywhere, and those that
+ * another stack has too.
  */
 export function createdGrants(
   view: ClusterView,
@@ -43,7 +44,10 @@ function isInProject({ path, nodePath }: StackPath): boolean {
   return isPlain && path.startsWith("./") && nodePath.endsWith(path.slice(1));
 }
 
-/** Keeps a deployer from marking a path as created, and from changing the place or kind of one that is. */
+/**
+ * Prevents a deployer from marking a path as created, and from changing the location or kind of a created
+ * path.
+ */
 export function limitRecord(view: ClusterView, { stack, record }: Deploy): void {
   const stored = recordOf(view, stack)?.paths ?? [];
   for (const given of record?.paths ?? []) {

@@ -13,8 +13,8 @@ import { unlistedInTask } from "./service-spec.ts";
 import { managesVolume } from "./volumes.ts";
 
 /**
- * Refuses a deployment with anything that the deployer could not ask for by itself: the leader carries it through without asking
- * again. A rollback gets the number of the deployment that was checked.
+ * Rejects a deployment that contains anything the deployer could not request directly, since the leader
+ * executes it without further checks. A rollback is pinned to the number of the deployment that was checked.
  */
 export async function checkDeployment(scope: Scope, images: ImageContext, request: Deploy): Promise<void> {
   checkStack(scope, request.stack);
@@ -34,14 +34,14 @@ export async function checkDeployment(scope: Scope, images: ImageContext, reques
       if (!isCreelError(error, "not_allowed")) throw error;
       const { name } = service.spec;
       const text = `${service.origin && `${service.origin}: `}${error.message}`;
-      // what stays unchanged needs no right, but only the leader can tell
+      // an unchanged service needs no permission, but only the leader can tell whether it changes
       if (!scope.owns(view.serviceByName(name)?.spec)) throw CreelError.withText("not_allowed", text, error);
       request.locked[name] = text;
     });
   }
 }
 
-/** Refuses a stack that is not the deployer's. */
+/** Throws unless the stack belongs to the deployer. */
 export function checkStack(scope: Scope, stack: string): void {
   if (!scope.hasStack(stack))
     throw scope.refuse(
@@ -49,7 +49,10 @@ export function checkStack(scope: Scope, stack: string): void {
     );
 }
 
-/** Refuses the removal of another's stack, and limits it to the volumes that the deployer could remove one by one. */
+/**
+ * Rejects the removal of another user's stack, and limits a removal to the volumes that the deployer could
+ * remove individually.
+ */
 export function limitRemoval(scope: Scope, request: RemoveStack): void {
   const { stack, volumes } = request;
   checkStack(scope, stack);
@@ -74,7 +77,7 @@ function checkFile(scope: Scope, stack: string, kind: FileKind, { spec, value }:
     checkNewFile(scope, kind, spec);
     return;
   }
-  // first, so that no answer tells whether the user has guessed another stack's value
+  // checked first, so that the response does not reveal whether the user has guessed another stack's value
   scope.checkOwns(`change the ${kind}`, existing.spec);
   const { data } = existing.revisions.find(({ number }) => number === existing.revision)!;
   const isSame =

@@ -1,10 +1,10 @@
-// What an admin has granted to a deployer, and how refusals name a grant that is missing.
+// A deployer's grants, and the hints with which errors name a missing grant.
 import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
 import type { ClusterView } from "../backend.ts";
 import { createdGrants, isBelow } from "./created-paths.ts";
 
-/** A deployer's grants as they are now: a change needs no new connection. */
+/** A deployer's current grants. Changes take effect without reconnecting. */
 export class Granted {
   readonly #user: string;
   readonly #grants: Grants;
@@ -31,7 +31,7 @@ export class Granted {
     return matchesImage(this.#grants.images, repository);
   }
 
-  /** Only the very path: below it, whoever can write there could lay a link to anywhere. */
+  /** Only the exact path matches: anyone with write access could put a symlink to any target below it. */
   path(source: string, readOnly: boolean): boolean {
     const path = source.replace(/(?<=.)\/$/, "");
     const paths = [...this.#grants.paths, ...this.#created()];
@@ -60,7 +60,7 @@ export class Granted {
       : this.hint("path", readOnly ? `${source}:ro` : source);
   }
 
-  /** To follow the name of what is refused. */
+  /** A hint to append to the name of the denied resource. */
   hint(option: "stack" | "image" | "path" | "capability" | "hostname" | "volume", value: string): string {
     return ` (needs: creel user grant ${this.#user} --${option} ${value})`;
   }
@@ -73,12 +73,12 @@ export function matchesImage(granted: readonly string[], repository: string): bo
   );
 }
 
-/** A capability as grants have it. */
+/** Normalizes a capability name to the form that grants use. */
 export function capabilityName(name: string): string {
   return name.toUpperCase().replace(/^CAP_/, "");
 }
 
-/** Whether one of the granted host names is this one, or a wildcard above it. */
+/** Whether one of the granted host names is this one, or a wildcard that covers it. */
 export function matchesHost(granted: readonly string[], host: string): boolean {
   return granted.some((given) => given === host || (given.startsWith("*.") && host.endsWith(given.slice(1))));
 }

@@ -13,7 +13,10 @@ import {
 import { matchesHost } from "./grants.ts";
 import type { Scope } from "./scope.ts";
 
-/** Names the hosts and secrets in a service's HTTP routes that are another stack's. What `existing` has may stay. */
+/**
+ * Lists the hosts and secrets in a service's HTTP routes that belong to another stack. Those already in
+ * `existing` are allowed.
+ */
 export function unlistedInRoutes(
   scope: Scope,
   spec: ServiceSpec,
@@ -60,7 +63,10 @@ function wildcardOf(host: string): string {
   return `*${host.slice(host.indexOf("."))}`;
 }
 
-/** Each secret that the name can stand for counts: the user could remove their own, which comes first. */
+/**
+ * Checks every secret that the name can resolve to, since the user could remove their own, which takes
+ * precedence.
+ */
 function mayMean(scope: Scope, spec: ServiceSpec, name: string): boolean {
   return nameCandidates(spec, name).every((candidate) => {
     const secret = scope.view.secrets().find((each) => each.spec?.name === candidate);
@@ -76,7 +82,7 @@ export function checkOwnsRoutes(scope: Scope, ids: string[]): void {
       scope.checkOwns("change a route of the service", spec);
 }
 
-/** Whether the dashboard or another stack has a host name, whose requests come to the ports 80 and 443. */
+/** Whether the dashboard or another stack has a route, and therefore needs ports 80 and 443. */
 export function hasRoutesOfOthers(scope: Scope): boolean {
   if (dashboardOf(scope.view)) return true;
   return scope.view.services().some(({ spec }) => policyOf(spec).routes.length > 0 && !scope.owns(spec));

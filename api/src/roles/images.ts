@@ -1,4 +1,4 @@
-// Which names of images are a deployer's.
+// Decides which image names belong to a deployer.
 import { isCreelError } from "@creel/shared";
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { hasRegistry, isImageId, repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
@@ -13,7 +13,7 @@ import type { Scope } from "./scope.ts";
 const REGISTRY_TIMEOUT_MS = 5_000;
 const MAX_AUDIT_ENTRIES = 10_000;
 
-/** What tells whether a name is free. */
+/** The dependencies for checking whether a name is unclaimed. */
 export type NamesContext = ImageContext & Pick<ApiContext, "audit">;
 
 /** The stack of a repository: by its record, or by a name that no public image has. */
@@ -23,17 +23,20 @@ function stackOf({ owners }: Scope, repository: string): string | undefined {
   return named?.isPrivate && owners.servicesUsing(repository).length === 0 ? named.stack : undefined;
 }
 
-/** Whether the repository is known to be of the user's stacks, or is granted to them. */
+/** Whether the repository is known to belong to the user's stacks, or is granted to them. */
 export function ownsImage(scope: Scope, ref: string): boolean {
   const repository = repositoryOf(ref);
   return scope.granted.image(repository) || scope.hasStack(stackOf(scope, repository));
 }
 
-/** Refuses an image that is named as another stack's builds are, or by its id, which does not say whose it is. */
+/**
+ * Rejects an image that is named like another stack's builds, or referenced by id, which does not identify
+ * its owner.
+ */
 export function checkImageUse(scope: Scope, ref: string): void {
   if (isImageId(ref)) throw scope.refuse(`name an image by its id, ${ref}: use its name`);
   const repository = repositoryOf(ref);
-  // `nginx` and `grafana/grafana` stay public names, also where a stack is called so
+  // `nginx` and `grafana/grafana` remain public names, even if a stack has the same name
   if (!/^[^/]*_[^/]*$/.test(repository) || scope.granted.image(repository)) return;
   const named = scope.owners.names.ofImage(repository);
   const stack = scope.owners.get("image", repository)?.stack ?? (named?.isPrivate ? named.stack : undefined);
@@ -43,7 +46,10 @@ export function checkImageUse(scope: Scope, ref: string): void {
     );
 }
 
-/** Refuses to set, push or remove a name that is not the user's. One that is named after their stack and is free becomes its own. */
+/**
+ * Rejects tagging, pushing or removing a name that the user does not own. An unclaimed name that is derived
+ * from their stack's name is claimed for that stack.
+ */
 export async function takeImageName(scope: Scope, context: NamesContext, ref: string): Promise<void> {
   const repository = repositoryOf(ref);
   if (scope.granted.image(repository)) return;
@@ -73,7 +79,7 @@ export async function takeImageName(scope: Scope, context: NamesContext, ref: st
     throw refuse("another stack has just taken it");
 }
 
-/** Why a name that might be anybody's is not free. `isDeployed`: the stack has run it before its owner was recorded. */
+/** Why an unowned name cannot be claimed. `isDeployed`: the stack ran it before its owner was recorded. */
 async function whyTaken(
   scope: Scope,
   context: NamesContext,
@@ -82,7 +88,7 @@ async function whyTaken(
   isDeployed: boolean,
 ): Promise<string | undefined> {
   const repository = repositoryOf(ref);
-  // Nobody can push to a name without a `/`, so there what a registry has is somebody else's.
+  // Nobody can push to a name without a `/`, so a registry's image of that name belongs to someone else.
   if (isDeployed && repository.includes("/")) return undefined;
   const folders = repository.split("/").slice(hasRegistry(repository) ? 1 : 0, -1);
   const other = folders.find((name) => scope.owners.names.has(name) && !scope.hasStack(name));
@@ -102,7 +108,7 @@ async function hasMadeEarlier(
   { audit }: NamesContext,
   repository: string,
 ): Promise<boolean> {
-  // Later entries prove nothing: a build counts as `ok` once it has begun, also if it is then refused its name.
+  // Later entries prove nothing: a build counts as `ok` once it has started, even if its tag is then denied.
   const until = directoryOf(view)?.ownersSince || Number.POSITIVE_INFINITY;
   const { Entries } = await audit.read({ since: 0, user: user.name, limit: MAX_AUDIT_ENTRIES });
   return Entries.some(
@@ -115,7 +121,7 @@ async function hasMadeEarlier(
   );
 }
 
-/** Where there is an image of this name already. */
+/** Reports where an image of this name already exists. */
 async function whoHas(
   { cluster, engine, registry }: ImageContext,
   ref: string,
@@ -143,7 +149,8 @@ async function whoHas(
       )
       .then(
         () => true,
-        // a cluster that cannot get the image does not lose it either, but a rate limit ends
+        // an image that the cluster cannot pull cannot be shadowed either; a rate limit, however, is only
+        // temporary
         (error: unknown) =>
           isCreelError(error) && error.code !== "registry_rate_limited" ? false : Promise.reject(error),
       );

@@ -1,10 +1,10 @@
-// What explains failures, without what the user may not read of other stacks' tasks.
+// Redacts failure explanations, removing what the user may not read about other stacks' tasks.
 import type { Why, WhyCause } from "@creel/shared";
 import type { Job } from "@creel/shared/api/jobs";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, shownError, withoutCommands } from "./task-errors.ts";
 
-/** The causes of a node's state that quote what tasks or their backups have written. */
+/** The causes of a node's state that quote output of tasks or their backups. */
 const QUOTING: Partial<Record<WhyCause["code"], string>> = {
   failed: "tasks have failed",
   avoided: "tasks have failed, and the scheduler prefers other nodes for them",
@@ -12,7 +12,7 @@ const QUOTING: Partial<Record<WhyCause["code"], string>> = {
   "volume-operation": "a volume is backed up, restored or moved",
 };
 
-/** An explanation that the user may ask for. That of a node is about all stacks. */
+/** Redacts an explanation that the user may request. A node's explanation covers all stacks. */
 export function limitedWhy(scope: Scope, whole: Why): Why {
   // a service's risk may quote one of its settings
   const hidesRisks = whole.kind === "service" && !scope.owns(scope.view.service(whole.id)?.spec);

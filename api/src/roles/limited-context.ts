@@ -24,8 +24,8 @@ import { shownError } from "./task-errors.ts";
 import { checkVolume } from "./volumes.ts";
 
 /**
- * What the routes get when they serve a viewer or a deployer: an engine and a cluster that show and do only what the user may.
- * So no route has to remember a check, and a new one cannot get around them.
+ * The context for routes that serve a viewer or deployer: an engine and a cluster that enforce the user's
+ * permissions. Routes therefore need no checks of their own, and a new route cannot bypass them.
  */
 export function limitedContext(context: ApiContext, user: LimitedUser): ApiContext {
   const { clock, logger, registry } = context;
@@ -128,7 +128,7 @@ const LIMITED_FEATURES: { [K in keyof FeatureApis]?: Limit<FeatureApis[K]> } = {
       await volumes.adopt(name, nodeId);
     },
   }),
-  // it only judges the caller's own request
+  // it only evaluates the caller's own request
   policy: (policy) => policy,
   failover: (failover, scope) =>
     onlyMethods<FeatureApis["failover"]>(
@@ -164,7 +164,10 @@ const LIMITED_FEATURES: { [K in keyof FeatureApis]?: Limit<FeatureApis[K]> } = {
   }),
 };
 
-/** Refuses streams before their response begins. The cluster would refuse them too, but too late for a status. */
+/**
+ * Rejects streams before their response begins. The cluster would reject them too, but too late for an error
+ * status.
+ */
 function streamGuard(currentScope: () => Promise<Scope>): Guard {
   return {
     async request({ route: { key }, params: { id = "" } }) {
@@ -178,7 +181,7 @@ function streamGuard(currentScope: () => Promise<Scope>): Guard {
   };
 }
 
-/** A viewer reads what all services write, a deployer only what their own do. */
+/** A viewer may read the logs of all services, a deployer only those of their own. */
 function checkLogs(scope: Scope, serviceId: string | undefined): void {
   if (scope.user.role === "viewer") return;
   const service = scope.view.service(serviceId ?? "");
@@ -186,12 +189,12 @@ function checkLogs(scope: Scope, serviceId: string | undefined): void {
   scope.checkOwns("look into the service", service.spec);
 }
 
-/** Refuses to enter a task of another stack, or one that an admin has given more than the user could. */
+/** Denies access to a task of another stack, or to one with privileges that only an admin can give. */
 function checkEnter(scope: Scope, taskId: string): void {
   const task = scope.view.task(taskId);
   if (!task) throw new CreelError("no_such_task", { id: taskId });
   scope.checkOwns("enter the service", scope.view.service(task.serviceId)?.spec);
-  // releases before 0.3.0 let a connection to one task reach the others that are entered at the time
+  // in releases before 0.3.0, a connection to one task could reach other tasks that had open connections
   const node = scope.view.node(task.nodeId);
   if (node) requireSupported([node]);
   const granted = unlistedInTask(scope, task.spec);
@@ -199,7 +202,10 @@ function checkEnter(scope: Scope, taskId: string): void {
     throw scope.refuse(`enter the service ${task.serviceName}: an admin has given it ${granted.join(", ")}`);
 }
 
-/** The events of the cluster's objects. Those of a node's containers have the commands that are run in them. */
+/**
+ * Only the events of cluster objects. Container events are excluded, since they contain the commands run in
+ * them.
+ */
 function clusterEvents(events: EventHub, currentScope: () => Promise<Scope>): EventHub {
   return override(events, {
     async *read(...call) {

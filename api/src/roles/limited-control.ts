@@ -7,7 +7,7 @@ import { checkChange } from "./changes.ts";
 import { objectClaims, serviceClaims } from "./claims.ts";
 import { type LimitedUser, Scope } from "./scope.ts";
 
-/** Checks a user's change, records what it makes as their stack's, and carries it out. */
+/** Authorizes a user's change, records their stack as the owner of new objects, and applies it. */
 export async function limitedControl(
   state: PlannedCluster,
   images: ImageContext,

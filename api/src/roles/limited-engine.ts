@@ -17,8 +17,8 @@ const MAX_BUILT = 1_000;
 type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
 
 /**
- * The engine for a viewer or deployer. It has only the calls that are listed here. `built` collects the ids of the images
- * that the user has just built, also without a name.
+ * The engine for a viewer or deployer. It has only the calls that are listed here. `built` collects the ids
+ * of the images that the user has just built, including untagged ones.
  */
 export function limitedEngine(
   context: NamesContext,
@@ -68,8 +68,9 @@ export function limitedEngine(
 }
 
 /**
- * A key of the build cache, as the user's stacks have it. Their builds share nothing with others', whose results they could
- * otherwise read or choose: by an inline cache, a cache mount, or an entry in /etc/hosts.
+ * Scopes a build cache key to the user's stacks. Their builds share nothing with other users' builds, whose
+ * results they could otherwise read or poison: through an inline cache, a cache mount, or an entry in
+ * /etc/hosts.
  */
 function ownKey({ stacks }: LimitedUser, key: string): string {
   return (
@@ -87,7 +88,7 @@ function deployerImages(
   take: (name: string) => Promise<void>,
   built: Set<string>,
 ): Part<"images"> {
-  /** Also refuses the beginning of an id. */
+  /** Also rejects an id prefix. */
   const inspect: EngineBackend["images"]["inspect"] = async (request, options) => {
     const image = await images.inspect(request, options);
     const current = await scope();
@@ -98,7 +99,7 @@ function deployerImages(
       checkImageUse(current, image.id);
     return image;
   };
-  /** Refuses all but an existing name of the user's images. */
+  /** Throws unless the reference is an existing name of one of the user's images. */
   const checkOwn = async (ref: string) => {
     await take(ref);
     await inspect({ ref });
@@ -164,7 +165,7 @@ function deployerBuilds(
       const mounts = request.mounts.map((mount) =>
         mount.type === "cache" ? { ...mount, id: ownKey(user, mount.id || mount.target) } : mount,
       );
-      // on the default bridge, a step would reach the containers of others
+      // on the default bridge, a step could reach other users' containers
       const networks = [NetworkAttachment.fromPartial({ network: GATEWAY_BRIDGE, defaultRoute: true })];
       const spec = request.spec?.networkMode === "" ? { ...request.spec, networks } : request.spec;
       yield* builds.run({ ...own(request), spec, mounts }, options);

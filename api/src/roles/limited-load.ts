@@ -1,7 +1,7 @@
 import { type Progress, ProgressLine } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineBackend } from "../backend.ts";
 
-/** Loads an archive, and sets the names in it once `take` has allowed all of them. */
+/** Loads an archive, and applies its tags only after `take` has allowed all of them. */
 export async function* limitedLoad(
   images: EngineBackend["images"],
   take: (name: string) => Promise<void>,
@@ -10,7 +10,7 @@ export async function* limitedLoad(
   for await (const event of images.loadUnnamed(...call)) {
     if (event.kind?.$case === "done") {
       const { ids, refs } = event.kind.value;
-      // only a registry can say under which digest it has an image
+      // ignores digest references, which only a registry can vouch for
       const loaded = ids
         .map((id, i) => ({ id, name: refs[i] ?? "" }))
         .filter(({ name }) => !name.includes("@"));

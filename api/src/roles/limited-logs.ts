@@ -3,8 +3,9 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import type { Scope } from "./scope.ts";
 
 /**
- * The selectors as a user may have them. A viewer reads all logs. A deployer reads those of their services, and of removed ones
- * only what was written in one of their stacks: a name may have been somebody else's.
+ * Restricts log selectors to what the user may read. A viewer reads all logs. A deployer reads those of their
+ * services; for removed services, only logs written in one of their stacks, since the name may have belonged
+ * to someone else.
  */
 export function limitedSelectors(scope: Scope, selectors: LogSelector[]): LogSelector[] {
   if (scope.user.role === "viewer") return selectors;

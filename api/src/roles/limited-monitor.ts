@@ -48,7 +48,7 @@ function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
   if (scope.user.role !== "deployer") return true;
   if (Kind === "stack") return scope.hasStack(Name);
   if (Kind === "service" || Kind === "route") return scope.owns(scope.view.service(ID)?.spec);
-  // the cause of a failed dump has the output of its service
+  // the cause of a failed dump contains its service's output
   return Kind !== "backups";
 }
 

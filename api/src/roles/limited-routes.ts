@@ -3,7 +3,10 @@ import { hostName } from "@creel/shared/policy";
 import type { Scope } from "./scope.ts";
 import { withoutCommands } from "./task-errors.ts";
 
-/** A viewer sees the requests and causes of all routes, a deployer only of hosts that are wholly their stacks'. */
+/**
+ * A viewer sees the requests and causes of all routes, a deployer only those of hosts that belong entirely to
+ * their stacks.
+ */
 export function limitedRoutes(routes: FeatureApis["sites"], scope: Scope): FeatureApis["sites"] {
   async function checkOwns(host: string): Promise<void> {
     if (scope.user.role === "viewer") return;

@@ -3,7 +3,10 @@ import { onlyMethods } from "../override.ts";
 import type { Scope } from "./scope.ts";
 import { checkVolume, managesVolume } from "./volumes.ts";
 
-/** The cluster's volumes and backups, to read. The cause of a failed dump has a service's output, which a deployer sees only of their own. */
+/**
+ * Read-only access to the cluster's volumes and backups. The cause of a failed dump contains a service's
+ * output, which a deployer only sees for their own services.
+ */
 export function limitedVolumes(admin: FeatureApis["backups"], scope: Scope): FeatureApis["backups"] {
   const methods: Partial<FeatureApis["backups"]> =
     scope.user.role === "viewer"

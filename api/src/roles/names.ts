@@ -1,4 +1,4 @@
-// The names under which other services find a deployer's.
+// The DNS names by which other services reach a deployer's service.
 
 import { isCreelError } from "@creel/shared";
 import { NodeDescription, type ServiceSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -11,7 +11,10 @@ import type { Scope } from "./scope.ts";
 
 type Name = [what: string, name: string];
 
-/** Names what would take requests that are meant for another stack. What `existing` has may stay. */
+/**
+ * Lists the names that would capture requests meant for another stack. Those already in `existing` are
+ * allowed.
+ */
 export function unlistedNames(scope: Scope, spec: ServiceSpec, existing: ServiceSpec | undefined): string[] {
   const known = new Set((existing ? namesOf(existing) : []).map(String));
   const added = namesOf(spec).filter((each) => !known.has(String(each)));
@@ -53,18 +56,18 @@ function namesOf(spec: ServiceSpec): Name[] {
     ["container name", factsIn(spec.labels).containerName ?? ""],
     ...(spec.task?.networks ?? []).flatMap(({ aliases }) => aliases.map((alias): Name => ["alias", alias])),
   ];
-  // longer ones are no names of DNS
+  // longer names are not valid in DNS
   return names.filter(([, name]) => name !== "" && name.length < 256);
 }
 
-/** That of the first task. Nodes check the domain of each. */
+/** The host name of the first task. Nodes check the domain of each task's host name. */
 function hostnameOf({ name, labels, task: spec }: ServiceSpec): string {
   const task = Task.fromPartial({ serviceName: name, serviceLabels: labels, slot: 1 });
   const node = NodeDescription.fromPartial({});
   try {
     return expandName(hostnameTemplate(name, labels, spec), { task, nodeId: "", node }, "hostname");
   } catch (error) {
-    // such a task is refused by its node
+    // such a task is rejected by its node
     if (isCreelError(error)) return "";
     throw error;
   }

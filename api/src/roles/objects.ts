@@ -22,7 +22,10 @@ const REGISTRY_TIMEOUT_MS = 20_000;
 /** The two kinds of files that services get. */
 export type FileKind = "secret" | "config";
 
-/** Refuses an update of another stack's service, and of one that has more than the deployer could give it. */
+/**
+ * Rejects an update of another stack's service, or of one with privileges that the deployer could not give
+ * it.
+ */
 export async function checkUpdate(scope: Scope, images: ImageContext, update: UpdateService): Promise<void> {
   const service = scope.view.service(update.id);
   scope.checkOwns("update the service", service?.spec);
@@ -40,7 +43,10 @@ export async function checkUpdate(scope: Scope, images: ImageContext, update: Up
     );
 }
 
-/** Refuses a spec with anything that is not on the list, or with an image that is not what its name says. */
+/**
+ * Rejects a spec with anything that is not on the allow list, or with an image whose digest does not belong
+ * to its name.
+ */
 export async function checkService(
   scope: Scope,
   images: ImageContext,
@@ -59,7 +65,8 @@ async function checkImage(scope: Scope, images: ImageContext, spec: ServiceSpec)
   checkImageUse(scope, image);
   const digest = digestOf(image);
   if (digest === undefined || ownsImage(scope, image)) return;
-  // Nodes remember what tasks have run under a tag. Any digest would make the user's own build what that tag means to others.
+  // Nodes remember which digests tasks have run under a tag. Allowing any digest would let the user point
+  // that tag to their own build for other users.
   const { found } = await images.cluster.findImages(withoutDigest(image));
   if (found.some((each) => each.image.digest === digest)) return;
   const request = {
@@ -81,7 +88,7 @@ async function checkImage(scope: Scope, images: ImageContext, spec: ServiceSpec)
   });
 }
 
-/** The user's services, except those to which an admin has given more. */
+/** The user's services, except those to which an admin has given additional privileges. */
 export function changeableServices(scope: Scope): Service[] {
   return scope.view
     .services()
@@ -94,11 +101,11 @@ function keepRegistryAuth({ task }: ServiceSpec, existing: ServiceSpec): void {
 }
 
 function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
-  // the metric says what Creel reads from the tasks, and `creel why` shows it
+  // the metric determines what Creel reads from the tasks, and `creel why` shows the result
   const [metric, former] = [spec, existing].map((each) => policyOf(each).wantedScaling?.metric);
   if (metric && (metric.port !== former?.port || metric.path !== former.path || metric.name !== former.name))
     return false;
-  // `--no-rule` takes a rule from the containers' labels too, but nothing may be put there
+  // `--no-rule` also removes a rule from the containers' labels, but no label may be added or changed
   const labelsOf = ({ task }: ServiceSpec) => task?.container?.labels ?? {};
   if (Object.entries(labelsOf(spec)).some(([name, value]) => value !== labelsOf(existing)[name]))
     return false;
@@ -116,7 +123,7 @@ function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
   return isDeepStrictEqual(comparable(spec), comparable(existing));
 }
 
-/** Refuses a network with a name or an option that the deployer may not give it. */
+/** Rejects a network with a name or option that the deployer may not use. */
 export function checkNetwork(scope: Scope, spec: NetworkSpec): void {
   scope.checkNew("network", spec);
   const found = unlisted(spec, {
@@ -133,7 +140,7 @@ export function checkNetwork(scope: Scope, spec: NetworkSpec): void {
   refuseUnlisted(scope, `network ${spec.name}`, found);
 }
 
-/** Refuses a new secret or config with a name or an option that the deployer may not give it. */
+/** Rejects a new secret or config with a name or option that the deployer may not use. */
 export function checkNewFile(scope: Scope, kind: FileKind, spec: SecretSpec): void {
   scope.checkNew(kind, spec);
   const found = unlisted(spec, {
@@ -156,7 +163,7 @@ export function checkFileChange(scope: Scope, kind: FileKind, id: string, spec?:
         `change the ${kind} ${existing.name}: the service ${user.name} uses it, which they may not change`,
       );
   }
-  // labels tell a plugin which of its values is meant
+  // a plugin uses the labels to select the value
   if ((existing as SecretSpec).driver)
     throw scope.refuse(`change the ${kind} ${existing.name}: it has a driver`);
   if (!spec) return;

@@ -1,11 +1,14 @@
-// What a deployer may do with previews. Their limits are the leader's to check.
+// A deployer's permissions for previews. The leader enforces their limits.
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OpenPreview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { previewOf, reservingPrefix } from "@creel/shared/kinds/previews";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Scope } from "./scope.ts";
 
-/** Refuses a prefix unless all its stacks are the deployer's: it keeps them from being anything but previews, and decides what they may copy. */
+/**
+ * Rejects a prefix unless all stacks under it belong to the deployer, since the prefix restricts them to
+ * being previews, and determines what they may copy.
+ */
 export function checkPrefix(scope: Scope, { prefix }: OpenPreview): void {
   const pattern = `${prefix}-*`;
   if (!scope.user.stacks.some((given) => given.endsWith("*")) || !scope.hasStack(`${prefix}-`))
@@ -14,7 +17,7 @@ export function checkPrefix(scope: Scope, { prefix }: OpenPreview): void {
     );
 }
 
-/** Refuses a new stack that is named as previews are, and would be without their limits. */
+/** Rejects a new stack that is named like a preview, and would thus bypass the preview limits. */
 export function checkNotAmongPreviews(scope: Scope, stack: string): void {
   const { view } = scope;
   const prefix = previewOf(view, stack) ? undefined : reservingPrefix(view, stack);
@@ -24,7 +27,7 @@ export function checkNotAmongPreviews(scope: Scope, stack: string): void {
     );
 }
 
-/** The same for a single service that is new, or gets another stack's label or none. */
+/** The same check for a single service that is new, or whose stack label is changed or removed. */
 export function checkServiceAmongPreviews(
   scope: Scope,
   spec: ServiceSpec | undefined,

@@ -107,7 +107,7 @@ export function redactedView(scope: Scope): ClusterView {
       ? each
       : { ...each, revisions: each.revisions.map((revision) => ({ ...revision, data: Buffer.alloc(0) })) };
   const one = <T>(found: T | undefined, hide: (object: T) => T) => found && hide(found);
-  // without the store's other methods
+  // exposes none of the store's other methods
   return {
     nodes: () => view.nodes(),
     node: (id) => view.node(id),
@@ -145,7 +145,7 @@ function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
   };
 }
 
-/** Its warnings may have the output of a hook. */
+/** Its warnings may contain a hook's output. */
 function hideProcedure(scope: Scope, procedure: Procedure): Procedure {
   const isOwn = procedure.kind === "removal" && scope.hasStack(procedure.subject);
   return isOwn
@@ -210,7 +210,7 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
   };
 }
 
-/** A container as a user sees it. It is made of the fields that are known to have no secrets. */
+/** A container as a user sees it, built only from fields that are known to contain no secrets. */
 export function redactedContainer(container: Container): Container {
   const { id, name, createdNanos, imageId, image, state, endpoints, ports, restartCount, networks } =
     container;

@@ -14,23 +14,23 @@ export interface LimitedUser {
   stacks: readonly string[];
 }
 
-/** What says to which stack an object belongs. */
+/** The fields that determine which stack an object belongs to. */
 export interface Named {
   name: string;
   labels: Record<string, string>;
 }
 
-/** The error for something that a user may not do; `what` goes on from "may not". */
+/** The error for an action that a user may not perform; `what` completes the phrase "may not". */
 export function refusal({ name, role }: LimitedUser, what: string): CreelError {
   return new CreelError("not_allowed", { user: name, role, what });
 }
 
-/** Which of the cluster's objects and names are a user's. */
+/** Decides which of the cluster's objects and names belong to a user. */
 export class Scope {
   readonly user: LimitedUser;
   readonly view: ClusterView;
   readonly granted: Granted;
-  /** The specs that have passed the check, and that the user is about to give services. */
+  /** The specs that have passed the check, and that the user is about to apply to services. */
   readonly checked: ServiceSpec[] = [];
   #owners: Owners | undefined;
 
@@ -54,7 +54,10 @@ export class Scope {
     return stack !== undefined && this.user.stacks.some((given) => matchesStack(given, stack));
   }
 
-  /** Whether the object is of one of the user's stacks: by its label, or without one by its record. */
+  /**
+   * Whether the object belongs to one of the user's stacks, according to its label or else its ownership
+   * record.
+   */
   owns(object: Named | undefined): boolean {
     if (!object || this.user.stacks.length === 0) return false;
     const label = object.labels[STACK_LABEL];
@@ -69,23 +72,26 @@ export class Scope {
     );
   }
 
-  /** Whether something new may have this name. */
+  /** Whether the user may create an object with this name. */
   ownsName(name: string): boolean {
     return this.hasStack(this.stackOfName(name));
   }
 
-  /** The stack whose name and `_` begin the name. `shop_eu_db` is of `shop_eu` if there is such a stack, else of `shop`. */
+  /**
+   * The stack whose name, followed by `_`, is a prefix of the name. `shop_eu_db` belongs to `shop_eu` if that
+   * stack exists, otherwise to `shop`.
+   */
   stackOfName(name: string): string | undefined {
     return this.owners.names.of(name);
   }
 
-  /** Refuses an existing object that is not the user's; `what` is as in `update the service`. */
+  /** Throws unless the user owns the existing object; `what` is a phrase such as `update the service`. */
   checkOwns(what: string, object: Named | undefined): asserts object {
     if (!this.owns(object))
       throw this.refuse(`${what} ${object?.name}: it does not belong to ${this.stacksText()}`);
   }
 
-  /** Refuses a new object whose name or label is not of one of the user's stacks. */
+  /** Rejects a new object whose name or label does not belong to one of the user's stacks. */
   checkNew(kind: string, { name, labels }: Named): void {
     const label = labels[STACK_LABEL];
     const stack = this.stackOfName(name);
@@ -105,7 +111,7 @@ export class Scope {
     return refusal(this.user, what);
   }
 
-  /** `the stack shop` */
+  /** The user's stacks as a phrase, such as `the stack shop`. */
   stacksText(): string {
     const { stacks } = this.user;
     return `the ${stacks.length === 1 ? "stack" : "stacks"} ${stacks.join(", ")}`;

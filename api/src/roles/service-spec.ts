@@ -21,14 +21,14 @@ import { unlistedNames } from "./names.ts";
 import type { Scope } from "./scope.ts";
 import { ownsVolume } from "./volumes.ts";
 
-/** Those that every container has. Services add them again after dropping ALL. */
+/** The default capabilities of every container. Services add them back after dropping ALL. */
 const CAPABILITIES =
   /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i;
-/** The other drivers write a container's output, as root, to any socket of the node. */
+/** Other drivers could write a container's output, as root, to any socket on the node. */
 const LOG_DRIVERS = /^(json-file|local|none)$/;
 const LOG_OPTIONS = /^(max-size|max-file|compress|tag|labels(-regex)?|env(-regex)?|mode|max-buffer-size)$/;
 const ULIMITS = /^(nofile|nproc|memlock|stack|core|fsize)$/;
-/** The ports of the API and between nodes, by default. */
+/** The default ports of the API and of traffic between nodes. */
 const CREEL_PORTS = [2375, 2376, 2377, 2378];
 const DATA_PATH_PORT = 4789;
 
@@ -57,8 +57,8 @@ export const RESOURCES = {
 } satisfies Allowed<Resources>;
 
 /**
- * Names all in a service's spec that a deployer may not ask for. Ports and labels that `existing` has may stay: they give its
- * containers no more rights.
+ * Lists everything in a service's spec that a deployer may not request. Ports and labels already in
+ * `existing` are allowed, since they give its containers no additional privileges.
  */
 export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: ServiceSpec): string[] {
   const isNew = ([name, value]: [string, string]) => existing?.labels[name] !== value;
@@ -89,7 +89,7 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
   ];
 }
 
-/** Names all in a task's spec that gives its container more than the user's stacks have. */
+/** Lists everything in a task's spec that gives its container more privileges than the user's stacks have. */
 export function unlistedInTask(scope: Scope, task: TaskSpec): string[] {
   return unlisted(task, {
     restart: true,
@@ -153,7 +153,7 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     labels: (labels) => unlistedLabels(scope, labels),
     mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, container, mount)),
     runOptions: (options) => inRunOptions(scope, options),
-    // the managers refuse files that another stack has sent
+    // the managers reject files that another stack has uploaded
     sent: true,
     secrets: files("secret"),
     configs: files("config"),
@@ -162,14 +162,14 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
         .filter((name) => !CAPABILITIES.test(name) && !scope.granted.capability(name))
         .map((name) => `the capability ${name}${scope.granted.hint("capability", capabilityName(name))}`),
     ulimits: RESOURCES.ulimits,
-    // a container has a network of its own
+    // safe because a container has its own network namespace
     sysctls: (sysctls) => only("the sysctl", /^net\.[\w.-]+$/)(Object.keys(sysctls).map(withoutParents)),
     oomScoreAdj: (score) => (score < 0 ? ["a negative OOM score"] : []),
   });
 }
 
 function inRunOptions(scope: Scope, options: RunOptions): string[] {
-  // whoever shares a container's namespaces has much of what it has
+  // sharing a container's namespaces grants many of its privileges
   const joined = (name: string) => {
     const spec = scope.view.serviceByName(name)?.spec;
     if (!spec) return scope.ownsName(name) ? [] : [`the namespaces of ${name}`];
@@ -213,7 +213,7 @@ function inRunOptions(scope: Scope, options: RunOptions): string[] {
   });
 }
 
-/** So that services which name each other are not followed without end. */
+/** Prevents infinite recursion for services that join each other's namespaces. */
 const withoutJoins = (options: RunOptions | undefined) =>
   options && { ...options, networkOf: undefined, pidOf: undefined, ipcOf: undefined };
 
@@ -258,7 +258,8 @@ function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[]
     ...(isElsewhere && { volumeOptions: true as const }),
   });
   if (!isElsewhere) return found;
-  // A driver's options can name any folder of a node, so only those pass that an admin has chosen. Templates would let the user choose.
+  // A driver's options can name any directory on a node, so only options that an admin has chosen are
+  // allowed. Templates would let the user choose.
   const options = Object.values(mount.volumeOptions);
   const isChosen =
     options.length === 0
@@ -276,14 +277,14 @@ function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[]
 
 function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string[] {
   return unlisted(attachment, {
-    // each stack's tasks look for names in its own domain first
+    // each stack's tasks resolve names in the stack's own domain first
     aliases: (aliases) =>
       aliases.filter((alias) => /\.stack\.?$/i.test(alias)).map((alias) => `the alias ${alias}`),
     driverOptions: (options) =>
       Object.keys(options).flatMap((name) => (name === INTERFACE_NAME ? [] : `the driver option ${name}`)),
     target: (target) => {
       const { view } = scope;
-      // in the order in which the leader looks for it
+      // the same lookup order as the leader's
       const network = view.network(target) ?? view.networks().find(({ spec }) => spec?.name === target);
       const spec = network?.spec ?? { name: target, labels: {} };
       return scope.mayUse(spec) ? [] : [`the network ${spec.name}`];

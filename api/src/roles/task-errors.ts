@@ -1,19 +1,23 @@
-// The errors of tasks have the output of hooks and health checks, and commands. They are for those who may read the logs.
+// Task errors contain commands and the output of hooks and health checks, so only users who may read the logs
+// see them.
 import type { Scope } from "./scope.ts";
 
-/** What stands for a value that the user may not see. */
+/** The placeholder for a value that the user may not see. */
 export const HIDDEN = "<hidden>";
 
-/** As the runtime names a command that it cannot run. The text may have been cut off. */
+/** Matches the command in the runtime's error for a failed exec. The text may be truncated. */
 const COMMAND = /\bexec: \\?".*/gs;
 
-/** An error as the user sees it: whole if `isOwn`, for a viewer without the command, and for another stack's deployer not at all. */
+/**
+ * Redacts an error: unchanged if `isOwn`, without the command for a viewer, and hidden for another stack's
+ * deployer.
+ */
 export function shownError({ user }: Scope, isOwn: boolean, text: string): string {
   if (isOwn || text === "") return text;
   return user.role === "viewer" ? text.replace(COMMAND, `exec: ${HIDDEN}`) : HIDDEN;
 }
 
-/** For a viewer, plain data without the commands in any of its texts. */
+/** For a viewer, removes the commands from all strings in plain data. */
 export function withoutCommands<T>({ user }: Scope, data: T): T {
   if (user.role !== "viewer" || data === undefined) return data;
   return JSON.parse(JSON.stringify(data), (_, value: unknown) =>

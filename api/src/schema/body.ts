@@ -2,8 +2,8 @@ import { CreelError } from "@creel/shared";
 import { type Schema, Wrong } from "@creel/shared/api/schema";
 
 /**
- * Reads request bodies by `schema`, with names in any case as dockerd reads them, and without unknown fields. Errors name the
- * invalid field. An absent body counts as `{}`.
+ * Parses request bodies with `schema`. As with dockerd, field names are case-insensitive, and unknown fields
+ * are dropped. Errors name the invalid field. An absent body counts as `{}`.
  */
 export function bodyOf<T>(schema: Schema<T>): (body: unknown) => T {
   return (body) => {

@@ -4,9 +4,9 @@ import { type LogEntry, LogEntryReader, nanosOf } from "./entries.ts";
 
 /** One line of a task's output. */
 export interface LogLine extends LogEntry {
-  /** Whose it is, if its source has the lines of several tasks. */
+  /** The task that wrote it, if its source has the lines of several tasks. */
   task?: { taskId: string; details: string };
-  /** Whether it is one of the last lines, whose number its node has announced. */
+  /** Whether it is one of the tail lines, whose count its node has announced. */
   isCounted?: boolean;
 }
 
@@ -52,7 +52,10 @@ export class LogLineReader {
   }
 }
 
-/** Formats a line as clients receive it: with its time and `details` if they are wanted, in a frame without a terminal. */
+/**
+ * Formats a line as clients receive it: with its timestamp and `details` if requested, and framed unless
+ * there is a terminal.
+ */
 export function render(line: LogLine, details: string, timestamps: boolean, tty: boolean): Buffer {
   const head = `${timestamps ? `${line.time} ` : ""}${details === "" ? "" : `${details} `}`;
   const text = head === "" ? line.text : Buffer.concat([Buffer.from(head), line.text]);

@@ -1,13 +1,13 @@
 import { type Clock, sleep } from "@creel/shared";
 import type { LogLine } from "./lines.ts";
 
-/** How many bytes of a source may wait for the others. */
+/** How many bytes a source may buffer while it waits for the others. */
 const MAX_WAITING = 1 << 20;
 /** The size of a batch in bytes. */
 const BATCH = 64 << 10;
-/** How long the lines of others wait for a source that has had none, in milliseconds. Only while following. */
+/** While following: how long the other sources wait for an idle one, in milliseconds. */
 const QUIET = 300;
-/** The same for a source that is new: it may have many lines. */
+/** The same for a new source, which may have a large backlog. */
 const QUIET_AT_FIRST = 1000;
 
 /** The lines of one task or node that have not been sent yet. */
@@ -19,7 +19,7 @@ export class LogSource {
   #bytes = 0;
   #ended = false;
   #catchesUp = false;
-  /** Since when it has had no line. */
+  /** When it became idle. */
   #quietSince: number;
   #taken: () => void = () => {};
 
@@ -33,7 +33,7 @@ export class LogSource {
     return this.#lines[this.#at];
   }
 
-  /** Adds lines; resolves when there is room for more. */
+  /** Adds lines; resolves when the buffer has capacity again. */
   async push(lines: Iterable<LogLine>, now: number): Promise<void> {
     for (const line of lines) {
       this.#lines.push(line);
@@ -47,7 +47,7 @@ export class LogSource {
       });
   }
 
-  /** While a source catches up with the present, others wait for it however long it is quiet. */
+  /** While a source is catching up, the others wait for it regardless of how long it is idle. */
   catchUp(does: boolean): void {
     this.#catchesUp = does;
     this.#changed();
@@ -173,7 +173,7 @@ export class LogMerger {
         this.#wake = resolve;
       });
       const waiting = [...this.#sources].some((source) => source.head);
-      // lines may wait only for others that are quiet
+      // while following, lines only wait briefly for idle sources
       await (waiting && this.#follow ? Promise.race([woken, sleep(this.#clock, QUIET / 4, signal)]) : woken);
     }
     this.#changed = false;

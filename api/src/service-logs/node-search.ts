@@ -4,9 +4,9 @@ import { LogEntryReader, nanosOf } from "./entries.ts";
 import { after, type LogLine, taskDetails, timeAt } from "./lines.ts";
 import type { LogSource } from "./merge.ts";
 
-/** How long to wait before a node whose logs are followed is asked again, in milliseconds. */
+/** The delay before reconnecting to a node while following, in milliseconds. */
 const RETRY = 1000;
-/** Of one node's logs that cannot be read, so many are named. */
+/** Maximum number of unreadable logs that are reported per node. */
 const MAX_PROBLEMS = 20;
 
 /** What a search of one node's logs needs. */
@@ -16,15 +16,17 @@ export interface NodeSearchOptions {
   /** Gets the lines. */
   source: LogSource;
   open(request: SearchLogsRequest, signal: AbortSignal): Promise<AsyncIterable<{ data: Uint8Array }>>;
-  /** Tells the user why lines are missing; the text goes on from the node's name. */
+  /** Tells the user why lines are missing; the text is appended to the node's name. */
   notice(text: string): void;
-  /** Aborts when the client has gone. */
+  /** Aborts when the client disconnects. */
   signal: AbortSignal;
   /** Aborts when no more lines will be written. */
   over: AbortSignal;
 }
 
-/** Reads the selected logs of one node. While following, it goes on after an interruption with the next line. */
+/**
+ * Reads the selected logs of one node. While following, it resumes at the next line after an interruption.
+ */
 export class NodeSearch {
   readonly #options: NodeSearchOptions;
   readonly #answer = Promise.withResolvers<{ found: number; error?: unknown }>();
@@ -33,7 +35,7 @@ export class NodeSearch {
   /** The time up to which lines have been read. */
   #reached = "";
   #isMissing = false;
-  /** Whether the current request has had all earlier lines. */
+  /** Whether the current request has caught up with all earlier lines. */
   #hasCaughtUp = false;
   #problems = 0;
 
@@ -41,7 +43,7 @@ export class NodeSearch {
     this.#options = options;
   }
 
-  /** How many logs the node has found, or why it could not be asked. */
+  /** How many logs the node has found, or why it could not be queried. */
   get answer(): Promise<{ found: number; error?: unknown }> {
     return this.#answer.promise;
   }
@@ -65,7 +67,8 @@ export class NodeSearch {
       } catch (error) {
         if (stop.aborted) continue;
         this.#answer.resolve({ found: 0, error });
-        // A connection also ends with its certificate. No line is lost unless the next request fails too.
+        // A connection also closes when its certificate expires. No line is lost unless the next request
+        // fails too.
         if (!(follow && this.#hasCaughtUp)) this.#noteMissing(error);
       }
       if (!follow) break;
@@ -77,7 +80,10 @@ export class NodeSearch {
     source.end();
   }
 
-  /** For a node that was away at the beginning: what it has written since is not part of the tail. */
+  /**
+   * Reads the tail of a node that was unreachable at the start. Lines that it has written since are not part
+   * of the tail.
+   */
   async #readTail(began: string, signal: AbortSignal): Promise<void> {
     const untilNanos = String(nanosOf(began));
     await this.#read({ ...this.#options.request, follow: false, untilNanos }, false, signal);
@@ -94,7 +100,7 @@ export class NodeSearch {
     return nanosOf(this.#reached) < BigInt(sinceNanos) ? sinceNanos : after(this.#reached);
   }
 
-  /** Rejects unless the node has sent all. */
+  /** Rejects if the node's stream is incomplete. */
   async #read(request: SearchLogsRequest, isFirst: boolean, signal: AbortSignal): Promise<void> {
     const { clock, source, open, notice } = this.#options;
     const records = new LogEntryReader();

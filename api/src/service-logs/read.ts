@@ -7,7 +7,7 @@ import type { ApiContext } from "../context.ts";
 import { after, type LogLine, LogLineReader, timeAt } from "./lines.ts";
 import type { LogSource } from "./merge.ts";
 
-/** How long to wait before a log that is followed is read on after an interruption, in milliseconds. */
+/** The delay before resuming a followed log after an interruption, in milliseconds. */
 const RETRY = 1000;
 
 type Context = Pick<ApiContext, "clock" | "cluster" | "logger">;

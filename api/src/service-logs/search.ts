@@ -10,9 +10,9 @@ import { LogMerger } from "./merge.ts";
 import { NodeSearch } from "./node-search.ts";
 import type { LogSelection } from "./selection.ts";
 
-/** How often new nodes are looked for while following. */
+/** The interval of polling for new nodes while following. */
 const POLL_INTERVAL_MS = 1000;
-/** A longer tail means all lines: a node holds the time of each in memory. */
+/** A longer tail is treated as all lines, since a node holds the timestamp of each tail line in memory. */
 const MAX_TAIL = 1_000_000;
 
 /** The lines of a selection from all nodes, in the order of their times. */
@@ -25,7 +25,7 @@ export class LogSearch {
   readonly #over = new AbortController();
   readonly #merger: LogMerger;
   readonly #searches: NodeSearch[] = [];
-  /** The ids of the nodes that have been asked. */
+  /** The ids of the nodes that have been queried. */
   readonly #nodes = new Set<string>();
   /** The ids of the tasks that have a tail of their own, as with Docker. */
   readonly #ownTail = new Set<string>();
@@ -44,7 +44,10 @@ export class LogSearch {
     this.#merger = new LogMerger(context.clock, options.follow);
   }
 
-  /** Asks the nodes. Rejects if the user may not read these logs, the pattern is wrong, or there is no such service. */
+  /**
+   * Queries the nodes. Rejects if the user may not read these logs, the pattern is invalid, or there is no
+   * such service.
+   */
   async begin(view: ClusterView): Promise<void> {
     if (this.#pattern === "" && this.#options.untilNanos === "0" && this.#options.tail >= 0)
       for (const { id } of this.#selection.tasks(view)) this.#ownTail.add(id);
@@ -64,7 +67,7 @@ export class LogSearch {
 
   /** Yields each line with its details. */
   async *batches(): AsyncGenerator<[LogLine, string][]> {
-    // Each node sends its own last lines. Of them all, the first ones are too many.
+    // Each node sends its own tail, so the oldest lines of the merged result are surplus.
     let counted = 0;
     for await (const batch of this.#merger.batches(this.#signal)) {
       const surplus = this.#searches.reduce((sum, { count }) => sum + count, 0) - this.#options.tail;
@@ -89,7 +92,7 @@ export class LogSearch {
     }
   }
 
-  /** Asks the nodes that have not been asked yet. */
+  /** Queries the nodes that have not been queried yet. */
   #ask(view: ClusterView, tail: number): void {
     const tasks = Map.groupBy(this.#selection.tasks(view), ({ nodeId }) => nodeId);
     for (const node of view.nodes()) {
@@ -118,7 +121,8 @@ export class LogSearch {
       signal: this.#signal,
       over: this.#over.signal,
       async open(asked, signal) {
-        // A node that is down would delay every request. One with listed tasks is worth that: it may only lack a leader.
+        // A node that is down would delay every request. One with listed tasks is tried anyway, since it may
+        // only have lost contact with the leader.
         const isDown = (await cluster.view()).node(node.id)?.status?.state === NodeState.NODE_STATE_DOWN;
         if (isDown && tasks.length === 0)
           throw new CreelError("remote_unreachable", { addr: hostnameOf(node), message: "it is down" });
@@ -129,7 +133,7 @@ export class LogSearch {
     void search.run();
   }
 
-  /** A source of its own, as its time is later than that of the node's next lines. */
+  /** Uses a separate source, since the notice's time is later than that of the node's next lines. */
   #notice(nodeId: string, text: string): void {
     const now = this.#context.clock.now();
     const source = this.#merger.add(`com.docker.swarm.node.id=${encodeURIComponent(nodeId)}`);

@@ -8,11 +8,14 @@ import { findService, findTask } from "../map/find.ts";
 
 const MAX_NAMES = 1000;
 
-/** Whose logs a client wants. */
+/** The services or tasks whose logs a client requests. */
 export interface LogSelection {
   /** For the nodes. A service's name also selects the logs of earlier services of that name. */
   selectors: LogSelector[];
-  /** The error if the nodes have no such log either; undefined if something of the selection exists. */
+  /**
+   * The error to return if the nodes have no matching log either; undefined if any part of the selection
+   * exists.
+   */
   missing: CreelError | undefined;
   /** The tasks that the cluster still lists. */
   tasks(view: ClusterView): Task[];
@@ -29,7 +32,9 @@ interface Part {
   service: Service | undefined;
 }
 
-/** Without a stack, `names` is one service or task. With one, they are its services; none stands for all. */
+/**
+ * Without a stack, `names` is one service or task. With one, they are its services; an empty list means all.
+ */
 export function selectLogs(view: ClusterView, stack: string, names: string[]): LogSelection {
   if (stack === "") {
     const [name = ""] = names;

@@ -5,7 +5,7 @@ import { invalidValue, listOption, type Options } from "./values.ts";
 
 const Imports = maybe(Type.Array(Type.Object({ Type: Type.String(), Attrs: maybe(StringMap) })));
 
-/** The images of `--cache-from`, which clients name in up to three places. Other kinds of caches get a note. */
+/** The images of `--cache-from`, which clients send in up to three places. Other cache types get a notice. */
 export async function cacheImages(job: Job, options: Options): Promise<string[]> {
   const imports = [...job.cacheImports, ...importsOption(options)];
   for (const type of new Set(imports.map(({ type }) => type))) {

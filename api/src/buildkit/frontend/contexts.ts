@@ -3,7 +3,10 @@ import { type CreelError, invalid } from "@creel/shared";
 import { type Options, withPrefix } from "./values.ts";
 
 const CONTEXT = "context:";
-/** The session that has a directory: bake serves what several targets read only once. */
+/**
+ * The option prefix for the session that serves a directory. Bake serves a directory only once for several
+ * targets.
+ */
 const SESSION = "local-sessionid:";
 /** URLs of archives that the client uploads on its session. */
 const UPLOAD = "http://buildkit-session/";
@@ -11,7 +14,7 @@ const UPLOAD = "http://buildkit-session/";
 /** Results and remote files that the client passes to the frontend, by name. */
 export type Inputs = ReadonlyMap<string, ContextSource>;
 
-/** Where the build context and the Dockerfile are; without a Dockerfile of its own, it is in the context. */
+/** Locates the build context and the Dockerfile. `dockerfile` is undefined if it is in the context. */
 export function mainContext(
   options: Options,
   inputs: Inputs,
@@ -39,7 +42,7 @@ export function namedContexts(options: Options, inputs: Inputs): Map<string, Con
   return found;
 }
 
-/** The further contexts of `POST /build`. */
+/** The additional contexts of `POST /build`. */
 export function remoteContexts(given: Record<string, string>): Map<string, ContextSource> {
   const session = sessions(new Map());
   return new Map(
@@ -74,7 +77,7 @@ function namedContext(
     case "oci-layout":
       throw invalidContext(name, "OCI layouts cannot be used; load the image, then use docker-image://NAME");
     default:
-      // user@host:path, as git knows it
+      // git's scp-like syntax, user@host:path
       if (scheme.includes("@")) return { kind: "url", url: value };
       throw invalidContext(name, `${value} is not a directory, an image or a URL`);
   }
@@ -84,7 +87,10 @@ function remote(url: string): ContextSource {
   return url.startsWith(UPLOAD) ? { kind: "upload", id: url.slice(UPLOAD.length) } : { kind: "url", url };
 }
 
-/** The client's directories, each on its own session where the client names one. */
+/**
+ * Returns a function that maps a client directory to its source, with its own session if the client specifies
+ * one.
+ */
 function sessions(options: Options): (name: string) => ContextSource {
   return (name) => {
     const session = options.get(SESSION + name);
@@ -92,7 +98,7 @@ function sessions(options: Options): (name: string) => ContextSource {
   };
 }
 
-/** The sessions beside the build's own that its directories are on. */
+/** The sessions, other than the build's own, that serve its directories. */
 export function sharedSessions(options: Options): string[] {
   return [...new Set(Object.values(withPrefix(options, SESSION)))];
 }

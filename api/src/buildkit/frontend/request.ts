@@ -13,7 +13,7 @@ import {
   withPrefix,
 } from "./values.ts";
 
-/** What clients may ask of the frontend by `frontend.caps`, and what it has. */
+/** The supported frontend capabilities, which clients request with `frontend.caps`. */
 const CAPABILITIES = new Set(
   ["inputs", "subrequests", "contexts"].map((name) => `moby.buildkit.frontend.${name}`),
 );

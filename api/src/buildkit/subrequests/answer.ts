@@ -1,4 +1,4 @@
-/** The answer to a question about a Dockerfile: as JSON, and as the text that clients print if they know no better. */
+/** The result of a Dockerfile subrequest: as JSON, and as text for clients that cannot render the JSON. */
 export interface Answer {
   json: unknown;
   text: string;

@@ -10,11 +10,11 @@ interface Source {
   text: string;
 }
 
-/** Lines that are shown before and after those in question. */
+/** The number of context lines before and after the marked ones. */
 const AROUND = 2;
 const RULER = "-".repeat(20);
 
-/** `docker build --check`: warnings, and the error that would end the build. */
+/** `docker build --check`: warnings, and the error that would fail the build. */
 export async function lint(inspect: () => Promise<Dockerfile>): Promise<Answer> {
   try {
     const dockerfile = await inspect();
@@ -55,7 +55,7 @@ function describe({ rule, url, message, lines }: DockerfileWarning, dockerfile: 
   return `\nWARNING: ${rule}${link}\n${message}\n${excerpt(dockerfile, lines)}`;
 }
 
-/** The lines in question with a mark, and some around them. */
+/** Formats the marked lines with their context. */
 function excerpt({ name, text }: Source, marked: Lines): string {
   if (marked.length === 0) return "";
   const lines = text.split("\n");

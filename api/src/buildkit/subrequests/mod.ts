@@ -32,7 +32,10 @@ const QUESTIONS = [
   question("subrequests.describe", "List available subrequest types"),
 ];
 
-/** Answers `docker build --check` and `--call`: metadata instead of a build. `inspect` reads the Dockerfile. */
+/**
+ * Handles `docker build --check` and `--call`, which return metadata instead of building. `inspect` reads the
+ * Dockerfile.
+ */
 export async function answerRequest(
   name: string,
   request: BuildRequest,

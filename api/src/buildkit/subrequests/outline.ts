@@ -70,7 +70,7 @@ function findStage(stages: Stage[], name: string): Stage | undefined {
   return stages.find((stage) => stage.name === name.toLowerCase()) ?? stages[Number(name)];
 }
 
-/** The stage and those that it is made from, in the order of the Dockerfile. */
+/** The stage and its dependencies, in Dockerfile order. */
 function withDependencies(stages: Stage[], target: Stage): Stage[] {
   const found = new Set<Stage>();
   const visit = (stage: Stage) => {
@@ -90,7 +90,7 @@ function sourcesOf(instruction: Instruction): string[] {
   return instruction.mounts.map(({ options }) => options.from ?? "");
 }
 
-/** Arguments count from where they are first declared; a value for all stages applies where a stage has none. */
+/** Lists each argument at its first declaration. A global value applies if the stage sets none. */
 function argumentsOf(
   { globalArgs }: Dockerfile,
   stages: Stage[],
