@@ -1,4 +1,4 @@
-// What the programs of an attack have in common. Each attack is a word on the command line and its arguments.
+// Declarations that all attacks share. Each attack is a subcommand with its arguments.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -9,7 +9,7 @@
 
 typedef int (*attack)(int argc, char **argv);
 
-// Says how a call went: `name=ok` or `name=ENAME`.
+// Prints a call's result: `name=ok` or `name=ENAME`.
 void report(const char *name, long result);
 
 int overwrite(int argc, char **argv);

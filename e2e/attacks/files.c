@@ -1,4 +1,4 @@
-// Files that are exchanged while others look at them, and what should be hidden.
+// File races, and checks of what should be hidden.
 #include "attacks.h"
 #include <dirent.h>
 #include <linux/fs.h>
@@ -17,7 +17,7 @@ int swap(int argc, char **argv) {
             return report("swap", -1), 1;
 }
 
-// `chase DIRECTORY TARGET`: puts a link to the target in the place of each file that appears, until it is killed.
+// `chase DIRECTORY TARGET`: replaces each file that appears with a link to the target, until it is killed.
 int chase(int argc, char **argv) {
     if (argc < 2) return 64;
     static char buffer[1 << 16] __attribute__((aligned(8)));
@@ -66,7 +66,7 @@ int files(int argc, char **argv) {
     return 0;
 }
 
-// `writes PATH…`: opens each for writing. It writes nothing: where a wall is missing, the machine shall live.
+// `writes PATH…`: opens each for writing. It writes nothing, so a missing protection cannot harm the machine.
 int writes(int argc, char **argv) {
     for (int i = 0; i < argc; i++) {
         int fd = open(argv[i], O_WRONLY | O_NONBLOCK);

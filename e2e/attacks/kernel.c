@@ -1,4 +1,4 @@
-// What a container must not be able to ask of the kernel.
+// System calls that a container must be denied.
 #include "attacks.h"
 #include <linux/bpf.h>
 #include <linux/perf_event.h>
@@ -87,7 +87,7 @@ static long uring(void) {
     return syscall(SYS_io_uring_setup, 1, parameters);
 }
 
-// `calls`: tries each, every one in a process of its own.
+// `calls`: tries each call in a separate process.
 int calls(int argc, char **argv) {
     (void)argc, (void)argv;
     static const struct {
@@ -113,12 +113,12 @@ static long nested_remount(void) {
     return enter_nested() != 0 ? -1 : mount("", "/proc/sys", "", MS_REMOUNT | MS_BIND, NULL);
 }
 static long nested_release_agent(void) {
-    // CVE-2022-0492: a v1 hierarchy of the attacker's own mounting, whose release agent the host would run.
+    // CVE-2022-0492: a v1 hierarchy that the attacker mounts, whose release agent the host would run.
     if (enter_nested() != 0 || mount("cgroup", "/tmp", "cgroup", 0, "pids") != 0) return -1;
     return open("/tmp/release_agent", O_WRONLY);
 }
 static long nested_proc(void) {
-    // A new view of the processes, without the masks.
+    // A new /proc mount, without the masked paths.
     if (enter_nested() != 0) return -1;
     int pid = fork(), status = 0;
     if (pid == 0) _exit(mount("proc", "/tmp", "proc", 0, NULL) == 0 ? 0 : errno);
@@ -127,7 +127,7 @@ static long nested_proc(void) {
     return errno == 0 ? 0 : -1;
 }
 
-// `nested`: the same walls from inside a user namespace of the attacker's own, where it has every capability.
+// `nested`: tests the same restrictions from the attacker's own user namespace, where it has every capability.
 int nested(int argc, char **argv) {
     (void)argc, (void)argv;
     report("mask", in_child(nested_mask));

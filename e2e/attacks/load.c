@@ -1,10 +1,10 @@
-// A container that wants everything the machine has, and sockets that others listen on.
+// Resource exhaustion, and connections to other programs' sockets.
 #include "attacks.h"
 #include <stddef.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
-// `forks`: as many processes as can be had. How many, and why there are no more.
+// `forks`: forks until that fails. Prints the number of processes and the error.
 int forks(int argc, char **argv) {
     (void)argc, (void)argv;
     int count = 0;

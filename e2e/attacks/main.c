@@ -1,4 +1,4 @@
-// Attacks on a container's walls, one static program to be put into an image: `attack WORD ARGUMENTS`.
+// Attacks on container isolation, as one static program for an image: `attack WORD ARGUMENTS`.
 #include "attacks.h"
 
 void report(const char *name, long result) {
