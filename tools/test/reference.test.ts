@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
 import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { LABELS } from "@creel/shared/labels";
+import { fullName, loadCommand } from "../../cli/src/command.ts";
+import { makeProgram } from "../../cli/src/program.ts";
+import { ERRORS } from "../../shared/src/errors/registry.ts";
+import { commandsPage } from "../src/generate/reference/commands.ts";
 import { treatmentOf } from "../src/generate/reference/compose.ts";
 import { composeKeys, withChildren } from "../src/generate/reference/compose-keys.ts";
+import { errorsPage } from "../src/generate/reference/errors.ts";
 import { LOG_OPTIONS } from "../src/generate/reference/log-options.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "../src/generate/reference/variables.ts";
 import { sources } from "../src/tidy/files.ts";
@@ -12,7 +17,53 @@ function wordsIn(paths: RegExp, word: RegExp): Set<string> {
   return new Set(sources().flatMap(({ path, text }) => (paths.test(path) ? (text.match(word) ?? []) : [])));
 }
 
+/** The commands below `parent` that its help lists, without old names and unsupported commands. */
+async function listedCommands(parent = makeProgram()): Promise<(typeof parent)[]> {
+  const children = parent
+    .createHelp()
+    .visibleCommands(await loadCommand(parent))
+    .filter((each) => !/^(Renamed|Unsupported) /.test(each.helpGroup()));
+  return [...children, ...(await Promise.all(children.map((each) => listedCommands(each)))).flat()];
+}
+
 describe("the reference", () => {
+  it("names each option of a command in its section, and explains it there or behind a link", async function () {
+    this.timeout(120_000);
+    const sections = (await commandsPage()).split(/^#+ /m);
+    const headed = (anchor: string): string =>
+      sections.find((text) => text.split("\n")[0]?.toLowerCase().replaceAll(" ", "-") === anchor) ?? "";
+    const commands = await listedCommands();
+    assert.ok(commands.length > 300);
+    const unexplained = commands.flatMap((command) => {
+      const name = fullName(command);
+      const section =
+        headed(name.replaceAll(" ", "-")) ||
+        sections.find((text) => /Also called .*/.exec(text)?.[0].includes(`\`${name}\``));
+      if (!section) return name;
+      const help = command.createHelp();
+      return help.visibleOptions(command).flatMap((option) => {
+        const list = section
+          .split("\n")
+          .find((line) => line.startsWith("- ") && line.includes(`\`${option.long}\``));
+        const source = list ? headed(/\(#(.*?)\)/.exec(list)?.[1] ?? "") : section;
+        const row = `| \`${option.flags}\` | ${help.optionDescription(option).replaceAll("\n", " ")} |`;
+        const isExplained = source.replaceAll("\\", "").includes(row.replaceAll("\\", ""));
+        return isExplained || option.long === "--help" ? [] : `${name} ${option.flags}`;
+      });
+    });
+    assert.deepEqual(unexplained, []);
+  });
+
+  it("has each error code with its status, and no row that is only a placeholder", () => {
+    const lines = errorsPage().split("\n");
+    const missing = Object.entries(ERRORS).filter(
+      ([name, { status }]) =>
+        !lines.some((line) => line.includes(`\`${name}\``) && line.includes(`| ${status} |`)),
+    );
+    assert.deepEqual(missing, []);
+    assert.doesNotMatch(errorsPage(), /\| \{\w+\} \|/);
+  });
+
   it("calls a compose key honoured only if the client uses it after reading it", () => {
     const used = wordsIn(/^cli\/src\/(commands\/stack\/|compose\/(?!read\/|model\.ts))/, /\w+/g);
     for (const { composeKey } of SERVICE_OPTIONS) used.add(composeKey);

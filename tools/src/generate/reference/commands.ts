@@ -1,6 +1,8 @@
 import { fullName, loadCommand } from "../../../../cli/src/command.ts";
 import { makeProgram } from "../../../../cli/src/program.ts";
+import { anchorOf } from "../../anchor.mjs";
 import { code, page, plain, table } from "./markdown.ts";
+import { type OptionRow, type OptionSource, SHARED_OPTIONS, splitOptions } from "./shared-options.ts";
 
 type Command = ReturnType<typeof makeProgram>;
 
@@ -8,7 +10,7 @@ const shown = (parent: Command): Command[] => parent.createHelp().visibleCommand
 /** For an old name or an unsupported command, the summary says it all. */
 const hasSection = (command: Command): boolean => !/^(Renamed|Unsupported) /.test(command.helpGroup());
 const link = (command: Command, text = fullName(command)): string =>
-  `[${code(text)}](#${fullName(command).replaceAll(" ", "-")})`;
+  `[${code(text)}](#${anchorOf(fullName(command))})`;
 const sentence = (text: string): string =>
   plain(text.charAt(0).toUpperCase() + text.slice(1)).replace(/\.?$/, ".");
 
@@ -28,70 +30,139 @@ function afterword(command: Command): string {
   return text.slice(command.helpInformation().length).trim();
 }
 
-/** Blocks of the help whose lines are indented become code. */
+/** Blocks of the help whose lines are indented become code. An example that is only the command's name is left out. */
 function afterwordBlocks(command: Command): string[] {
   return afterword(command)
     .split(/\n\n+/)
     .flatMap((block) => {
-      const lines = block.split("\n").filter((line) => line !== "Examples:");
+      const lines = block
+        .split("\n")
+        .filter((line) => line !== "Examples:" && line.trim() !== fullName(command));
       const indented = lines.filter((line) => line.startsWith("  "));
       return [
         plain(lines.filter((line) => !indented.includes(line)).join(" ")),
-        indented.map((line) => `  ${line}`).join("\n"),
+        indented.length === 0 ? "" : ["```", ...indented.map((line) => line.slice(2)), "```"].join("\n"),
       ];
     });
 }
 
-function parameterTable(command: Command): string {
+function optionsOf(command: Command): OptionRow[] {
   const help = command.createHelp();
-  const rows = [
-    ...help.visibleArguments(command).map((each) => [each.name(), help.argumentDescription(each)]),
-    ...help
-      .visibleOptions(command)
-      .filter(({ long }) => long !== "--help")
-      .map((each) => [each.flags, help.optionDescription(each)]),
-  ].map(([term = "", text]) => [code(term), plain(text)]);
+  return help
+    .visibleOptions(command)
+    .filter(({ long }) => long !== "--help")
+    .map((each) => ({
+      name: each.long ?? each.flags,
+      flags: each.flags,
+      meaning: help.optionDescription(each),
+    }));
+}
+
+/** The arguments that have a description. */
+function argumentsOf(command: Command): OptionRow[] {
+  const help = command.createHelp();
+  return help
+    .visibleArguments(command)
+    .map((each) => ({ name: each.name(), flags: each.name(), meaning: help.argumentDescription(each) }))
+    .filter(({ meaning }) => meaning !== "");
+}
+
+function optionTable(options: OptionRow[]): string {
+  const rows = options.map(({ flags, meaning }) => [code(flags), plain(meaning)]);
   return rows.length === 0 ? "" : table(["option", "meaning"], rows);
 }
 
-function commandTable(parent: Command): string {
-  const rows = shown(parent).map((child) => [
-    hasSection(child) ? link(child, child.name()) : code(child.name()),
-    plain(child.summary() || child.description()),
-  ]);
-  return rows.length === 0 ? "" : table(["command", "description"], rows);
+/** Maps each command to the one whose section describes it: of those with the same help, the one with the fewest words. */
+function originalsOf(commands: Command[]): Map<Command, Command> {
+  const depth = (command: Command): number => fullName(command).split(" ").length;
+  const byHelp = Map.groupBy(
+    commands.toSorted((a, b) => depth(a) - depth(b)),
+    (each) =>
+      JSON.stringify([each.description(), each.usage(), argumentsOf(each), optionsOf(each), afterword(each)]),
+  );
+  return new Map(
+    [...byHelp.values()].flatMap((same) => same.map((each) => [each, same[0] ?? each] as const)),
+  );
 }
 
-/** So many rows are worth a link in place of a second copy. */
-const LONG_TABLE = 12;
+function sharedSections(commands: Command[]): (OptionSource & { title: string })[] {
+  return SHARED_OPTIONS.map(({ title, command, names }) => {
+    const available = commands.filter((each) => fullName(each) === command).flatMap(optionsOf);
+    const options = names.map((name) => {
+      const option = available.find((each) => each.name === name);
+      if (!option) throw new Error(`${command} has no option ${name}: correct SHARED_OPTIONS`);
+      return option;
+    });
+    return { title, options, link: `[${title.replace(" options", "")}](#${anchorOf(title)})`, minimum: 1 };
+  });
+}
+
+/** With its aliases: `creel image ls`, `creel image list`. */
+const fullNames = (command: Command): string[] =>
+  [command.name(), ...command.aliases()].map((name) => fullName(command).replace(/\S+$/, name));
+
+const summaryOf = (command: Command): string => plain(command.summary() || command.description());
+
+/** Links to a group's commands, and a table of those without a section. */
+function subcommandBlocks(group: Command, originals: Map<Command, Command>): string[] {
+  const links = shown(group)
+    .filter(hasSection)
+    .map((child) => link(originals.get(child) ?? child, child.name()));
+  const others = shown(group)
+    .filter((child) => !hasSection(child))
+    .map((child) => [code(child.name()), summaryOf(child)]);
+  return [
+    links.length === 0 ? "" : `Commands: ${links.join(", ")}.`,
+    others.length === 0 ? "" : table(["command", "use instead"], others),
+  ];
+}
+
+/** A command links to an earlier one if they have at least this many options in common. */
+const MINIMUM_IN_COMMON = 3;
+
+const INTRODUCTION = `This page has the help of every command. [The command line](cli.md) explains what all commands share.
+
+A command's section names all of its options. Those in its table are explained there. Those in the list below the table are explained
+where the link leads: under [Shared options](#shared-options), or at another command. \`creel COMMAND --help\` prints them all in full.`;
 
 /** The page of all commands and their options. */
 export async function commandsPage(): Promise<string> {
   const program = makeProgram();
   const [, ...all] = await withDescendants(program);
-  const tables = new Map(all.map((command) => [command, parameterTable(command)]));
-  const depth = (command: Command): number => fullName(command).split(" ").length;
-  const shortestFirst = all.toSorted((a, b) => depth(a) - depth(b));
-  const section = (command: Command): string[] => {
-    const options = tables.get(command) ?? "";
-    const original = shortestFirst.find((other) => tables.get(other) === options) ?? command;
-    const isCopy = original !== command && options.split("\n").length > LONG_TABLE;
-    const aliases = command.aliases().map(code).join(", ");
-    return [
+  const originals = originalsOf(all);
+  const shared = sharedSections(all);
+  const sources: OptionSource[] = [...shared];
+  const sections: string[] = [];
+  for (const command of all.filter((each) => originals.get(each) === each)) {
+    const { own, references } = splitOptions(optionsOf(command), sources);
+    sources.push({ link: `As in ${link(command)}`, options: own, minimum: MINIMUM_IN_COMMON });
+    const aliases = all
+      .filter((each) => originals.get(each) === command)
+      .flatMap((each) => (each === command ? each.aliases() : fullNames(each)))
+      .map(code)
+      .join(", ");
+    const hasArguments = !/^(\[options\])? ?(COMMAND)?$/.test(command.usage());
+    sections.push(
       `${command.parent === program ? "##" : "###"} ${fullName(command)}`,
       `${sentence(command.description())}${aliases && ` Also called ${aliases}.`}`,
-      `Usage: ${code(`${fullName(command)} ${command.usage()}`)}`,
-      commandTable(command),
-      isCopy ? `It has the options of ${link(original)}.` : options,
+      hasArguments ? `Usage: ${code(`${fullName(command)} ${command.usage()}`)}` : "",
+      ...subcommandBlocks(command, originals),
+      optionTable([...argumentsOf(command), ...own]),
+      references.join("\n"),
       ...afterwordBlocks(command),
-    ];
-  };
+    );
+  }
   return page("Commands", "cli/src/command-tree.ts", [
-    "This is the help of every command, as `creel COMMAND --help` prints it. [The command line](cli.md) explains what all commands share.",
-    commandTable(program),
+    INTRODUCTION,
+    table(
+      ["command", "description"],
+      shown(program).map((child) => [link(originals.get(child) ?? child, child.name()), summaryOf(child)]),
+    ),
     "## Options before the command",
-    parameterTable(program),
-    ...all.flatMap(section),
+    optionTable(optionsOf(program)),
+    "## Shared options",
+    ...shared.flatMap(({ title, options }) => [`### ${title}`, optionTable(options)]),
+    ...sections,
   ]);
 }
 

@@ -37,11 +37,24 @@ function rowsOf(key: ComposeKey, prefix: string): string[][] {
   ];
 }
 
-const keyTable = (keys: ComposeKey[], prefix: string): string =>
-  table(
-    ["key", "is", "notes"],
+/** Lists of the keys without notes, and a table of the others. Keys with the same notes share a row. */
+function keyBlocks(keys: ComposeKey[], prefix: string): string[] {
+  const alike = Map.groupBy(
     keys.flatMap((key) => rowsOf(key, prefix)),
+    ([, treatment, notes]) => `${treatment} ${notes}`,
   );
+  const rows = [...alike.values()].map((same) => {
+    const [, treatment = "", notes = ""] = same[0] ?? [];
+    return [same.map(([name]) => name).join(", "), treatment, notes];
+  });
+  return [
+    ...rows.flatMap(([names, treatment, notes]) => (notes ? [] : `These keys are ${treatment}: ${names}.`)),
+    table(
+      ["key", "is", "notes"],
+      rows.filter(([, , notes]) => notes),
+    ),
+  ];
+}
 
 /** The page of all keys of compose files. */
 export function composePage(): string {
@@ -58,12 +71,12 @@ with the file and line, and ignores the key. It rejects the file if a running se
     `\`docker stack deploy\` also works, but reads the file itself and ignores or refuses many keys: among them \`build\`, \`depends_on\`, \`tmpfs\`,
 \`privileged\`, \`devices\`, \`gpus\`, the hooks, the address of a port, and secrets from \`environment\` or \`content\`.`,
     "## Top-level keys",
-    keyTable(
+    ...keyBlocks(
       top.map((key) => (isServices(key) ? { ...key, children: [] } : key)),
       "",
     ),
     "## Keys of a service",
-    keyTable(top.find(isServices)?.children ?? [], SERVICE),
+    ...keyBlocks(top.find(isServices)?.children ?? [], SERVICE),
     "## Creel's extensions",
     "Most of Creel's extensions are [labels](labels.md). A [bind mount](../data/bind-mounts.md) in long syntax also accepts these keys:",
     table(

@@ -4,13 +4,32 @@ import { code, page, plain, table } from "./markdown.ts";
 
 /** The page of all errors. */
 export function errorsPage(): string {
-  const rows = Object.entries<ErrorEntry>(ERRORS)
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, { status, text, hint }]) => [code(name), String(status), plain(text), plain(hint)]);
+  const errors = Object.entries<ErrorEntry>(ERRORS).sort(([a], [b]) => (a < b ? -1 : 1));
+  const hasFixedText = ([, { text, hint }]: [string, ErrorEntry]): boolean =>
+    Boolean(hint) || !/^\{\w+\}$/.test(text);
+  const rows = errors
+    .filter(hasFixedText)
+    .map(([name, { status, text, hint }]) => [
+      code(name),
+      String(status),
+      plain(hint ? `${text} (${hint})` : text),
+    ]);
+  const byStatus = Map.groupBy(
+    errors.filter((error) => !hasFixedText(error)),
+    ([, { status }]) => status,
+  );
   return page("Errors", "shared/src/errors/registry.ts and tools/src/generate/reference/causes.ts", [
     `The REST API responds with the HTTP status and \`{"message": "TEXT (HINT)"}\`. Creel's components exchange the error code, which never
-changes. Words in braces are placeholders. Where the text is only {message}, it depends on the case.`,
-    table(["code", "status", "text", "hint"], rows),
+changes. Words in braces are placeholders.`,
+    table(["code", "status", "message"], rows),
+    "## Errors without a fixed text",
+    "The message of these errors depends on the case.",
+    table(
+      ["status", "codes"],
+      [...byStatus]
+        .sort(([a], [b]) => a - b)
+        .map(([status, group]) => [String(status), group.map(([name]) => code(name)).join(", ")]),
+    ),
     "## Causes",
     "[`creel why`](../monitor/troubleshooting.md) lists the causes of an object's state. In its JSON output, each cause has one of these codes.",
     table(
