@@ -42,10 +42,12 @@ describe("the reference", () => {
       if (!section) return name;
       const help = command.createHelp();
       return help.visibleOptions(command).flatMap((option) => {
-        const list = section
-          .split("\n")
-          .find((line) => line.startsWith("- ") && line.includes(`\`${option.long}\``));
-        const source = list ? headed(/\(#(.*?)\)/.exec(list)?.[1] ?? "") : section;
+        // the link of a shared option surrounds its name, and that to another command precedes it
+        const flag = `\`${option.long}\``;
+        const anchor =
+          new RegExp(`^Shared options:.*?${flag}.*?\\(#(.*?)\\)`, "m").exec(section)?.[1] ??
+          new RegExp(`^Options as in .*?\\(#(.*?)\\).*${flag}`, "m").exec(section)?.[1];
+        const source = anchor ? headed(anchor) : section;
         const row = `| \`${option.flags}\` | ${help.optionDescription(option).replaceAll("\n", " ")} |`;
         const isExplained = source.replaceAll("\\", "").includes(row.replaceAll("\\", ""));
         return isExplained || option.long === "--help" ? [] : `${name} ${option.flags}`;

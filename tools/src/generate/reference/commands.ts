@@ -41,7 +41,7 @@ function afterwordBlocks(command: Command): string[] {
       const indented = lines.filter((line) => line.startsWith("  "));
       return [
         plain(lines.filter((line) => !indented.includes(line)).join(" ")),
-        indented.length === 0 ? "" : ["```", ...indented.map((line) => line.slice(2)), "```"].join("\n"),
+        indented.map((line) => `  ${line}`).join("\n"),
       ];
     });
 }
@@ -72,6 +72,9 @@ function optionTable(options: OptionRow[]): string {
   return rows.length === 0 ? "" : table(["option", "meaning"], rows);
 }
 
+/** These repeat other commands, so they refer to those and not the other way round. */
+const isDerived = (command: Command): boolean => /^creel (plan|compose) /.test(fullName(command));
+
 /** Maps each command to the one whose section describes it: of those with the same help, the one with the fewest words. */
 function originalsOf(commands: Command[]): Map<Command, Command> {
   const depth = (command: Command): number => fullName(command).split(" ").length;
@@ -85,7 +88,7 @@ function originalsOf(commands: Command[]): Map<Command, Command> {
   );
 }
 
-function sharedSections(commands: Command[]): (OptionSource & { title: string })[] {
+function sharedSections(commands: Command[]): OptionSource[] {
   return SHARED_OPTIONS.map(({ title, command, names }) => {
     const available = commands.filter((each) => fullName(each) === command).flatMap(optionsOf);
     const options = names.map((name) => {
@@ -93,7 +96,7 @@ function sharedSections(commands: Command[]): (OptionSource & { title: string })
       if (!option) throw new Error(`${command} has no option ${name}: correct SHARED_OPTIONS`);
       return option;
     });
-    return { title, options, link: `[${title.replace(" options", "")}](#${anchorOf(title)})`, minimum: 1 };
+    return { title, options };
   });
 }
 
@@ -113,45 +116,46 @@ function subcommandBlocks(group: Command, originals: Map<Command, Command>): str
     .map((child) => [code(child.name()), summaryOf(child)]);
   return [
     links.length === 0 ? "" : `Commands: ${links.join(", ")}.`,
-    others.length === 0 ? "" : table(["command", "use instead"], others),
+    others.length === 0 ? "" : table(["command", "description"], others),
   ];
 }
 
-/** A command links to an earlier one if they have at least this many options in common. */
-const MINIMUM_IN_COMMON = 3;
-
 const INTRODUCTION = `This page has the help of every command. [The command line](cli.md) explains what all commands share.
 
-A command's section names all of its options. Those in its table are explained there. Those in the list below the table are explained
-where the link leads: under [Shared options](#shared-options), or at another command. \`creel COMMAND --help\` prints them all in full.`;
+A command's section names all of its options. Those that it shares with other commands follow its table, and link to their
+explanation. \`creel COMMAND --help\` prints them all in full.`;
 
 /** The page of all commands and their options. */
 export async function commandsPage(): Promise<string> {
   const program = makeProgram();
-  const [, ...all] = await withDescendants(program);
+  const [, ...inPageOrder] = await withDescendants(program);
+  const all = inPageOrder.toSorted((a, b) => Number(isDerived(a)) - Number(isDerived(b)));
   const originals = originalsOf(all);
   const shared = sharedSections(all);
-  const sources: OptionSource[] = [...shared];
-  const sections: string[] = [];
-  for (const command of all.filter((each) => originals.get(each) === each)) {
-    const { own, references } = splitOptions(optionsOf(command), sources);
-    sources.push({ link: `As in ${link(command)}`, options: own, minimum: MINIMUM_IN_COMMON });
+  const isOriginal = (command: Command): boolean => originals.get(command) === command;
+  const sources: OptionSource[] = [];
+  const optionBlocks = new Map<Command, string[]>();
+  for (const command of all.filter(isOriginal)) {
+    const { own, references } = splitOptions(optionsOf(command), shared, sources);
+    sources.push({ title: fullName(command), options: own });
+    optionBlocks.set(command, [optionTable([...argumentsOf(command), ...own]), ...references]);
+  }
+  const section = (command: Command): string[] => {
     const aliases = all
       .filter((each) => originals.get(each) === command)
       .flatMap((each) => (each === command ? each.aliases() : fullNames(each)))
       .map(code)
       .join(", ");
     const hasArguments = !/^(\[options\])? ?(COMMAND)?$/.test(command.usage());
-    sections.push(
+    return [
       `${command.parent === program ? "##" : "###"} ${fullName(command)}`,
       `${sentence(command.description())}${aliases && ` Also called ${aliases}.`}`,
       hasArguments ? `Usage: ${code(`${fullName(command)} ${command.usage()}`)}` : "",
       ...subcommandBlocks(command, originals),
-      optionTable([...argumentsOf(command), ...own]),
-      references.join("\n"),
+      ...(optionBlocks.get(command) ?? []),
       ...afterwordBlocks(command),
-    );
-  }
+    ];
+  };
   return page("Commands", "cli/src/command-tree.ts", [
     INTRODUCTION,
     table(
@@ -162,7 +166,7 @@ export async function commandsPage(): Promise<string> {
     optionTable(optionsOf(program)),
     "## Shared options",
     ...shared.flatMap(({ title, options }) => [`### ${title}`, optionTable(options)]),
-    ...sections,
+    ...inPageOrder.filter(isOriginal).flatMap(section),
   ]);
 }
 

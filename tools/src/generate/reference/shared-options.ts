@@ -1,5 +1,6 @@
 // Explains an option once: other commands that take it name it, and link to the explanation.
 
+import { anchorOf } from "../../anchor.mjs";
 import { code } from "./markdown.ts";
 
 /** An option as the help shows it. */
@@ -13,11 +14,8 @@ export interface OptionRow {
 
 /** A section of the page, and the options that it explains. */
 export interface OptionSource {
-  /** Markdown. */
-  link: string;
+  title: string;
   options: OptionRow[];
-  /** With fewer options in common, a command repeats their explanations instead of linking here. */
-  minimum: number;
 }
 
 /** Options that many commands take. Their texts come from the help of `command`. */
@@ -42,20 +40,40 @@ export const SHARED_OPTIONS = [
 const explains = (source: OptionSource, { flags, meaning }: OptionRow): boolean =>
   source.options.some((other) => other.flags === flags && other.meaning === meaning);
 
-/** Splits a command's options into those that it must explain itself, and lines that refer to `sources` for the others. */
+/** Assigns options to the sources that explain at least `minimum` of them, beginning with the one that explains most. */
+function assign(options: OptionRow[], sources: OptionSource[], minimum: number): OptionSource[] {
+  const [best] = sources
+    .map((source) => ({ ...source, options: options.filter((option) => explains(source, option)) }))
+    .sort((a, b) => b.options.length - a.options.length);
+  if (!best || best.options.length < minimum) return [];
+  return [best, ...assign(without(options, [best]), sources, minimum)];
+}
+
+const without = (options: OptionRow[], sources: OptionSource[]): OptionRow[] =>
+  options.filter((option) => !sources.some((source) => explains(source, option)));
+
+const namesOf = ({ options }: OptionSource): string => options.map(({ name }) => code(name)).join(", ");
+
+/**
+ * Splits a command's options into those that it explains itself, and paragraphs that link to the others. It refers to another
+ * command only for three or more options that are a third of its own, so that they are not scattered over the page.
+ */
 export function splitOptions(
   options: OptionRow[],
-  sources: OptionSource[],
+  shared: OptionSource[],
+  commands: OptionSource[],
 ): { own: OptionRow[]; references: string[] } {
-  const [best] = sources
-    .map((source) => ({ source, common: options.filter((option) => explains(source, option)) }))
-    .filter(({ source, common }) => common.length >= source.minimum)
-    .sort((a, b) => b.common.length - a.common.length);
-  if (!best) return { own: options, references: [] };
-  const { own, references } = splitOptions(
-    options.filter((option) => !best.common.includes(option)),
-    sources,
-  );
-  const names = best.common.map(({ name }) => code(name)).join(", ");
-  return { own, references: [`- ${best.source.link}: ${names}`, ...references] };
+  const groups = assign(options, shared, 1);
+  const rest = without(options, groups);
+  const others = assign(rest, commands, Math.max(3, rest.length / 3));
+  const links = groups.map((group) => `[${namesOf(group)}](#${anchorOf(group.title)})`);
+  return {
+    own: without(rest, others),
+    references: [
+      ...others.map(
+        (other) => `Options as in [${code(other.title)}](#${anchorOf(other.title)}): ${namesOf(other)}.`,
+      ),
+      links.length === 0 ? "" : `Shared options: ${links.join(", ")}.`,
+    ],
+  };
 }
