@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
 import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { LABELS } from "@creel/shared/labels";
-import { fullName, loadCommand } from "../../cli/src/command.ts";
-import { makeProgram } from "../../cli/src/program.ts";
 import { ERRORS } from "../../shared/src/errors/registry.ts";
-import { commandsPage } from "../src/generate/reference/commands.ts";
+import { commandsPage, optionsByCommand } from "../src/generate/reference/commands.ts";
 import { treatmentOf } from "../src/generate/reference/compose.ts";
 import { composeKeys, withChildren } from "../src/generate/reference/compose-keys.ts";
 import { errorsPage } from "../src/generate/reference/errors.ts";
@@ -17,40 +15,29 @@ function wordsIn(paths: RegExp, word: RegExp): Set<string> {
   return new Set(sources().flatMap(({ path, text }) => (paths.test(path) ? (text.match(word) ?? []) : [])));
 }
 
-/** The commands below `parent` that its help lists, without old names and unsupported commands. */
-async function listedCommands(parent = makeProgram()): Promise<(typeof parent)[]> {
-  const children = parent
-    .createHelp()
-    .visibleCommands(await loadCommand(parent))
-    .filter((each) => !/^(Renamed|Unsupported) /.test(each.helpGroup()));
-  return [...children, ...(await Promise.all(children.map((each) => listedCommands(each)))).flat()];
-}
-
 describe("the reference", () => {
   it("names each option of a command in its section, and explains it there or behind a link", async function () {
     this.timeout(120_000);
     const sections = (await commandsPage()).split(/^#+ /m);
     const headed = (anchor: string): string =>
       sections.find((text) => text.split("\n")[0]?.toLowerCase().replaceAll(" ", "-") === anchor) ?? "";
-    const commands = await listedCommands();
-    assert.ok(commands.length > 300);
-    const unexplained = commands.flatMap((command) => {
-      const name = fullName(command);
+    const commands = await optionsByCommand();
+    assert.ok(commands.size > 300);
+    const unexplained = [...commands].flatMap(([name, options]) => {
       const section =
         headed(name.replaceAll(" ", "-")) ||
         sections.find((text) => /Also called .*/.exec(text)?.[0].includes(`\`${name}\``));
       if (!section) return name;
-      const help = command.createHelp();
-      return help.visibleOptions(command).flatMap((option) => {
+      return options.flatMap((option) => {
         // the link of a shared option surrounds its name, and that to another command precedes it
-        const flag = `\`${option.long}\``;
+        const flag = `\`${option.name}\``;
         const anchor =
           new RegExp(`^Shared options:.*?${flag}.*?\\(#(.*?)\\)`, "m").exec(section)?.[1] ??
           new RegExp(`^Options as in .*?\\(#(.*?)\\).*${flag}`, "m").exec(section)?.[1];
         const source = anchor ? headed(anchor) : section;
-        const row = `| \`${option.flags}\` | ${help.optionDescription(option).replaceAll("\n", " ")} |`;
+        const row = `| \`${option.flags}\` | ${option.meaning.replaceAll("\n", " ")} |`;
         const isExplained = source.replaceAll("\\", "").includes(row.replaceAll("\\", ""));
-        return isExplained || option.long === "--help" ? [] : `${name} ${option.flags}`;
+        return isExplained ? [] : `${name} ${option.flags}`;
       });
     });
     assert.deepEqual(unexplained, []);

@@ -170,6 +170,12 @@ export async function commandsPage(): Promise<string> {
   ]);
 }
 
+/** The options of each command that the page must cover, by the command's full name. */
+export async function optionsByCommand(): Promise<Map<string, OptionRow[]>> {
+  const [, ...all] = await withDescendants(makeProgram());
+  return new Map(all.map((command) => [fullName(command), optionsOf(command)]));
+}
+
 /** Every command, hidden ones included, with its long options. */
 export async function allCommands(
   from: Command = makeProgram(),
