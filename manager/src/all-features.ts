@@ -1,4 +1,3 @@
-import type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
 import type { ManagerContext, ManagerFeature } from "./feature.ts";
 import { alerts } from "./features/alerts/feature.ts";
 import { backups } from "./features/backups/feature.ts";
@@ -25,8 +24,10 @@ import { sleep } from "./features/sleep/feature.ts";
 import { stacks } from "./features/stacks/feature.ts";
 import { standby } from "./features/standby/feature.ts";
 import { users } from "./features/users/feature.ts";
+import { volumeOperations } from "./features/volume-operations/feature.ts";
 import { volumes } from "./features/volumes/feature.ts";
 import { whatIf } from "./features/what-if/feature.ts";
+import type { ManagerDependencies } from "./startup/dependencies.ts";
 
 export { RoutingTable } from "./features/sites/table.ts";
 
@@ -50,6 +51,7 @@ const BY_NAME = {
   sleep,
   members,
   volumes,
+  volumeOperations,
   backups,
   standby,
   keptCopies,

@@ -31,6 +31,9 @@ export interface ManagerFeature<Dependencies = unknown> extends RequestChecks, S
   serve?(context: ManagerContext & Dependencies & HostExplainers): object;
 }
 
+/** The features as the core gets them: with every hook that needs no dependencies. */
+export type Features = readonly Omit<ManagerFeature, "controllers" | "serve">[];
+
 /** A feature's explanation of a host name's state. */
 export type HostExplanation = Pick<Why, "summary" | "causes">;
 

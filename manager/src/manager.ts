@@ -15,24 +15,25 @@ import { MembershipReconciler } from "./cluster/membership/reconciler.ts";
 import { watchForRemoval } from "./cluster/membership/removal-check.ts";
 import { actingRole } from "./cluster/membership/roles.ts";
 import { Membership } from "./cluster/membership/service.ts";
-import { dependenciesOf, type ManagerDependencies } from "./cluster/startup/dependencies.ts";
-import type { ManagerOptions } from "./cluster/startup/options.ts";
-import { newMember, readMember, retireMember } from "./cluster/startup/raft-member.ts";
-import { openRaftServer } from "./cluster/startup/raft-server.ts";
-import { Startup } from "./cluster/startup/startup.ts";
 import { stuckText, verdictOf } from "./diagnostics/causes/verdict.ts";
+import { type ClusterEvent, eventsOf } from "./diagnostics/events.ts";
 import { Monitor } from "./diagnostics/status/monitor.ts";
 import { withStatus } from "./diagnostics/status/why.ts";
 import { DeploymentMarks } from "./diagnostics/usage/deployment-marks.ts";
 import { why } from "./diagnostics/why/why.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import type { ManagerContext } from "./feature.ts";
-import { Orchestrator } from "./orchestration/orchestrator.ts";
-import { DryRun } from "./orchestration/plan/dry-run.ts";
-import { ChangePlan } from "./orchestration/plan/plan.ts";
-import { Control } from "./requests.ts";
+import { allLoops } from "./leader/all-loops.ts";
+import { Orchestrator } from "./leader/orchestrator.ts";
+import { DryRun } from "./leader/plan/dry-run.ts";
+import { ChangePlan } from "./leader/plan/plan.ts";
+import { Control } from "./leader/requests.ts";
+import { dependenciesOf, type ManagerDependencies } from "./startup/dependencies.ts";
+import type { ManagerOptions } from "./startup/options.ts";
+import { newMember, readMember, retireMember } from "./startup/raft-member.ts";
+import { openRaftServer } from "./startup/raft-server.ts";
+import { Startup } from "./startup/startup.ts";
 import { ClockWatch } from "./state/clock/clock-watch.ts";
-import { type ClusterEvent, eventsOf } from "./state/events.ts";
 import { Replica } from "./state/replica/replica.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./state/store/mod.ts";
 
@@ -132,7 +133,7 @@ export class Manager {
       identity: options.identity,
       server,
       leadsAfterOutage: () => this.#leadsAfterOutage,
-      rehearse: (fork) => new DryRun(fork, { clock, random }),
+      rehearse: (fork) => new DryRun(fork, { clock, random, features: FEATURES }),
       control: (request) => this.control(request),
       managers: () => this.managers(),
       why: (view, kind, id) => this.#why(view, kind, id),
@@ -140,7 +141,7 @@ export class Manager {
     };
     const membership = new Membership(context);
     this.#context = context;
-    this.#control = new Control(context);
+    this.#control = new Control({ ...context, features: FEATURES });
     this.features = serveFeatures(context);
     this.#dispatcher = new Dispatcher(context, new RoutingTable());
     this.#clockWatch = new ClockWatch({
@@ -150,6 +151,7 @@ export class Manager {
     this.#orchestrator = new Orchestrator({
       ...context,
       hasClockJumped: () => this.#clockWatch.hasJumped,
+      createLoops: () => allLoops(FEATURES),
       createControllers: () =>
         FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(context) ?? {})).map(
           ([name, controller]) => ({ name, controller }),
@@ -233,7 +235,11 @@ export class Manager {
     const { clock, random } = this.#options;
     return this.#plans.run(async () => {
       await this.#replica.linearizableView();
-      const plan = new ChangePlan(this.#replica.fork(), this.#raft.status(), { clock, random });
+      const plan = new ChangePlan(this.#replica.fork(), this.#raft.status(), {
+        clock,
+        random,
+        features: FEATURES,
+      });
       await change({ view: async () => plan.view(), control: async (request) => plan.control(request) });
       return await plan.finish(checksNodeLoss);
     });

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { withTimeout } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { Orchestrator, type OrchestratorOptions } from "../src/orchestration/orchestrator.ts";
+import { FEATURES } from "../src/all-features.ts";
+import { allLoops } from "../src/leader/all-loops.ts";
+import { Orchestrator, type OrchestratorOptions } from "../src/leader/orchestrator.ts";
 import { HandClock } from "./support/hand-clock.ts";
 import { Sim } from "./support/sim.ts";
 import { aServiceSpec } from "./support/specs.ts";
@@ -23,6 +25,7 @@ function slowLeader() {
   const time = { hasJumped: false };
   const orchestrator = new Orchestrator({
     replica: { view: () => sim.view, propose },
+    createLoops: () => allLoops(FEATURES),
     createControllers: () => [],
     hasClockJumped: () => time.hasJumped,
     clock,

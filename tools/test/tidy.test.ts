@@ -1,8 +1,12 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../src/root.ts";
 import { checkAnchors } from "../src/tidy/anchors.ts";
 import { checkCycles } from "../src/tidy/cycles.ts";
 import { checkClosedFeatures, checkStoreKinds } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
+import { checkLayers, LAYERS } from "../src/tidy/layers.ts";
 import { checkPolicy } from "../src/tidy/policy.ts";
 import { checkReference } from "../src/tidy/reference.ts";
 import { checkStrayTests } from "../src/tidy/stray-tests.ts";
@@ -12,6 +16,27 @@ import { checkAssertionsInWaits } from "../src/tidy/waits.ts";
 const source = (path: string, text: string): Source => ({ path, text, lines: text.split("\n") });
 
 describe("tidy", () => {
+  it("rejects an import from a higher layer, and a file that is in no layer", () => {
+    const count = (path: string, text: string): number =>
+      checkLayers([source(`manager/src/${path}`, text)]).length;
+    assert.equal(count("state/a.ts", 'import { b } from "../diagnostics/b.ts";'), 1);
+    assert.equal(count("cluster/ca/a.ts", 'import type { Manager } from "../../manager.ts";'), 1);
+    assert.equal(count("leader/a.ts", 'export { FEATURES } from "../all-features.ts";'), 1);
+    assert.equal(count("leader/a.ts", 'await import("../features/jobs/runs.ts");'), 1);
+    assert.equal(count("helpers/a.ts", ""), 1);
+    assert.equal(count("diagnostics/a.ts", 'import { b } from "../state/b.ts";'), 0);
+    assert.equal(count("features/jobs/a.ts", 'import { b } from "../sites/b.ts";'), 0);
+  });
+
+  it("enforces the order of layers that each README shows", () => {
+    for (const [folder, layers] of Object.entries(LAYERS)) {
+      const readme = readFileSync(join(root, folder, "../README.md"), "utf8");
+      const [table = ""] = /^\| layer \|.*?\n(?!\|)/ms.exec(readme) ?? [];
+      const shown = [...table.matchAll(/^\| \[?`(.+?)`/gm)].map(([, name]) => name);
+      assert.deepEqual(shown, layers);
+    }
+  });
+
   it("keeps a closed feature's code and records in its folder", () => {
     const count = (path: string, from: string): number =>
       checkClosedFeatures([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;

@@ -7,13 +7,19 @@ import {
 } from "@creel/shared/gen/cluster/v1/announcements.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector, NodeServer } from "@creel/shared/tls";
-import type { Manager } from "../manager.ts";
-import { isReady } from "../state/store/mod.ts";
+import { isReady, type StoreView } from "../state/store/mod.ts";
 import { nodeAddress, openNode } from "./grpc/addresses.ts";
 
 const INTERVAL_MS = 3_000;
 const CALL_TIMEOUT_MS = 2_000;
 const MAX_MANAGERS = 20;
+
+/** The part of a manager that announcements read. */
+interface Announcer {
+  readonly leading: boolean;
+  managers(): { addr: string }[];
+  view(): StoreView;
+}
 
 /** Serves the RPC by which the leader sends this node the managers' addresses. */
 export function serveAnnouncements(server: NodeServer, onManagers: (addrs: string[]) => void): void {
@@ -28,7 +34,7 @@ export function serveAnnouncements(server: NodeServer, onManagers: (addrs: strin
 
 /** Announces the managers' addresses while this node leads, until `signal` aborts. */
 export async function announce(
-  currentManager: () => Manager | undefined,
+  currentManager: () => Announcer | undefined,
   peers: NodeConnector,
   clock: Clock,
   signal: AbortSignal,

@@ -2,7 +2,7 @@
 // runtime-native/net/src/types/announcement.rs uses these keys.
 import { createHmac } from "node:crypto";
 import type { AnnouncementKeys } from "@creel/shared/gen/engine/v1/network.ts";
-import { mayStillServe } from "../orchestration/loops/lost-tasks.ts";
+import { mayStillServe } from "../state/node-condition.ts";
 import type { ChangeSet, StoreView } from "../state/store/mod.ts";
 
 /** Issues each node's keys for a network. */

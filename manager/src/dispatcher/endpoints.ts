@@ -13,21 +13,20 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
-import { type Cohort, ServiceBackends, tasksOf } from "../orchestration/loops/backends.ts";
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../orchestration/loops/identity/policy.ts";
 import { usesAddresses } from "../orchestration/loops/kept-addresses.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
 import { replannedServices } from "../state/feature-state/mod.ts";
+import { type Cohort, ServiceBackends, tasksOf } from "../state/serving/backends.ts";
+import { hasMemberCheck, hasMembers } from "../state/serving/members.ts";
 import {
   acceptsTraffic,
   awaitsPorts,
   type Change,
   type ChangeSet,
   changesOf,
-  hasMemberCheck,
-  hasMembers,
   isDown,
   occupiesNode,
   type StoreView,

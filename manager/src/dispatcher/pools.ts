@@ -4,7 +4,7 @@
 import { maxOf } from "@creel/shared";
 import type { PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Pool, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
-import type { Cohort, ServiceBackends } from "../orchestration/loops/backends.ts";
+import type { Cohort, ServiceBackends } from "../state/serving/backends.ts";
 
 /** The part of a balancer that says where connections go. */
 export interface BalancerLayout {

@@ -15,8 +15,8 @@ import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RaftStatus } from "node-raft-server";
 import type { DiagnosticContext } from "../../src/diagnostics/causes/problem.ts";
 import { detectNodeProblems } from "../../src/diagnostics/status/nodes.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { featureLevelOf } from "../../src/state/replica/features.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -7,7 +7,7 @@ import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import { stuckText, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { Control } from "../../src/requests.ts";
+import { Control } from "../../src/leader/requests.ts";
 import { Replica } from "../../src/state/replica/replica.ts";
 import { Store } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
@@ -68,6 +68,7 @@ describe("published ports of two services created at the same time", () => {
         },
       } as unknown as Replica;
       const control = new Control({
+        features: FEATURES,
         replica,
         peers: {} as NodeConnector,
         clock: systemClock,

@@ -16,7 +16,7 @@ import { USERS } from "@creel/shared/kinds/users";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { moveOf } from "../../src/features/backups/requests.ts";
 import { defaultConfig } from "../../src/features/backups/settings.ts";
-import { proposalFor } from "../../src/requests.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
-import { StepExecutor } from "../../src/orchestration/runner/step-executor.ts";
+import { StepExecutor } from "../../src/workflows/step-executor.ts";
 
 function start() {
   const state = { step: "copy" };

@@ -18,12 +18,8 @@ import { withReachability } from "../../src/features/connectivity/reachability.t
 import { RoutingTable } from "../../src/features/sites/table.ts";
 import { adoptVolume } from "../../src/features/volumes/requests.ts";
 import { usesAddresses } from "../../src/orchestration/loops/kept-addresses.ts";
-import {
-  type LostTaskVerdict,
-  lostTaskVerdict,
-  type NodeCondition,
-  nodeCondition,
-} from "../../src/orchestration/loops/lost-tasks.ts";
+import { type LostTaskVerdict, lostTaskVerdict } from "../../src/orchestration/loops/lost-tasks.ts";
+import { type NodeCondition, nodeCondition } from "../../src/state/node-condition.ts";
 import { occupiesNode } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";

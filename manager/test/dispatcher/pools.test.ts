@@ -5,7 +5,7 @@ import type { TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Backend, Balancer } from "@creel/shared/gen/engine/v1/network.ts";
 import { policyOf } from "@creel/shared/policy";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { ServiceBackends, tasksOf } from "../../src/orchestration/loops/backends.ts";
+import { ServiceBackends, tasksOf } from "../../src/state/serving/backends.ts";
 import { fullChange, type TaskRecord } from "../../src/state/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
 import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/diagnostics/why/why.ts";
-import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { allLoops } from "../../src/leader/all-loops.ts";
 import { FailureTracker, isolateLoops } from "../../src/orchestration/loops/isolation.ts";
 import type { NamedLoop } from "../../src/orchestration/loops/mod.ts";
 import { Sim } from "../support/sim.ts";
@@ -20,7 +20,7 @@ describe("a loop that throws", () => {
         throw new TypeError("a bug");
       },
     });
-    const create = () => allLoops().map((loop) => (loop.name === name ? broken(loop) : loop));
+    const create = () => allLoops(FEATURES).map((loop) => (loop.name === name ? broken(loop) : loop));
     const sim = new Sim(1, () => isolateLoops(create, new FailureTracker(createLogger("fatal"))));
     sim.cluster();
     sim.nodes("a");

@@ -5,9 +5,9 @@ import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/object
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { rotateSecretOrConfig } from "../../src/control/secrets.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { SECRETS } from "../../src/state/secrets-and-configs.ts";
 import { isFinished } from "../../src/state/store/mod.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aReference, aSecret, aServiceSpec, aTaskSpec, putSecret } from "../support/specs.ts";
 

@@ -11,7 +11,8 @@ import { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
-import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { FEATURES } from "../../src/all-features.ts";
+import { allLoops } from "../../src/leader/all-loops.ts";
 import { withMovedPorts } from "../../src/orchestration/loops/readiness/moved-ports.ts";
 import { awaitsPorts, isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { MemberSim } from "../members/support.ts";
@@ -26,7 +27,7 @@ class Web extends Sim {
   readonly #spec: ServiceSpec;
 
   constructor(update: Partial<UpdateConfig> = {}, more: Partial<ServiceSpec> = {}) {
-    super(1, () => allLoops().filter(({ name }) => CORE_LOOPS.includes(name)));
+    super(1, () => allLoops(FEATURES).filter(({ name }) => CORE_LOOPS.includes(name)));
     const config = UpdateConfig.fromPartial({ parallelism: 1, monitor: 5_000, ...update });
     this.#spec = aServiceSpec("web", 2, { update: config, rollback: config, ...more });
     this.broken.set("crashes", TaskState.TASK_STATE_RUNNING);

@@ -3,8 +3,9 @@ import { type Plan, seededRandom, systemClock } from "@creel/shared";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
-import { ChangePlan } from "../../src/orchestration/plan/plan.ts";
-import { proposalFor } from "../../src/requests.ts";
+import { FEATURES } from "../../src/all-features.ts";
+import { ChangePlan } from "../../src/leader/plan/plan.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -34,7 +35,7 @@ const reserving = (name: string, replicas: number, gib: number) =>
 
 async function planOf(sim: Sim, ...requests: ControlRequest[]): Promise<Plan> {
   const clock = { ...systemClock, now: () => Date.now() };
-  const plan = new ChangePlan(sim.store.fork(), raft, { clock, random });
+  const plan = new ChangePlan(sim.store.fork(), raft, { features: FEATURES, clock, random });
   for (const each of requests) plan.control(each);
   return await plan.finish();
 }
@@ -90,7 +91,11 @@ describe("a plan", () => {
   });
 
   it("simulates no node loss if that is turned off", async () => {
-    const plan = new ChangePlan(threeNodes().store.fork(), raft, { clock: systemClock, random });
+    const plan = new ChangePlan(threeNodes().store.fork(), raft, {
+      features: FEATURES,
+      clock: systemClock,
+      random,
+    });
     plan.control(create(aServiceSpec("web", 3)));
     const { fits, withoutANode } = await plan.finish(false);
     assert.deepEqual([fits, withoutANode.checked, withoutANode.nodes], [true, 0, 3]);

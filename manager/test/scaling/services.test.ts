@@ -3,11 +3,11 @@ import { TaskLoad } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { FEATURES } from "../../src/all-features.ts";
+import { eventsOf } from "../../src/diagnostics/events.ts";
 import { serviceHealth } from "../../src/diagnostics/status/services.ts";
 import { whyService } from "../../src/diagnostics/why/service.ts";
 import { LoadScaler } from "../../src/features/scaling/load/controller.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
-import { eventsOf } from "../../src/state/events.ts";
 import { replicasIn, withReplicas } from "../../src/state/feature-state/scaling-rule.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 

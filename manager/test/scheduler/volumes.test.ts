@@ -4,8 +4,8 @@ import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/diagnostics/why/why.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { LEFT } from "../../src/state/store/mod.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 

@@ -13,9 +13,9 @@ import type { RequestContext } from "../../src/control/proposal.ts";
 import { loginWarnings } from "../../src/features/dashboard/warnings.ts";
 import { listRoutes } from "../../src/features/sites/list.ts";
 import { RoutingTable } from "../../src/features/sites/table.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { fullChange } from "../../src/state/store/mod.ts";
 import { Cluster } from "../status/support.ts";
+import { proposalFor } from "../support/requests.ts";
 
 const HOST = "creel.example";
 const address = (fields: Partial<SharedDashboard> = {}) =>

@@ -14,8 +14,8 @@ import { Decider } from "../../src/features/alerts/decide.ts";
 import { FailureWatch } from "../../src/features/sites/failure-watch.ts";
 import { whyRoute } from "../../src/features/sites/why.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { Cluster } from "../status/support.ts";
+import { proposalFor } from "../support/requests.ts";
 import { aTaskSpec } from "../support/specs.ts";
 
 const ROUTE = "shop.internal/";

@@ -3,9 +3,9 @@ import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { RoutingTable } from "../../src/features/sites/table.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { fullChange } from "../../src/state/store/mod.ts";
 import { Cluster } from "../status/support.ts";
+import { proposalFor } from "../support/requests.ts";
 
 class Sites extends Cluster {
   /** Returns the warnings. The name's first part is the stack. */

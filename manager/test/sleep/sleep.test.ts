@@ -7,11 +7,12 @@ import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { affectsRetainedResources, RetainedResources } from "../../src/dispatcher/retained-resources.ts";
 import { sleepCauses } from "../../src/features/sleep/why.ts";
-import { DryRun } from "../../src/orchestration/plan/dry-run.ts";
-import { ChangePlan } from "../../src/orchestration/plan/plan.ts";
+import { DryRun } from "../../src/leader/plan/dry-run.ts";
+import { ChangePlan } from "../../src/leader/plan/plan.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";
 import { deploy, deployed, follower, IDLE_MS, labelled, site, sleeping } from "../scaling/sleeping-stack.ts";
 import { service } from "../stacks/cluster.ts";
@@ -234,6 +235,7 @@ describe("a sleeping service with a volume", () => {
     const [sim, home] = await withData();
     const planOf = (drained?: string): Promise<Plan> => {
       const plan = new ChangePlan(sim.store.fork(), {} as RaftStatus, {
+        features: FEATURES,
         clock: systemClock,
         random: sim.random,
       });
@@ -437,7 +439,11 @@ describe("a change of a sleeping service", () => {
   it("is planned with the tasks that it starts", async () => {
     const sim = await sleeping(...stack("web:1"));
     sim.start(stack("web:2"));
-    const run = new DryRun(sim.store.fork(), { clock: new HandClock(), random: sim.random });
+    const run = new DryRun(sim.store.fork(), {
+      features: FEATURES,
+      clock: new HandClock(),
+      random: sim.random,
+    });
     assert.ok(await run.runToEnd());
     const running = run.view.recordsInState(TaskState.TASK_STATE_RUNNING);
     assert.deepEqual([...running].map(({ spec }) => spec.container?.image).sort(), ["db:1", "web:2"]);

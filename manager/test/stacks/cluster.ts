@@ -5,8 +5,8 @@ import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded, stackValue } from "@creel/shared/kinds/deployment";
 import type { RequestContext } from "../../src/control/proposal.ts";
-import { proposalFor } from "../../src/requests.ts";
 import { dataOf } from "../../src/state/secrets-and-configs.ts";
+import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 
 const labels = { "com.docker.stack.namespace": "s" };

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { Availability, TaskError, TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
-import { DryRun } from "../../src/orchestration/plan/dry-run.ts";
+import { FEATURES } from "../../src/all-features.ts";
+import { DryRun } from "../../src/leader/plan/dry-run.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
@@ -359,7 +360,7 @@ describe("a probation", () => {
     sim.up(big(1));
     sim.onProbation(big(2));
     sim.start(big(3));
-    const plan = new DryRun(sim.store, { clock: new HandClock(), random: sim.random });
+    const plan = new DryRun(sim.store, { features: FEATURES, clock: new HandClock(), random: sim.random });
     assert.ok(await plan.runToEnd());
     assert.deepEqual([sim.last.state, sim.serving()], ["completed", "web:3 web:3 web:3"]);
     assert.ok(sim.last.endedAt - sim.now < 20_000);

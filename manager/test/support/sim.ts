@@ -13,8 +13,10 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
-import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { FEATURES } from "../../src/all-features.ts";
+import { allLoops } from "../../src/leader/all-loops.ts";
 import { containerSource } from "../../src/orchestration/loops/identity/containers.ts";
+import type { NamedLoop } from "../../src/orchestration/loops/mod.ts";
 import { loopContext, runLoops } from "../../src/orchestration/loops/mod.ts";
 import { withRequiredPorts } from "../../src/orchestration/loops/readiness/readiness.ts";
 import {
@@ -66,13 +68,13 @@ export class Sim {
   onApply: (view: StoreView, changed: ChangeSet) => void = () => {};
   /** Share of rounds whose actions are partly lost, as after a change of the leader. */
   lossRate = 0;
-  private readonly newLoops: typeof allLoops;
-  private loops: ReturnType<typeof allLoops>;
+  private readonly newLoops: () => NamedLoop[];
+  private loops: NamedLoop[];
   private pending: ChangeSet = fullChange(0, this.now);
   private wakeAt: number | undefined;
   private index = 0;
 
-  constructor(seed = 1, newLoops = allLoops) {
+  constructor(seed = 1, newLoops = () => allLoops(FEATURES)) {
     this.newLoops = newLoops;
     this.loops = newLoops();
     this.random = seededRandom(seed);

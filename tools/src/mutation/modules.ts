@@ -17,7 +17,7 @@ export const MODULES: Record<string, MutatedModule> = {
   "backup-retention": {
     sources: [
       "worker/src/volumes/expired-snapshots.ts",
-      "manager/src/features/backups/operations/repository.ts#pruneRequest",
+      "manager/src/features/volume-operations/repository.ts#pruneRequest",
     ],
     tests: ["worker/test/retention.test.ts", "manager/test/backups/prune.test.ts"],
   },

@@ -7,7 +7,6 @@ const IMPORTS = /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[
 
 /** Folders that only sort modules by topic. They are not layers, so each of their entries is checked as a module of `src`. */
 const TOPICS = [
-  /^manager\/src\/(cluster|diagnostics|features|orchestration|state)\//,
   /^shared\/src\/(cluster|data|diagnostics|host|release|services|stacks|util)\//,
   /^e2e\/src\/(apps|clients|conformance|faults|images|inspect|lab|servers|trees)\//,
 ];
@@ -33,7 +32,8 @@ export function checkCycles(files: Source[]): string[] {
   return cyclesAmong(imports.flatMap(([importer, imported]) => siblingsOf(importer, imported) ?? []));
 }
 
-function typeScriptImports({ path, text }: Source): [string, string][] {
+/** The relative imports of a file, as pairs of paths. Tests are left out. */
+export function typeScriptImports({ path, text }: Source): [string, string][] {
   if (!path.endsWith(".ts") || path.includes("/test/")) return [];
   return [...text.matchAll(IMPORTS)].map(([, named, dynamic]) => [
     path,

@@ -3,9 +3,10 @@
 import { checkAnchors } from "./anchors.ts";
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
-import { checkClosedFeatures, checkFeatures, checkStoreKinds } from "./features.ts";
+import { checkClosedFeatures, checkStoreKinds } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
+import { checkLayers } from "./layers.ts";
 import { checkPolicy } from "./policy.ts";
 import { checkPurity } from "./purity.ts";
 import { checkReference } from "./reference.ts";
@@ -20,7 +21,7 @@ const files = sources();
 const complaints = [
   checkImports,
   checkCycles,
-  checkFeatures,
+  checkLayers,
   checkClosedFeatures,
   checkStoreKinds,
   checkSizes,

@@ -2,6 +2,8 @@ import type { Source } from "./files.ts";
 
 const PURE = [
   "manager/src/state/store/",
+  "manager/src/state/serving/",
+  "manager/src/state/node-condition.ts",
   "manager/src/orchestration/loops/",
   "manager/src/orchestration/scheduler/",
 ];

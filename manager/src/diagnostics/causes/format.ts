@@ -2,9 +2,9 @@ import type { WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { type Cause, CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
-import { changeText, failureText, nodeName } from "../task-texts.ts";
+import { changeText, failureText, nodeName } from "../../state/task-texts.ts";
 
-export { failureText, nodeName, stopText, terminationText } from "../task-texts.ts";
+export { failureText, nodeName, stopText, terminationText } from "../../state/task-texts.ts";
 
 /** A cause with defaults for the fields that are not in `more`. */
 export function newCause(

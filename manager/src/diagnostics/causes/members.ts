@@ -2,7 +2,8 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
 import { memberNames } from "../../orchestration/loops/member-stops.ts";
 import { addressedTasks, wantedReplicas } from "../../state/feature-state/mod.ts";
-import { acceptsTraffic, hasMemberCheck, type StoreView } from "../../state/store/mod.ts";
+import { hasMemberCheck } from "../../state/serving/members.ts";
+import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
 
 const RESULTS: Record<number, string> = {
   [CHECK_FAILURES.timeout]: "timed out",

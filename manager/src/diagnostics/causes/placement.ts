@@ -2,7 +2,7 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Explanation, explainTask, type Rejection } from "../../orchestration/scheduler/mod.ts";
 import { hasFailedDisk, isPaused, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
-import { nodeName } from "../task-texts.ts";
+import { nodeName } from "../../state/task-texts.ts";
 
 const NAMES_SHOWN = 3;
 

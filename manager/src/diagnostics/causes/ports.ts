@@ -1,16 +1,13 @@
 import type { WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { missingPorts } from "../../orchestration/loops/readiness/required-ports.ts";
+import { findPortFailures, mayServePort, type PortFailure, targetPorts } from "../../state/serving/ports.ts";
 import {
   acceptsTraffic,
   conditionText,
-  findPortFailures,
   isReady,
-  mayServePort,
-  type PortFailure,
   type StoreView,
   type TaskRecord,
-  targetPorts,
 } from "../../state/store/mod.ts";
 import { newCause, taskName } from "./format.ts";
 

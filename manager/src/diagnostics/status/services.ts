@@ -5,13 +5,13 @@ import type { Risk } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
 import { isStablyAsleep, updatePlanOf } from "../../state/feature-state/mod.ts";
+import type { PortFailure } from "../../state/serving/ports.ts";
 import {
   acceptsTraffic,
   errorCodeOf,
   hasFailed,
   isUpdating,
   lacksImage,
-  type PortFailure,
   type StoreView,
   stackOf,
   type TaskRecord,

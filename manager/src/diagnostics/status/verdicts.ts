@@ -3,7 +3,8 @@ import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { missingText, rosterOf } from "../../orchestration/loops/member-stops.ts";
-import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { hasMembers } from "../../state/serving/members.ts";
+import { isJob, isUpdating, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { portCauses, portWarning } from "../causes/ports.ts";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
 

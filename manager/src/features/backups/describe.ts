@@ -16,13 +16,12 @@ import type { RecoveryWindow } from "@creel/shared/recovery-windows";
 import { shownRepository } from "@creel/shared/repository";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import { involvesVolume, isActive, operationsIn, standbyOf } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { streamProblems } from "./continuous/status.ts";
 import { placesOf } from "./coverage.ts";
 import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./inventory.ts";
-import { stepsLeft } from "./operations/phases.ts";
 import { isNewerThanRecoveredState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
@@ -137,7 +136,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),
     State: operationState(operation),
-    Message: message || (stepsLeft(operation)[0]?.text ?? ""),
+    Message: message || phaseText(operation),
     ...(kind === "move" && phase === Phase.PHASE_STOPPING && message !== "" && { WaitsForMember: true }),
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
@@ -168,4 +167,28 @@ export function describeSnapshot(
     ...(isNewerThanRecoveredState(view, snapshot, window?.until) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
+}
+
+/** What an operation does in its current phase; empty once it has ended. */
+function phaseText({ kind, phase, lastCopy }: Operation): string {
+  switch (phase) {
+    case Phase.PHASE_WAITING:
+      return "waiting for earlier operations";
+    case Phase.PHASE_RUNNING:
+      return "begun";
+    case Phase.PHASE_STOPPING:
+      return "stopping the tasks";
+    case Phase.PHASE_FINISHING:
+      if (kind === "move") return "copying the rest";
+      return lastCopy ? "making a last copy" : "switching over";
+    case Phase.PHASE_INSTALLING:
+    case Phase.PHASE_SWITCHING:
+      return "switching over";
+    case Phase.PHASE_STARTING:
+      return "starting the tasks";
+    case Phase.PHASE_RELEASING:
+      return "cleaning up";
+    default:
+      return "";
+  }
 }

@@ -1,21 +1,16 @@
 import type { ManagerFeature } from "../../feature.ts";
-import { workflowLoop } from "../../orchestration/runner/loop.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
 import { RewindController } from "./lineage/controller.ts";
 import { rewindProblems } from "./lineage/rewinds.ts";
-import { VolumeController } from "./operations/controller.ts";
-import { VOLUME_OPERATIONS } from "./operations/phases.ts";
 import { dataWithoutBackups, detectBackupProblems, servicesOnHold } from "./status.ts";
 import { volumeCauses } from "./why.ts";
 import { BACKUP_WRITES } from "./writes.ts";
 
-/** Backups, restores and moves of volumes. */
+/** What is backed up, and what can be restored. Its requests store operations, which `volume-operations/` executes. */
 export const backups = {
   writes: BACKUP_WRITES,
-  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
   controllers: () => ({
-    "volume operations": new VolumeController(),
     "log streams": new StreamController(),
     rewinds: new RewindController(),
   }),

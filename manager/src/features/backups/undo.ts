@@ -1,8 +1,8 @@
 import { conflict } from "@creel/shared";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { instancesNamed } from "./inventory.ts";
 import { requireIdle } from "./requests.ts";
 import { formatVolumeName } from "./volume-instance.ts";

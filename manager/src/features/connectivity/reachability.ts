@@ -2,7 +2,7 @@
 import type { Millis } from "@creel/shared";
 import { NodeProblem } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { nodeCondition } from "../../state/node-condition.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import type { ProbeRound } from "./prober.ts";
 

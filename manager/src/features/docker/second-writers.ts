@@ -6,9 +6,9 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { SECOND_WRITERS } from "@creel/shared/kinds/docker";
 import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import { occupiesNode, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { writerTexts, writtenPaths } from "./guard.ts";
 import { surveyNodes } from "./nodes.ts";
 

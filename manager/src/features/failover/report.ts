@@ -9,7 +9,6 @@ import type { WithMeta } from "@creel/shared/kind";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { newCause } from "../../diagnostics/causes/format.ts";
 import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import { replacementOf, replacementText } from "../../state/locations/mod.ts";
 import {
   isDown,
@@ -19,6 +18,7 @@ import {
   type StoreView,
   stackOf,
 } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { formatToSecond } from "../backups/times.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
 import { type FailoverGroup, failoverGroups, hasNodeOrDiskFailed, isFailoverOn, leaseOf } from "./policy.ts";

@@ -3,8 +3,9 @@
 import { type Millis, maxOf } from "@creel/shared";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { isUnderLease, leaseTermMs } from "@creel/shared/leases";
-import { lostTaskVerdict, nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { lostTaskVerdict } from "../../orchestration/loops/lost-tasks.ts";
 import { replacementOf } from "../../state/locations/mod.ts";
+import { nodeCondition } from "../../state/node-condition.ts";
 import {
   isDown,
   isShuttingDown,

@@ -3,10 +3,10 @@ import type { Millis } from "@creel/shared";
 import type { JobResult } from "@creel/shared/api/jobs";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { JobRun, type JobStatus, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { stopText, terminationText } from "../../diagnostics/task-texts.ts";
 import { resultOfRun } from "../../orchestration/loops/jobs/run.ts";
 import { KEPT_RUNS } from "../../orchestration/loops/restart-policy.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
+import { stopText, terminationText } from "../../state/task-texts.ts";
 
 /** The run in progress, if any. */
 export function openRun(status: JobStatus): JobRun | undefined {

@@ -10,7 +10,8 @@ import {
 } from "../../diagnostics/causes/problem.ts";
 import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/member-stops.ts";
 import { addressedTasks } from "../../state/feature-state/mod.ts";
-import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../../state/store/mod.ts";
+import { hasMemberCheck, hasMembers, passingMembers } from "../../state/serving/members.ts";
+import type { StoreView } from "../../state/store/mod.ts";
 
 /** Allows time for the members to elect a primary. */
 const ALERT_DELAY_MS = 60_000;

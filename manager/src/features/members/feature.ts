@@ -2,7 +2,7 @@ import { minOf } from "@creel/shared";
 import type { ManagerFeature } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import { rosterOf } from "../../orchestration/loops/member-stops.ts";
-import { hasMembers } from "../../state/store/mod.ts";
+import { hasMembers } from "../../state/serving/members.ts";
 import { memberCauses, memberProblems } from "./describe.ts";
 
 /** Wakes the loops when a member has settled, so that the next member can be changed. */

@@ -15,9 +15,9 @@ import { PREVIEWS, previewOf } from "@creel/shared/kinds/previews";
 import { envOf, STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { ownershipId } from "@creel/shared/owners";
 import { openNode } from "../../cluster/grpc/addresses.ts";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import { Locations, putVolume } from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
 import { imagesOf } from "./expiry.ts";
 

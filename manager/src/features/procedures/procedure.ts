@@ -5,8 +5,8 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
 import type { ManagerContext } from "../../feature.ts";
-import type { Step, StepProgress } from "../../orchestration/runner/workflow.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import type { Step, StepProgress } from "../../workflows/workflow.ts";
 
 const MAX_RUNNING = 1_000;
 

@@ -10,10 +10,10 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { RequestChecks } from "../../control/proposal.ts";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
-import { workflowLoop } from "../../orchestration/runner/loop.ts";
-import { StepExecutor } from "../../orchestration/runner/step-executor.ts";
-import { isDone, type Step, type Workflow } from "../../orchestration/runner/workflow.ts";
 import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
+import { workflowLoop } from "../../workflows/loop.ts";
+import { StepExecutor } from "../../workflows/step-executor.ts";
+import { isDone, type Step, type Workflow } from "../../workflows/workflow.ts";
 import {
   type DataField,
   type DataOf,

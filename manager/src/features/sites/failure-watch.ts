@@ -9,12 +9,12 @@ import { type RouteReport, routeCounter } from "../../diagnostics/proxies/counte
 import { type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { isAwake, sleepChanges } from "../../state/feature-state/mod.ts";
+import { mayServePort } from "../../state/serving/ports.ts";
 import {
   acceptsTraffic,
   type ChangeSet,
   changesOf,
   conditionText,
-  mayServePort,
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";

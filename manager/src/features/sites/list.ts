@@ -5,14 +5,8 @@ import { SiteFailureKind } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { lacksAddress } from "../../diagnostics/causes/members.ts";
 import { expectedReplicas, isStablyAsleep } from "../../state/feature-state/mod.ts";
-import {
-  acceptsTraffic,
-  isWanted,
-  mayServePort,
-  type StoreView,
-  stackOf,
-  type TaskRecord,
-} from "../../state/store/mod.ts";
+import { mayServePort } from "../../state/serving/ports.ts";
+import { acceptsTraffic, isWanted, type StoreView, stackOf, type TaskRecord } from "../../state/store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
 import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, maintenanceOf, publisherOf } from "./claims.ts";

@@ -14,15 +14,15 @@ import {
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
-import { ServiceBackends, tasksOf } from "../../orchestration/loops/backends.ts";
 import { holdSeconds } from "../../orchestration/loops/connection-holds.ts";
 import { affectedLostTasks, candidateTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/feature-state/mod.ts";
+import { ServiceBackends, tasksOf } from "../../state/serving/backends.ts";
+import { hasMembers } from "../../state/serving/members.ts";
 import {
   acceptsTraffic,
   type ChangeSet,
   hasChangesOf,
-  hasMembers,
   isDrained,
   isReady,
   isShuttingDown,

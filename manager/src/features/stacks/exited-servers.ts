@@ -14,14 +14,8 @@ import {
 import { ALERT_DELAY_MS, type ServiceHealth } from "../../diagnostics/status/services.ts";
 import { endedWithin } from "../../orchestration/loops/restart-policy.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
-import {
-  hasListened,
-  isJob,
-  isLive,
-  type StoreView,
-  stackOf,
-  type TaskRecord,
-} from "../../state/store/mod.ts";
+import { hasListened } from "../../state/serving/ports.ts";
+import { isJob, isLive, type StoreView, stackOf, type TaskRecord } from "../../state/store/mod.ts";
 
 const restartsOnFailure = ({ spec }: Service): boolean => spec.task.restart?.condition === "on-failure";
 

@@ -6,11 +6,11 @@ import { policyOf } from "@creel/shared/policy";
 import type { ManagerContext } from "../../feature.ts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { type ChangeSet, isReady } from "../../state/store/mod.ts";
-import { runStandbyStep } from "../backups/standby-steps.ts";
 import { confirmDeletion, type Disposal, disposalOf } from "./disposal.ts";
 import { currentCopy, isCopyable, standbyGroups } from "./groups.ts";
 import { refresh } from "./refresh.ts";
 import { serveLastCopies } from "./shutdown.ts";
+import { runStandbyStep } from "./steps.ts";
 
 const TICK_MS = 2_000;
 const RETRY_MS = 60_000;

@@ -4,21 +4,15 @@ import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
 import { replacementOf } from "../../state/locations/mod.ts";
 import { hasFailedDisk, isDown, isDrained, type StoreView } from "../../state/store/mod.ts";
-import {
-  blankCopy,
-  prepareStandby,
-  runStandbyStep,
-  transferGeneration,
-  updateStandbyCopy,
-} from "../backups/standby-steps.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { chooseTarget } from "../backups/targets.ts";
 import type { VolumeInstance } from "../backups/volume-instance.ts";
 import { currentCopy, type StandbyGroup } from "./groups.ts";
+import { blankCopy, prepareStandby, runStandbyStep, transferGeneration, updateStandbyCopy } from "./steps.ts";
 
 /** How long a standby node may be down before another is chosen. Long enough for a reboot. */
 const REPLACE_AFTER_MS = 5 * 60_000;

@@ -1,8 +1,8 @@
 import { invalid, Semaphore } from "@creel/shared";
 import type { NodeFailure } from "@creel/shared/api/failover";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { isDown } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { imagesOnlyOn } from "./images.ts";
 import { impactOf } from "./impact.ts";
 import { simulateNodeFailure } from "./simulation.ts";

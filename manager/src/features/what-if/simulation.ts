@@ -7,10 +7,10 @@ import type { ClusterSimulation } from "../../feature.ts";
 import { standbyOf } from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
 import { chooseTarget, requireTarget } from "../backups/targets.ts";
-import { switchOver } from "../backups/volume-holds.ts";
 import type { VolumeInstance } from "../backups/volume-instance.ts";
 import { type FailoverGroup, failoverGroups } from "../failover/policy.ts";
 import { type Blocker, blockerOf } from "../failover/readiness.ts";
+import { switchOver } from "../volume-operations/volume-holds.ts";
 
 /** The cluster's state after it has reacted to the node failure. */
 export interface FailureSimulation {

@@ -4,63 +4,33 @@
 import { append } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { areRelated } from "@creel/shared/policy";
 import { addressedTasks, servingTasks } from "../../state/feature-state/mod.ts";
 import { isFenced } from "../../state/locations/mod.ts";
+import { mayStillServe, nodeCondition } from "../../state/node-condition.ts";
+import { ServiceBackends, tasksOf } from "../../state/serving/backends.ts";
 import {
   awaitsPorts,
   type ChangeSet,
-  hasLeft,
   isDown,
   isDrained,
   isFinished,
   isJob,
   isReady,
-  isShuttingDown,
   isWanted,
   occupiesNode,
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
-import { ServiceBackends, tasksOf } from "./backends.ts";
 import { replacementState } from "./handover.ts";
 import { missingPorts } from "./readiness/required-ports.ts";
 import { byAge, tasksInSlot } from "./slots.ts";
-
-export type NodeCondition =
-  | "ready"
-  | "awaited" // not connected, and not marked down yet
-  | "leaving" // has announced its shutdown, or left the cluster
-  | "untested" // down, and not pinged since
-  | "reachable" // down, but answers pings on the overlay network
-  | "unreachable"
-  | "returning"; // connected again; loops/returns decides which of its tasks go on
 
 export type LostTaskVerdict =
   | "fallback" // gets the traffic while its service has no ready task
   | "withdrawn" // gets no new connections
   | "disconnected"; // its open connections are aborted too
-
-/** Classifies a node by its session state and the pings that features/connectivity/reachability.ts records. */
-export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
-  const node = view.node(nodeId);
-  if (node?.status?.survivors) return "returning";
-  if (isReady(node)) return "ready";
-  const { answersPings, testedStatus } = view.of(NODE_PROBLEMS).get(nodeId) ?? {};
-  if (!node || answersPings === false) return "unreachable";
-  if (!isDown(node)) return "awaited";
-  if (hasLeft(node) || isShuttingDown(node)) return "leaving";
-  // a response during an earlier outage says nothing about this one
-  return answersPings && testedStatus === node.status?.since ? "reachable" : "untested";
-}
-
-/** Whether the node is down, but its containers and published ports may still work. Draining it overrides this. */
-export function mayStillServe(view: StoreView, nodeId: string): boolean {
-  const condition = nodeCondition(view, nodeId);
-  return (condition === "reachable" || condition === "untested") && !isDrained(view.node(nodeId));
-}
 
 /** Decides how a lost task's traffic is handled; undefined if the task is not lost. The first matching rule wins. */
 export function lostTaskVerdict(view: StoreView, task: TaskRecord): LostTaskVerdict | undefined {

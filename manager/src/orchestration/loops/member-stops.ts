@@ -3,13 +3,11 @@ import { compareIds, type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { memberName } from "@creel/shared/members";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import { addressedTasks, wantedReplicas } from "../../state/feature-state/mod.ts";
 import { dataVolumes, replacementOf } from "../../state/locations/mod.ts";
+import { hasMemberCheck, hasMembers } from "../../state/serving/members.ts";
 import {
   acceptsTraffic,
-  hasMemberCheck,
-  hasMembers,
   isDrained,
   isReady,
   isUpdating,
@@ -17,6 +15,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 
 /** A member must be healthy for this long before the next one stops, since a process may crash soon after it starts. */

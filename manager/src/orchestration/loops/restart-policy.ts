@@ -8,7 +8,8 @@ import {
 import { policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
-import { hasFailed, hasListened, type TaskRecord } from "../../state/store/mod.ts";
+import { hasListened } from "../../state/serving/ports.ts";
+import { hasFailed, type TaskRecord } from "../../state/store/mod.ts";
 
 const DEFAULT_DELAY = 5_000;
 /** A task that fails within this time after its start has failed at startup. */

@@ -1,7 +1,8 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { policyOf } from "@creel/shared/policy";
-import { hasMembers, isUpdating } from "../../state/store/mod.ts";
+import { hasMembers } from "../../state/serving/members.ts";
+import { isUpdating } from "../../state/store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {

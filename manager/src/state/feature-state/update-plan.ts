@@ -3,14 +3,13 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { hasMemberCheck, passingMembers } from "../serving/members.ts";
 import {
   acceptsTraffic,
   type ChangeSet,
   changesOf,
   hasFailed,
-  hasMemberCheck,
   isWanted,
-  passingMembers,
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";

@@ -2,8 +2,8 @@
 import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { nodeName } from "../../diagnostics/task-texts.ts";
 import type { StoreView } from "../store/mod.ts";
+import { nodeName } from "../task-texts.ts";
 
 /** Whether the operation has not ended. */
 export function isActive({ phase }: Operation): boolean {

@@ -15,7 +15,6 @@ export {
 export { listenersOn, type PortHolder } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
 export { changesOf, hasChangesOf } from "./kinds.ts";
-export { hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,
   canProbeTasks,
@@ -41,15 +40,6 @@ export {
   isUpdating,
   stackOf,
 } from "./service-state.ts";
-export {
-  findPortFailures,
-  fixedPorts,
-  hasListened,
-  isDeclaredWorker,
-  mayServePort,
-  type PortFailure,
-  targetPorts,
-} from "./serving.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";

@@ -6,9 +6,9 @@ import type { KeptCopy, StandbyCopy } from "@creel/shared/gen/cluster/v1/standby
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { isAccepted, isCopyOf, keptCopiesOf, standbyOf } from "../../../state/locations/mod.ts";
 import { isReady, type StoreView } from "../../../state/store/mod.ts";
+import { nodeName } from "../../../state/task-texts.ts";
 import { allInstances, instancesNamed } from "../inventory.ts";
 import { NEWER } from "../lineage/rewinds.ts";
 import { isOwnSnapshot } from "../recovery.ts";

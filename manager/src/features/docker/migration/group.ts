@@ -1,7 +1,7 @@
 // Runs a step that is written for one stack on all stacks of a migration.
 
 import { stacksOf } from "@creel/shared/kinds/docker";
-import { isDone } from "../../../orchestration/runner/workflow.ts";
+import { isDone } from "../../../workflows/workflow.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { type MigrationProgress, type MigrationTurn, settleAllOrThrow, withPlans } from "./work.ts";
 

@@ -2,8 +2,8 @@
 
 import { messageOf } from "@creel/shared";
 import type { LayerStep, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
-import { replacedAt } from "../../backups/operations/replacements.ts";
 import type { ProcedureStep } from "../../procedures/procedure.ts";
+import { replacedAt } from "../../volume-operations/move-and-restore.ts";
 import { plansOf, runInDocker, settleAllOrThrow } from "./work.ts";
 
 const containersOf = (data: Migration) =>

@@ -15,7 +15,6 @@ import {
 import { HOST_NAMES } from "@creel/shared/kinds/host-names";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
-import { nodeName } from "../../../diagnostics/task-texts.ts";
 import { defaultHostname } from "../../../orchestration/loops/identity/host-names.ts";
 import { isOnEachNode, newCopy, putVolume } from "../../../state/locations/mod.ts";
 import {
@@ -27,6 +26,7 @@ import {
   stackOf,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
+import { nodeName } from "../../../state/task-texts.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { serviceRemoval } from "../../stacks/round.ts";
 import { certificateWrites, servedCertificates } from "../certificates.ts";

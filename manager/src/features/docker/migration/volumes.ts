@@ -3,9 +3,9 @@
 
 import { messageOf } from "@creel/shared";
 import type { MigratedVolume, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
-import { nodeName } from "../../../diagnostics/task-texts.ts";
-import { repeatPasses, replacedAt } from "../../backups/operations/replacements.ts";
+import { nodeName } from "../../../state/task-texts.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
+import { repeatPasses, replacedAt } from "../../volume-operations/move-and-restore.ts";
 import {
   type MigrationProgress,
   type MigrationTurn,

@@ -10,8 +10,8 @@ import {
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { type LabelledRoute, policyOf } from "@creel/shared/policy";
-import { nodeName } from "../../../diagnostics/task-texts.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
+import { nodeName } from "../../../state/task-texts.ts";
 import type { DockerSurveys } from "../nodes.ts";
 
 /** A container of Docker, with the node that has it. */

@@ -5,8 +5,8 @@ import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../../feature.ts";
 import type { Loop, LoopContext, LoopResult } from "../../../orchestration/loops/loop.ts";
-import { workflowLoop } from "../../../orchestration/runner/loop.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
+import { workflowLoop } from "../../../workflows/loop.ts";
 import { type Round, requestContext } from "../round.ts";
 import { cancel, failOnRejection, stepsOf } from "./phases.ts";
 

@@ -5,7 +5,7 @@ import { type StackChange, StackContent, StackService } from "@creel/shared/gen/
 import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
-import type { Step, StepProgress } from "../../../orchestration/runner/workflow.ts";
+import type { Step, StepProgress } from "../../../workflows/workflow.ts";
 import { diffDeployment } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { watchSites } from "../rollout/sites.ts";

@@ -4,13 +4,8 @@ import { sleep } from "@creel/shared";
 import { type Baseline, type Check, Outcome, Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
-import {
-  acceptsTraffic,
-  canProbeTasks,
-  mayServePort,
-  type StoreView,
-  type TaskRecord,
-} from "../../../state/store/mod.ts";
+import { mayServePort } from "../../../state/serving/ports.ts";
+import { acceptsTraffic, canProbeTasks, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { isSettled, type ProbeContext } from "./probe.ts";
 import { checkFor, siteOf } from "./site-map.ts";
 import { NO_VISITS, sum } from "./statistics.ts";

@@ -13,14 +13,13 @@ import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf } from "@creel/shared/policy";
 import { Progress } from "../../../diagnostics/causes/progress.ts";
 import { readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { fixedPorts, mayServePort } from "../../../state/serving/ports.ts";
 import {
   acceptsTraffic,
   conditionText,
-  fixedPorts,
   hasFailed,
   isJob,
   isUpdating,
-  mayServePort,
   type StoreView,
 } from "../../../state/store/mod.ts";
 import { dependenciesOf } from "../round.ts";

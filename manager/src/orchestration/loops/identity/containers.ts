@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
+import { hasListened } from "../../../state/serving/ports.ts";
 import {
   errorCodeOf,
-  hasListened,
   isFinished,
   isLive,
   type StoreView,

@@ -8,14 +8,8 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import {
-  acceptsTraffic,
-  mayServePort,
-  portCondition,
-  type StoreView,
-  type TaskRecord,
-  targetPorts,
-} from "../../../state/store/mod.ts";
+import { mayServePort, targetPorts } from "../../../state/serving/ports.ts";
+import { acceptsTraffic, portCondition, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { startedUpdate } from "../actions.ts";
 
 /** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */

@@ -1,15 +1,7 @@
 // The ports that a replacement must serve before it is ready. A task without a predecessor needs none.
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  acceptsTraffic,
-  fixedPorts,
-  isDeclaredWorker,
-  mayServePort,
-  portCondition,
-  type StoreView,
-  type TaskRecord,
-  targetPorts,
-} from "../../../state/store/mod.ts";
+import { fixedPorts, isDeclaredWorker, mayServePort, targetPorts } from "../../../state/serving/ports.ts";
+import { acceptsTraffic, portCondition, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { slotsOf, tasksInSlot } from "../slots.ts";
 
 /** The ports that a task's predecessor served, and that the task does not. */

@@ -6,15 +6,14 @@ import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1
 import { policyOf } from "@creel/shared/policy";
 import { defaultPort } from "@creel/shared/port-condition";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { fixedPorts, mayServePort } from "../../../state/serving/ports.ts";
 import {
   awaitsPorts,
   conditionText,
   errorCodeOf,
-  fixedPorts,
   isLive,
   isMisdirected,
   isNeverHealthy,
-  mayServePort,
   portCondition,
   type StoreView,
   type TaskRecord,

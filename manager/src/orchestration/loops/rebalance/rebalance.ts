@@ -1,14 +1,8 @@
 import { append, type Millis, minOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Move, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  hasMembers,
-  isLive,
-  isUpdating,
-  isWanted,
-  type StoreView,
-  type TaskRecord,
-} from "../../../state/store/mod.ts";
+import { hasMembers } from "../../../state/serving/members.ts";
+import { isLive, isUpdating, isWanted, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { newCause, stopTasks } from "../actions.ts";
 import { handoverOf, startHandover } from "../handover.ts";
 import type { Loop } from "../loop.ts";

@@ -2,10 +2,10 @@ import { append } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
+import { hasMembers } from "../../../state/serving/members.ts";
+import { findPortFailures } from "../../../state/serving/ports.ts";
 import {
   acceptsTraffic,
-  findPortFailures,
-  hasMembers,
   isReplicated,
   isUnavailable,
   isWanted,

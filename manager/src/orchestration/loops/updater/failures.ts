@@ -2,9 +2,9 @@ import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { hasMembers } from "../../../state/serving/members.ts";
 import {
   conditionText,
-  hasMembers,
   isLive,
   type StoreView,
   type TaskRecord,

@@ -8,10 +8,10 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { hasMembers } from "../../../state/serving/members.ts";
+import { findPortFailures } from "../../../state/serving/ports.ts";
 import {
   acceptsTraffic,
-  findPortFailures,
-  hasMembers,
   isGlobal,
   isPaused,
   isReplicated,

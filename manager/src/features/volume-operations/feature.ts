@@ -1,0 +1,10 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { workflowLoop } from "../../workflows/loop.ts";
+import { VolumeController } from "./controller.ts";
+import { VOLUME_OPERATIONS } from "./phases.ts";
+
+/** Executes the stored operations on volumes: backups, restores, moves and promotions of standby copies. */
+export const volumeOperations = {
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
+  controllers: () => ({ "volume operations": new VolumeController() }),
+} satisfies ManagerFeature;

@@ -1,0 +1,118 @@
+import { type Clock, newId, type Random } from "@creel/shared";
+import { Snapshot, type StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type Cluster, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
+import { BACKUP_CONFIG_ID, OPERATIONS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { HTTP_SETTINGS } from "@creel/shared/kinds/routes";
+import type { Identity } from "@creel/shared/tls";
+import { issueCertificate } from "../cluster/ca/certificates.ts";
+import { signerOf } from "../cluster/ca/root-rotation.ts";
+import { issueIdentity } from "../cluster/ca/service.ts";
+import { asFinishedOperation, isActive } from "../state/locations/mod.ts";
+import { Store } from "../state/store/mod.ts";
+
+/** A cluster restored from a backup, and the identity of its single initial manager. */
+export interface RestoredCluster {
+  identity: Identity;
+  cluster: Cluster;
+  /** A snapshot of the store. */
+  state: Uint8Array;
+  recovery: Recovery;
+}
+
+/** Throws unless a cluster can be restored from this snapshot. */
+export function checkState(state: Uint8Array): void {
+  const store = new Store();
+  store.restore(state);
+  signerOf(store.view().cluster().rootCa);
+}
+
+/**
+ * Reads a cluster's state, for a machine that becomes its only manager. The machine takes the place of the manager that had
+ * its address `addr`, otherwise that of `nodeId`. The cluster's root signs a new certificate, as the old one may have expired.
+ */
+export async function restoreCluster(
+  state: Uint8Array,
+  replaced: { addr: string; nodeId: string; rehearsal?: boolean },
+  { clock, random }: { clock: Clock; random: Random },
+): Promise<RestoredCluster> {
+  const store = new Store();
+  store.restore(state);
+  const view = store.view();
+  const cluster = view.cluster();
+  const sameAddress = view.nodes().find((node) => node.manager?.addr === replaced.addr);
+  const nodeId = sameAddress?.id ?? replaced.nodeId;
+  const before = view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
+  const role = NodeRole.NODE_ROLE_MANAGER;
+  return {
+    identity: await issueIdentity(cluster, { nodeId, role }, { clock, random, issueCertificate }),
+    cluster,
+    state,
+    recovery: Recovery.fromPartial({
+      id: BACKUP_CONFIG_ID,
+      writer: newId(random).slice(0, 10),
+      // a rehearsal's state lacks alert receivers and ACME settings, so restoring it is also a rehearsal
+      rehearsal: replaced.rehearsal === true || before?.rehearsal === true,
+      ancestors: [
+        ...(before?.ancestors ?? []),
+        { writer: before?.writer ?? "", until: clock.now(), stateTime: view.time },
+      ],
+    }),
+  };
+}
+
+/** The first state of a Raft group whose only member is the restored manager. The other managers become workers. */
+export function stateOfOnlyManager(
+  { state, identity, recovery }: RestoredCluster,
+  manager: { raftId: number; addr: string },
+): { index: number; data: Uint8Array } {
+  const snapshot = Snapshot.decode(state);
+  const now = recovery.ancestors.at(-1)?.until ?? 0;
+  const nodes = snapshot.nodes.map((node): Node => {
+    const isManager = node.id === identity.nodeId;
+    const role = isManager ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
+    const restored = { ...node, spec: { ...node.spec, role }, manager: isManager ? manager : undefined };
+    return recovery.rehearsal && !isManager ? asUnreachable(restored, now) : restored;
+  });
+  const meta = { version: snapshot.index, createdAt: now, updatedAt: now };
+  const objects = [
+    ...snapshot.objects
+      .filter(({ kind }) => kind !== RECOVERIES.name)
+      .map(failActiveOperation)
+      .flatMap((object) => (recovery.rehearsal ? forRehearsal(object) : object)),
+    { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
+  ];
+  return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes, objects }).finish() };
+}
+
+/**
+ * Marks the node down and clears its addresses. The production node may be alive, and would obey any manager with its cluster's
+ * keys.
+ */
+function asUnreachable(node: Node, since: number): Node {
+  const status = { state: NodeState.NODE_STATE_DOWN, message: "not part of the rehearsal", addr: "", since };
+  return { ...node, status, dataPathAddr: "" };
+}
+
+/** A rehearsal sends no alert, and orders no certificate. */
+function forRehearsal(object: StoredObject): StoredObject[] {
+  if (object.kind === ALERT_RECEIVERS.name) return [];
+  if (object.kind !== HTTP_SETTINGS.name) return [object];
+  return [
+    { ...object, value: HTTP_SETTINGS.put({ ...HTTP_SETTINGS.decode(object.value), acmeEmail: "" }).value },
+  ];
+}
+
+/** Fails a volume operation that was in progress at the time of the backup, so that it does not run again. */
+function failActiveOperation(object: StoredObject): StoredObject {
+  const operation = object.kind === OPERATIONS.name ? OPERATIONS.decode(object.value) : undefined;
+  if (!operation || !isActive(operation)) return object;
+  const failed = asFinishedOperation(
+    operation,
+    false,
+    "the cluster was restored from a backup of that time",
+    operation.phaseSince,
+  );
+  return { ...object, value: OPERATIONS.put(failed).value };
+}

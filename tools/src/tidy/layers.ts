@@ -1,0 +1,39 @@
+import { typeScriptImports } from "./cycles.ts";
+import type { Source } from "./files.ts";
+
+/** The entries of each folder, lowest first. The workspace's README has the same table. */
+export const LAYERS: Record<string, string[]> = {
+  "manager/src/": [
+    "state/",
+    "cluster/",
+    "orchestration/",
+    "control/",
+    "workflows/",
+    "dispatcher/",
+    "diagnostics/",
+    "feature.ts",
+    "leader/",
+    "features/",
+    "startup/",
+    "all-features.ts",
+    "manager.ts",
+    "mod.ts",
+  ],
+};
+
+/** Checks that each file of these folders is in a layer, and imports nothing from a higher one, not even a type. */
+export function checkLayers(files: Source[]): string[] {
+  return Object.entries(LAYERS).flatMap(([root, layers]) => {
+    const levelOf = (path: string): number => layers.findIndex((layer) => path.startsWith(root + layer));
+    return files
+      .filter(({ path }) => path.startsWith(root) && path.endsWith(".ts"))
+      .flatMap((file) => {
+        const level = levelOf(file.path);
+        if (level < 0)
+          return `${file.path}: is in no layer; add it to tools/src/tidy/layers.ts and the README`;
+        return typeScriptImports(file)
+          .filter(([, imported]) => levelOf(imported) > level)
+          .map(([, imported]) => `${file.path}: imports ${imported}, which is above ${layers[level]}`);
+      });
+  });
+}
