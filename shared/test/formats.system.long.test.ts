@@ -1,4 +1,4 @@
-import { formatReference, parseReference } from "../src/services/image-reference.ts";
+import { formatReference, parseReference } from "../src/docker/image-reference.ts";
 import { template } from "../src/template/mod.ts";
 import { IgnorePatterns, parseIgnoreFile } from "../src/text/ignore-file.ts";
 import { sizeInBytes } from "../src/text/size.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { STACK_LABEL } from "../src/docker/stack.ts";
 import { type PolicySpec, validPolicyOf } from "../src/policy/mod.ts";
 import { memberName } from "../src/services/members.ts";
-import { STACK_LABEL } from "../src/stacks/stack.ts";
 
 const membersIn = (spec: PolicySpec) =>
   validPolicyOf({ ...spec, mode: { $case: "replicated", value: { replicas: 3 } } }, "members").members;

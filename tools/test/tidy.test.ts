@@ -24,6 +24,10 @@ describe("tidy", () => {
     assert.equal(count("leader/a.ts", 'export { FEATURES } from "../all-features.ts";'), 1);
     assert.equal(count("leader/a.ts", 'await import("../features/jobs/runs.ts");'), 1);
     assert.equal(count("helpers/a.ts", ""), 1);
+    assert.equal(
+      checkLayers([source("shared/src/util/a.ts", 'import { b } from "../policy/b.ts";')]).length,
+      1,
+    );
     assert.equal(count("diagnostics/a.ts", 'import { b } from "../state/b.ts";'), 0);
     assert.equal(count("features/jobs/a.ts", 'import { b } from "../sites/b.ts";'), 0);
   });

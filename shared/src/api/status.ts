@@ -1,4 +1,4 @@
-import type { RISK_KINDS } from "../labels/risk-kinds.ts";
+import type { RISK_KINDS } from "./risk-kinds.ts";
 
 /** The machine-readable type of a problem. */
 export type ProblemKind =

@@ -1,5 +1,5 @@
-import type { VerdictCode, VerdictState } from "../diagnostics/verdict.ts";
 import type { Deployment } from "./stacks.ts";
+import type { VerdictCode, VerdictState } from "./verdict-codes.ts";
 
 /** Whether a service has converged to its spec, according to the managers. */
 export interface ServiceVerdict {

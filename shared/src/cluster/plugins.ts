@@ -1,7 +1,7 @@
+import { familiarName, withDefaultTag } from "../docker/image-reference.ts";
 import type { AvailablePlugin } from "../gen/creel/engine/v1/engine.ts";
 import type { PluginsServer } from "../gen/creel/engine/v1/plugin.ts";
 import type { PromiseClient } from "../grpc/promise-client.ts";
-import { familiarName, withDefaultTag } from "../services/image-reference.ts";
 
 /** The kinds of plugins that Creel uses, with their names in `docker info` and `docker node inspect`. */
 export const PLUGIN_KINDS = {

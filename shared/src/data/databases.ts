@@ -1,5 +1,5 @@
 // Recognizes common databases by their images and ports.
-import { withoutTag } from "../services/image-reference.ts";
+import { withoutTag } from "../docker/image-reference.ts";
 
 const IMAGE =
   /(^|\/)(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|mongo|mongodb|redis|valkey|keydb)(-[\w-]+)?$/;

@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
+import { digestOf } from "../docker/image-reference.ts";
 import type { TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { digestOf } from "../services/image-reference.ts";
 
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 2_000;

@@ -1,3 +1,4 @@
+import { SENT_SUBPATH } from "../docker/stack.ts";
 import type { DockerContainer, UploadedFile } from "../gen/creel/cluster/v1/docker.ts";
 import {
   DockerOrigin,
@@ -7,7 +8,6 @@ import {
 } from "../gen/creel/cluster/v1/docker.ts";
 import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Feature } from "../release/features.ts";
-import { SENT_SUBPATH } from "../stacks/stack.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 /** The original container state of each stack that was migrated from Docker. */

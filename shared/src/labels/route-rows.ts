@@ -1,5 +1,5 @@
 // The rows of the label table for routes.
-import { HSTS, serviceUrl, statusRange, timeoutSeconds } from "../services/route-rules.ts";
+import { HSTS, serviceUrl, statusRange, timeoutSeconds } from "./route-rules.ts";
 import {
   bodySize,
   copiedHeader,

@@ -1,7 +1,7 @@
 // The value types of route labels. Unlike the others, they ignore surrounding spaces and the case of keywords.
 import ipaddr from "ipaddr.js";
-import { fieldName, fieldValue, type RedirectRule, redirectRule } from "../services/route-rules.ts";
 import { sizeInBytes } from "../text/size.ts";
+import { fieldName, fieldValue, type RedirectRule, redirectRule } from "./route-rules.ts";
 import { boolean, oneOf, type ValueType } from "./values.ts";
 
 /** The catch-all host, whose routes get the requests that no other route matches. */

@@ -1,6 +1,7 @@
 // The rows of the label table, except those for routes.
+
+import { RISK_KINDS } from "../api/risk-kinds.ts";
 import { parsePublicAddresses } from "../host/public-address.ts";
-import { RISK_KINDS } from "./risk-kinds.ts";
 import {
   boolean,
   command,

@@ -1,11 +1,11 @@
 import { isNamedVolume } from "../data/volume-mounts.ts";
+import { repositoryOf } from "../docker/image-reference.ts";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import type { Ownership } from "../gen/creel/cluster/v1/users.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { OWNERSHIPS, outlivesStack, SERVICE_LIMITS } from "../kinds/owners.ts";
 import { factsIn } from "../policy/facts.ts";
-import { repositoryOf } from "../services/image-reference.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 import { driverDigest, hasDriver } from "./resources.ts";
 import { type OwnersView, StackNames } from "./stack-names.ts";
 

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { stackDomain } from "../stacks/stack.ts";
+import { stackDomain } from "../docker/stack.ts";
 
 /** Whether a volume is backed by a plugin or device, rather than by its own local directory. */
 export function hasDriver(driver: string, options: Record<string, string>): boolean {

@@ -1,9 +1,9 @@
+import { hasRegistry } from "../docker/image-reference.ts";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Config, Network, Node, Secret, Service } from "../gen/creel/cluster/v1/objects.ts";
 import type { Kind, Objects, Stored } from "../kinds/kind.ts";
 import { OWNERSHIPS, outlivesStack } from "../kinds/owners.ts";
 import { directoryOf } from "../kinds/users.ts";
-import { hasRegistry } from "../services/image-reference.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 
 /** The longest name of a stack. */
 const MAX_STACK = 63;

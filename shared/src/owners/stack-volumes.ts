@@ -2,10 +2,10 @@
 
 import { hostnameOf } from "../cluster/node-name.ts";
 import { SCRATCH_PREFIX } from "../data/volume-mounts.ts";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import type { VolumeSelection } from "../gen/creel/cluster/v1/procedures.ts";
 import { STACK_RECORDS } from "../kinds/stack-record.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 import { expandedUsesOf, volumeOwnerOn } from "./uses.ts";
 

@@ -2,9 +2,9 @@
 
 import { isCommonPath } from "../data/mount-kinds.ts";
 import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 
 /** A cluster resource that a service uses. */

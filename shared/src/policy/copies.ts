@@ -1,9 +1,9 @@
 // Decides whether a replica's old and new task may run at the same time.
 
 import { isNamedVolume } from "../data/volume-mounts.ts";
+import { joinedServices } from "../docker/stack.ts";
 import type { Overlap } from "../gen/creel/cluster/v1/probation.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { joinedServices } from "../stacks/stack.ts";
 import { type DataPolicy, isTemplate, mountText } from "./data.ts";
 import type { Role } from "./role.ts";
 import type { Settings } from "./settings.ts";

@@ -2,8 +2,8 @@
 
 import { classifyMount } from "../data/mount-kinds.ts";
 import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 

@@ -1,6 +1,7 @@
 // Determines a service's runtime dependencies.
+
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
 import { nameCandidates, type PolicySpec, type StackContext } from "./spec.ts";
 

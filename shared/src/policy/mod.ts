@@ -1,4 +1,4 @@
-export { RISK_KINDS } from "../labels/risk-kinds.ts";
+export { RISK_KINDS } from "../api/risk-kinds.ts";
 export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
 export type { Affinity } from "./affinity.ts";
 export { backupExclusion, volumeBackupOf } from "./backup.ts";

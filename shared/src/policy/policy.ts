@@ -1,11 +1,11 @@
 // Resolves a service's spec into its policy. Other code reads the policy, never the labels.
 
 import type { RiskKind } from "../api/status.ts";
+import { restartConditionOf } from "../docker/stack.ts";
 import { invalid } from "../errors/error.ts";
 import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
 import type { Check } from "../gen/creel/cluster/v1/probation.ts";
 import { type Labels, readLabel } from "../labels/table.ts";
-import { restartConditionOf } from "../stacks/stack.ts";
 import { type Affinity, resolveAffinities } from "./affinity.ts";
 import { type BackupPolicy, resolveBackup } from "./backup.ts";
 import { type BalanceMethod, resolveBalance } from "./balancing.ts";

@@ -1,5 +1,6 @@
 import { type CreelError, invalid } from "../errors/error.ts";
 import { ROUTE_RULE_LABELS } from "../labels/route-rows.ts";
+import { type Field, fieldName, HSTS, type RouteRules } from "../labels/route-rules.ts";
 import {
   type LabelName,
   type Labels,
@@ -10,7 +11,6 @@ import {
   rowOf,
 } from "../labels/table.ts";
 import type { Label } from "../labels/values.ts";
-import { type Field, fieldName, HSTS, type RouteRules } from "../services/route-rules.ts";
 
 /** How the requests of a route are treated. */
 export interface RouteOptions {

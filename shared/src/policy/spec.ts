@@ -1,4 +1,7 @@
 // The inputs of a policy.
+
+import { MAC_ADDRESS } from "../docker/interface-options.ts";
+import { joinedServices, STACK_LABEL } from "../docker/stack.ts";
 import type {
   ContainerSpec,
   Node,
@@ -9,8 +12,6 @@ import type {
 } from "../gen/creel/cluster/v1/objects.ts";
 import type { Dependency, StackService } from "../gen/creel/cluster/v1/stacks.ts";
 import type { Labels } from "../labels/table.ts";
-import { MAC_ADDRESS } from "../services/interface-options.ts";
-import { joinedServices, STACK_LABEL } from "../stacks/stack.ts";
 
 /** A published port. */
 export type Port = Pick<PortConfig, "targetPort"> & Partial<PortConfig>;

@@ -1,7 +1,8 @@
 // Services whose replicas are the members of a cluster of their own, such as etcd or Patroni.
+
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { policyOf } from "../policy/policy.ts";
-import { STACK_LABEL } from "../stacks/stack.ts";
 
 /** Pseudo exit codes for a check that timed out or could not be started. */
 export const CHECK_FAILURES = { timeout: -1, notStarted: -2 } as const;

@@ -1,8 +1,8 @@
 // The names and labels that Docker Compose would give the containers of a stack.
 import { createHash } from "node:crypto";
+import { STACK_LABEL } from "../docker/stack.ts";
 import type { Task } from "../gen/creel/cluster/v1/objects.ts";
 import { factsIn } from "../policy/facts.ts";
-import { STACK_LABEL } from "./stack.ts";
 
 type Replica = Pick<Task, "serviceName" | "serviceLabels" | "slot"> & {
   spec?: { networks: { aliases: string[] }[] };

@@ -6,10 +6,7 @@ const CRATE_ROOT = /^(.*\/src)\/.*\.rs$/;
 const IMPORTS = /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm;
 
 /** Folders that only sort modules by topic. They are not layers, so each of their entries is checked as a module of `src`. */
-const TOPICS = [
-  /^shared\/src\/(cluster|data|diagnostics|host|release|services|stacks|util)\//,
-  /^e2e\/src\/(apps|clients|conformance|faults|images|inspect|lab|servers|trees)\//,
-];
+const TOPICS = [/^e2e\/src\/(apps|clients|conformance|faults|images|inspect|lab|servers|trees)\//];
 
 /** An import between two entries (files or folders) of the same folder. */
 interface Edge {

@@ -1,4 +1,4 @@
-import { withoutTag } from "../services/image-reference.ts";
+import { withoutTag } from "./image-reference.ts";
 
 /** Docker's filters: for each key the accepted values. */
 export type Filters = Map<string, string[]>;

@@ -1,7 +1,7 @@
 // Stack conventions shared by clients, managers and workers.
 import { invalid } from "../errors/error.ts";
 import type { ContainerSpec, ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
-import { digestOf, fullName } from "../services/image-reference.ts";
+import { digestOf, fullName } from "./image-reference.ts";
 
 /** The label with the stack of a service, container, network, volume, secret or config. */
 export const STACK_LABEL = "com.docker.stack.namespace";
