@@ -666,6 +666,11 @@ export const groups: CommandGroup[] = [
   {
     name: "dashboard",
     summary: "open the web dashboard, or publish it for your team",
+    footer: [
+      "Options without a command, as in creel dashboard open:",
+      "  --port <port>  port on 127.0.0.1 (default: a free port)",
+      "  --no-open      print the URL without opening a browser",
+    ].join("\n"),
     commands: [
       {
         ...command("open", "open the dashboard on this computer (default)", dashboard.dashboard),
