@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_what_is_new_and_refuses_what_is_newer() {
+    fn writes_the_format_version_and_rejects_a_newer_or_corrupt_one() {
         let root = tempfile::tempdir().unwrap();
         check(root.path()).unwrap();
         check(root.path()).unwrap();

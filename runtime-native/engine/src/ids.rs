@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_names_and_ids_are_ids() {
+    fn generated_names_and_ids_are_valid_and_bad_names_are_rejected() {
         for attempt in 0..6 {
             check_name(&random_name(attempt)).unwrap();
         }

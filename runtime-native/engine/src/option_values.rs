@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes() {
+    fn sizes_are_parsed_with_units() {
         for (text, bytes) in [
             ("10", 10),
             ("1k", 1000),

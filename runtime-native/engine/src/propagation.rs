@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_mount_counts() {
+    fn mount_of_a_path_is_the_longest_matching_mount_point() {
         let table = "1 0 8:1 / / rw - ext4 /dev/a rw\n\
                      2 1 8:2 / /a\\040b rw,noatime shared:7 master:3 - ext4 /dev/b rw\n\
                      3 1 8:3 / /a\\040bc rw - ext4 /dev/c rw\n";

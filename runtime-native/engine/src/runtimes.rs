@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stand_for_programs() {
+    fn runtime_names_resolve_to_programs() {
         let runtimes = Runtimes::new(&["sh=/bin/sh".into(), "env=env".into()], "sh").unwrap();
         assert_eq!(runtimes.names()[0], "sh");
         assert_eq!(runtimes.program("").unwrap(), Some(Path::new("/bin/sh")));

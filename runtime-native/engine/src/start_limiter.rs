@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn removals_take_turns_but_do_not_wait_for_stuck_ones() {
+    async fn concurrent_removals_are_limited_and_waiting_times_out() {
         let starts = StartLimiter::default();
         let mut turns = Vec::new();
         for _ in 0..starts.removals.available_permits() {

@@ -154,7 +154,7 @@ mod tests {
     const GROUP: &str = "root:x:0:\nremap:x:998:\nother:x:50:\n";
 
     #[test]
-    fn ids_are_those_of_a_user_and_a_group() {
+    fn id_ranges_come_from_subuid_and_subgid() {
         let subuid = "x:1:2\nremap:100000:1000\n999:300000:65536\ndockremap:7:8\n";
         let subgid = "remap:200000:65536\nother:400000:10\ndockremap:7:8\n";
         let map = |text| resolve(text, PASSWD, GROUP, subuid, subgid);

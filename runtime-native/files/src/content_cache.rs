@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_changed_just_now_is_not_remembered() {
+    fn recently_changed_file_is_not_cached() {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let cache = ContentCache::new(10);
         let version = FileVersion {

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn escaped_wildcards_are_none() {
+    fn escaped_wildcards_are_literals() {
         assert!(has_wildcards("a*") && has_wildcards("a[") && has_wildcards("\\\\?"));
         assert!(!has_wildcards("a\\*b") && !has_wildcards("abc") && !has_wildcards("a\\"));
     }

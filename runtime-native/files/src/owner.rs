@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_the_image() {
+    fn owners_are_resolved_from_the_images_passwd_and_group() {
         let base = tempfile::tempdir().unwrap();
         let root = Root::open(base.path()).unwrap();
         assert_eq!(find_owner(&root, "root:root").unwrap(), (0, 0));

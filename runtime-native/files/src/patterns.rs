@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_without_a_possible_match_are_known() {
+    fn directories_that_cannot_contain_a_match_are_detected() {
         let patterns = Patterns::new(&["usr/lib/*.so"]).unwrap();
         for (path, expected) in [
             ("usr", true),

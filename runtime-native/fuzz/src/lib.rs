@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_gives_the_same_again() {
+    fn same_seed_gives_the_same_output() {
         let of = |seed| {
             let mut rng = Rng::new(seed);
             let mut data = vec![7; 2000];

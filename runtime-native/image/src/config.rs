@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_have_any_case_and_the_last_spelling_counts() {
+    fn keys_are_case_insensitive_and_the_last_one_wins() {
         let text = r#"{"OS":"linux","Config":{"User":"root","user":"app","USER":null,"labels":{"user":"a","User":"b"},
             "healthCheck":{"test":["NONE"]}},"config":{"workingdir":"/w"},"RootFS":{"Type":"layers"},
             "History":[{"Empty_Layer":true}]}"#;

@@ -391,7 +391,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_blob_is_verified_before_it_shows() {
+    fn blob_is_verified_before_it_is_published() {
         let base = tempfile::tempdir().unwrap();
         let store = ContentStore::open(base.path()).unwrap();
         let wanted = Digest::of(b"hello");
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupted_blob_is_taken_up_again() {
+    fn interrupted_blob_write_is_resumed() {
         let base = tempfile::tempdir().unwrap();
         let wanted = Digest::of(b"hello");
         {

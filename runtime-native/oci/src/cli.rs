@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_of_time_are_as_in_go() {
+    fn durations_are_parsed_like_in_go() {
         for (text, millis) in [
             ("500ms", 500),
             ("1.5s", 1500),

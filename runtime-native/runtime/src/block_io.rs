@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weights_go_from_one_end_of_the_scale_to_the_other() {
+    fn weights_are_scaled_for_io_weight_but_not_for_bfq() {
         let scaled = |file: &str| [10, 100, 500, 1000].map(|weight| on_scale_of(Path::new(file), weight));
         assert_eq!(scaled("/a/io.weight"), [1, 910, 4950, 10_000]);
         assert_eq!(scaled("/a/io.bfq.weight"), [10, 100, 500, 1000]);

@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn never_means_the_root_or_anything_above() {
+    fn root_and_escaping_paths_resolve_to_no_directory() {
         for path in ["", "/", "/creel/../.."] {
             assert!(Cgroup::in_mounts(path, HYBRID).directories.is_empty(), "{path}");
         }

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_lets_through_what_the_rules_allow() {
+    fn kernel_enforces_the_device_rules() {
         let root = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"];
         let root = root
             .iter()

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_the_system_are_put_in_plain_words() {
+    fn os_errors_are_formatted_without_the_errno_suffix() {
         let missing = io::Error::from_raw_os_error(libc::ENOENT);
         let error = RuntimeError::io("open", Path::new("/a"), missing).to_string();
         assert_eq!(

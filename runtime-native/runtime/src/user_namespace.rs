@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_go_in_and_out() {
+    fn ids_are_mapped_in_both_directions() {
         let range = |inside, outside, count| IdRange {
             inside,
             outside,
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_belong_together() {
+    fn join_shares_the_user_namespace_and_root_is_mapped() {
         let map = IdMap {
             users: vec![IdRange {
                 inside: 0,

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn gives_all_back_in_order_around_the_end_of_its_file() {
+    fn preserves_order_when_the_ring_file_wraps_around() {
         let folder = tempfile::tempdir().unwrap();
         let mut backlog = Backlog::new(folder.path().into());
         let (mut pushed, mut taken) = (0, 0);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_what_it_cannot_write() {
+    fn keeps_data_in_memory_if_the_file_cannot_be_written() {
         let mut backlog = Backlog::new("/nonexistent".into());
         let bytes = numbers(0..50_000);
         bytes.chunks(1000).for_each(|piece| backlog.push(piece));

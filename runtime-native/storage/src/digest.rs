@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_refuses_another_digest_at_the_end() {
+    fn reader_reports_a_digest_mismatch_at_eof() {
         let mut out = Vec::new();
         assert!(
             DigestReader::new(&b"abc"[..], Some(Digest::of(b"abc")))

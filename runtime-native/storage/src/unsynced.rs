@@ -87,7 +87,7 @@ mod tests {
     use crate::digest::Digest;
 
     #[test]
-    fn a_layer_of_another_boot_that_was_not_on_disk_is_removed() {
+    fn unsynced_layer_from_a_previous_boot_is_removed() {
         let base = tempfile::tempdir().unwrap();
         let open = || crate::open(Some("vfs"), base.path()).unwrap();
         let chains = [Digest::of(b"1"), Digest::of(b"2")];
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn all_layers_are_called_back_for() {
+    fn callback_runs_for_every_layer() {
         static DONE: std::sync::Mutex<Vec<u32>> = std::sync::Mutex::new(Vec::new());
         let base = tempfile::tempdir().unwrap();
         let unsynced = Unsynced::start(base.path().to_owned(), |n| DONE.lock().unwrap().push(n)).unwrap();

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn encodings_are_read_or_refused_by_line() {
+    fn utf8_and_utf16_are_decoded_and_errors_give_the_line() {
         let marked = "\u{feff}a\nGrüße 🐟";
         let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
         for bytes in [

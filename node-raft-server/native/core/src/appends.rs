@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn joins_what_follows_and_nothing_else() {
+    fn only_contiguous_appends_to_the_same_peer_are_merged() {
         let messages = vec![
             append(2, 4, &[5], 3),
             append(3, 4, &[5], 3),
@@ -97,13 +97,13 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_another_place_do_not_go_into_an_empty_append() {
+    fn non_contiguous_entries_are_not_merged_into_an_empty_append() {
         let messages = vec![append(2, 9, &[], 3), append(2, 7, &[8, 9], 3)];
         assert_eq!(join_appends(messages, 1 << 20).len(), 2);
     }
 
     #[test]
-    fn does_not_grow_beyond_its_bound() {
+    fn merged_append_stays_within_the_size_limit() {
         let messages = vec![append(2, 4, &[5, 6], 3), append(2, 6, &[7], 3)];
         assert_eq!(join_appends(messages, 300).len(), 2);
     }

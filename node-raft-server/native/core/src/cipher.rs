@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binds_to_place_and_key() {
+    fn decryption_needs_the_same_key_and_associated_data() {
         let cipher = Cipher::new(Some(&[7; 32]));
         let sealed = cipher.seal(b"1", b"secret");
         assert!(!sealed.windows(6).any(|w| w == b"secret"));

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_sees_all_bytes_and_the_end_only_after_the_writer() {
+    fn follower_reads_all_bytes_and_gets_eof_only_when_the_download_ends() {
         let mut file = tempfile::tempfile().unwrap();
         let download = Arc::new(Download::default());
         let mut follower = Follower::new(download.clone(), |_| Ok(()));

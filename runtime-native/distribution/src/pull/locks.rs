@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_worker_waits_and_a_cancelled_one_gives_up() {
+    fn digest_lock_is_exclusive_and_waiting_can_be_cancelled() {
         let (locks, cancellation) = (Arc::new(Locks::default()), Arc::new(Cancellation::default()));
         let digest = Digest::of(b"x");
         let first = locks.lock(&digest, &cancellation).unwrap();

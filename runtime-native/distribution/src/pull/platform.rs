@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_run_is_refused() {
+    fn unmatched_and_malformed_platforms_are_rejected() {
         let error = Wanted::parse("linux/amd64")
             .unwrap()
             .choose(&index(&["windows/amd64", "linux/arm64"]))

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_digest_is_an_error_at_the_end() {
+    fn digest_mismatch_is_an_error_at_eof() {
         for size in [0, 1, PIECE, 3 * PIECE + 5] {
             let data: Vec<u8> = (0..size).map(|n| n as u8).collect();
             let mut read = Vec::new();

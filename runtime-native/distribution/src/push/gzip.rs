@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_compressed_is_read_again() {
+    fn compression_round_trips_and_is_deterministic() {
         for size in [0, 1, BLOCK - 1, BLOCK, 5 * BLOCK + 7] {
             // Half of it is easy to compress, half is not.
             let mut state = 0x2545_f491_u32;

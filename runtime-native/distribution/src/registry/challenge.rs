@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn challenges_by_chance_do_no_harm() {
+    fn random_challenges_do_not_panic() {
         creel_fuzz::run(&[1, 2, 3, 4], |rng| {
             let mut text = format!("Basic realm=\"a \\\" b\", {BEARER}").into_bytes();
             creel_fuzz::bytes(rng, &mut text);

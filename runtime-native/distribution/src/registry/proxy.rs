@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exceptions_mean_what_they_mean_to_dockerd() {
+    fn no_proxy_matches_like_in_dockerd() {
         for line in include_str!("../../tests/no-proxy.txt").lines().skip(1) {
             let [exceptions, direct, proxied] = line.split('|').collect::<Vec<_>>()[..] else {
                 panic!("{line}")

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_loopback_and_what_was_named_is_insecure() {
+    async fn only_loopback_and_configured_registries_are_insecure() {
         let options = RegistryOptions {
             insecure: ["registry.test:5000", "http://plain.test", "10.0.0.0/8"]
                 .map(String::from)

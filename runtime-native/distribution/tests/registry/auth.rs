@@ -21,7 +21,7 @@ fn at(host: &str, auth: RegistryAuth) -> RegistryAuth {
 }
 
 #[tokio::test]
-async fn a_password_opens_the_registry() {
+async fn basic_auth_needs_the_right_password() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("htpasswd");
     let made = std::process::Command::new("htpasswd")
@@ -79,7 +79,7 @@ async fn a_password_opens_the_registry() {
 }
 
 #[tokio::test]
-async fn tokens_are_fetched_for_what_is_done_and_used_again() {
+async fn tokens_are_cached_per_scope_and_renewed_on_expiry() {
     let tokens = TokenServer::start();
     let registry = DockerRegistry::with("", &tokens.settings());
     let host = &registry.host;
@@ -133,7 +133,7 @@ async fn tokens_are_fetched_for_what_is_done_and_used_again() {
 }
 
 #[tokio::test]
-async fn a_login_gives_a_token_to_keep() {
+async fn login_returns_a_reusable_identity_token() {
     let tokens = TokenServer::start();
     let registry = DockerRegistry::with("", &tokens.settings());
     let host = &registry.host;

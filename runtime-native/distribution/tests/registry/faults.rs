@@ -16,7 +16,7 @@ fn is_blob(request: &crate::http::Request) -> bool {
 }
 
 #[tokio::test]
-async fn a_cut_download_goes_on_where_it_was() {
+async fn interrupted_download_resumes_with_a_range_request() {
     let registry = DockerRegistry::start();
     let layer = content(10, 3 * MB);
     let (_, blob) = push(&registry.repository("app"), "1", &layer).await;
@@ -51,7 +51,7 @@ async fn a_cut_download_goes_on_where_it_was() {
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_begin_in_the_middle_is_read_from_the_start() {
+async fn download_restarts_if_the_server_ignores_the_range() {
     let layer = content(11, 2 * MB);
     let (blob, bytes) = (describe("", &layer), layer.clone());
     let server = HttpServer::start(move |request, stream| {
@@ -71,7 +71,7 @@ async fn a_server_that_cannot_begin_in_the_middle_is_read_from_the_start() {
 }
 
 #[tokio::test]
-async fn damage_and_lies_are_errors() {
+async fn corrupt_or_mismatched_responses_are_errors() {
     let registry = DockerRegistry::start();
     let (digest, blob) = push(&registry.repository("app"), "1", &content(12, 5000)).await;
     type Change = fn(&mut String, &mut Vec<u8>);
@@ -127,7 +127,7 @@ async fn damage_and_lies_are_errors() {
 }
 
 #[tokio::test]
-async fn refusals_are_waited_out_as_long_as_the_registry_asks() {
+async fn retries_after_429_and_503_honor_retry_after() {
     let registry = DockerRegistry::start();
     push(&registry.repository("app"), "1", &content(14, 10)).await;
     for (status, header, least) in [
@@ -156,7 +156,7 @@ async fn refusals_are_waited_out_as_long_as_the_registry_asks() {
 }
 
 #[tokio::test]
-async fn a_registry_that_goes_on_refusing_is_an_error() {
+async fn persistent_429_is_a_rate_limit_error() {
     let limit =
         br#"{"errors":[{"code":"TOOMANYREQUESTS","message":"You have reached your pull rate limit."}]}"#;
     for (header, tries) in [("", 5), ("Retry-After: 86400\r\n", 1)] {
@@ -192,7 +192,7 @@ async fn a_registry_that_goes_on_refusing_is_an_error() {
 }
 
 #[tokio::test]
-async fn another_host_gets_no_credentials() {
+async fn redirect_to_another_host_drops_credentials() {
     let layer = content(15, 1000);
     let (blob, bytes) = (describe("", &layer), layer.clone());
     let store = HttpServer::start(move |_, stream| crate::http::answer(stream, "200 OK", "", &bytes));
@@ -222,7 +222,7 @@ async fn another_host_gets_no_credentials() {
 }
 
 #[tokio::test]
-async fn endless_answers_and_redirects_end() {
+async fn endless_responses_and_redirect_loops_are_errors() {
     let server = HttpServer::start(|request, stream| match request.target.as_str() {
         "/v2/" => crate::http::answer(stream, "200 OK", "", b""),
         "/v2/app/tags/list?n=1000" => {

@@ -26,7 +26,7 @@ fn image() -> serde_json::Value {
 }
 
 #[test]
-fn manifests_by_chance_are_read_or_refused() {
+fn random_manifests_are_parsed_or_rejected() {
     let platform = json!({"os": "linux", "architecture": "arm64", "variant": "v8", "os.version": "1"});
     let mut one = entry(IMAGE);
     one["platform"] = platform;
@@ -62,7 +62,7 @@ fn manifests_by_chance_are_read_or_refused() {
 }
 
 #[test]
-fn manifests_that_are_no_images_say_so() {
+fn non_image_manifests_are_rejected_with_a_reason() {
     let mut cases = vec![(json!({"schemaVersion": 1, "fsLayers": []}), "schema 1")];
     let mut changed = |change: fn(&mut serde_json::Value), words| {
         let mut value = image();

@@ -7,7 +7,7 @@ use creel_storage::Digest;
 use crate::server::{DockerRegistry, content, describe, download, push, quick, upload};
 
 #[tokio::test]
-async fn an_image_goes_there_and_back() {
+async fn pushed_image_can_be_read_back() {
     let registry = DockerRegistry::start();
     let repository = registry.repository("team/app");
     let layer = content(1, 3 << 20);
@@ -55,7 +55,7 @@ async fn an_image_goes_there_and_back() {
 }
 
 #[tokio::test]
-async fn what_is_there_is_not_sent_again() {
+async fn existing_blobs_are_skipped_or_mounted() {
     let registry = DockerRegistry::start();
     let layer = content(2, 1000);
     let (first, second) = (registry.repository("first"), registry.repository("second"));
@@ -81,7 +81,7 @@ async fn what_is_there_is_not_sent_again() {
 }
 
 #[tokio::test]
-async fn errors_have_the_words_that_dockers_users_know() {
+async fn error_messages_match_docker() {
     let registry = DockerRegistry::start();
     let host = &registry.host;
     let error = registry.repository("none").manifest("1").await.unwrap_err();
@@ -144,7 +144,7 @@ async fn errors_have_the_words_that_dockers_users_know() {
 }
 
 #[tokio::test]
-async fn other_nodes_answer_like_a_registry() {
+async fn peer_socket_works_as_a_registry() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("peers.sock");
     let _registry = DockerRegistry::on_socket(&socket);
@@ -164,7 +164,7 @@ async fn other_nodes_answer_like_a_registry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_may_run_as_tasks() {
+async fn calls_can_be_spawned_as_tokio_tasks() {
     let registry = DockerRegistry::start();
     let repository = registry.repository("app");
     let task = tokio::spawn(async move {

@@ -8,7 +8,7 @@ use crate::http::{HttpServer, answer, read_body};
 use crate::server::{DockerRegistry, Fault, content, proxy, push, quick, repository, upload};
 
 #[tokio::test]
-async fn a_registry_that_wants_lengths_and_refuses_head_takes_and_gives_images() {
+async fn works_with_a_registry_that_requires_content_length_and_rejects_head() {
     let registry = DockerRegistry::start();
     let strict = proxy(&registry.host, |request, _| match request.method.as_str() {
         "HEAD" => Fault::Answer("405 Method Not Allowed", String::new(), Vec::new()),
@@ -25,7 +25,7 @@ async fn a_registry_that_wants_lengths_and_refuses_head_takes_and_gives_images()
 }
 
 #[tokio::test]
-async fn a_refusal_names_status_url_and_the_servers_words() {
+async fn errors_include_status_url_and_server_message() {
     let expired = "WWW-Authenticate: Bearer realm=\"/\",error=\"invalid_token\",error_description=\"token has expired\"\r\n";
     for (status, headers, body, words) in [
         (

@@ -60,7 +60,7 @@ fn with(dir: &Path, host: &str, files: &[(&str, &str)]) -> RegistryOptions {
 }
 
 #[tokio::test]
-async fn both_sides_show_certificates() {
+async fn mutual_tls_verifies_client_and_server_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     authority(dir, "ca");
@@ -127,7 +127,7 @@ async fn both_sides_show_certificates() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_its_own_authority_is_trusted_for_its_names_alone() {
+async fn self_signed_certificate_is_trusted_only_for_its_own_names() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     // What the registry's manual has its readers create.

@@ -13,7 +13,7 @@ use crate::server::{
 const MB: usize = 1 << 20;
 
 #[tokio::test]
-async fn a_cut_upload_is_made_again() {
+async fn interrupted_upload_is_retried() {
     let registry = DockerRegistry::start();
     let proxy = proxy(&registry.host, |request, _| match request.method.as_str() {
         // Each session has a path of its own: the second is left alone.
@@ -29,7 +29,7 @@ async fn a_cut_upload_is_made_again() {
 
 /// Debian's docker-registry forgets an upload that was cut. This server before it keeps what came, as others do.
 #[tokio::test]
-async fn a_cut_upload_goes_on_where_the_registry_can() {
+async fn interrupted_upload_resumes_if_the_registry_supports_it() {
     let registry = DockerRegistry::start();
     let host = registry.host.clone();
     let kept: Mutex<Vec<u8>> = Mutex::default();
@@ -94,7 +94,7 @@ async fn a_cut_upload_goes_on_where_the_registry_can() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_read_or_is_not_what_it_says_is_not_pushed() {
+async fn short_or_mismatched_blob_is_not_pushed() {
     let registry = DockerRegistry::start();
     let repository = registry.repository("app");
     let blob = describe("", &content(22, 1000));

@@ -18,7 +18,7 @@ fn two_layers() -> TestImage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_comes_with_the_words_that_dockers_client_draws() {
+async fn pull_reports_dockers_progress_messages() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let image = two_layers();
     let manifest = image.upload(&registry.repository("team/app"), "1").await;
@@ -133,7 +133,7 @@ async fn plain_gzip_and_zstd_layers_of_an_index_by_platform_and_digest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_lies_is_refused_and_leaves_nothing() {
+async fn invalid_images_are_rejected_and_cleaned_up() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let repository = registry.repository("bad");
     let image = two_layers();
@@ -211,7 +211,7 @@ fn escaping_tar() -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_pulls_at_once_share_the_work() {
+async fn concurrent_pulls_download_each_layer_once() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let big = content(1, 8 << 20);
     let image = TestImage::new(vec![tar(&[("big", &big)]), tar(&[("a", b"2")])]);
@@ -238,7 +238,7 @@ async fn two_pulls_at_once_share_the_work() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pull_that_nobody_waits_for_ends_and_goes_on_later() {
+async fn cancelled_pull_is_resumed_by_the_next_one() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let (small, big) = (tar(&[("a", b"1")]), tar(&[("big", &content(2, 4 << 20))]));
     let big_digest = creel_storage::Digest::of(&gzip(&big));
@@ -287,7 +287,7 @@ async fn a_pull_that_nobody_waits_for_ends_and_goes_on_later() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_gets_everything_back() {
+async fn pull_on_a_full_disk_is_rolled_back() {
     let (registry, node) = (DockerRegistry::start(), Node::with_space("24m"));
     let small = TestImage::new(vec![tar(&[("a", b"1")])]);
     small.upload(&registry.repository("app"), "small").await;

@@ -4,7 +4,7 @@ use crate::node::{Node, TestImage, states, tar};
 use crate::server::{DockerRegistry, content};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_of_a_registry_goes_back_as_it_was() {
+async fn pushing_a_pulled_image_preserves_its_digest() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let image = TestImage::new(vec![tar(&[("a", b"1")]), tar(&[("b", b"2")])]);
     let manifest = image.upload(&registry.repository("app"), "1").await;

@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn sharing_decides_who_gets_which_directory() {
+    async fn cache_directories_honor_shared_private_and_locked_modes() {
         let root = tempfile::tempdir().unwrap();
         let kept = Arc::new(CacheDirectories::open(root.path()).unwrap());
         let take = |key: &'static str, sharing| kept.acquire(key, sharing, "exec.cachemount", "");

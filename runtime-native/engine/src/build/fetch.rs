@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_of_urls() {
+    fn http_host_is_extracted_from_a_url() {
         assert_eq!(http_host("https://user@github.com/a/b"), Some("github.com"));
         assert_eq!(http_host("http://localhost:80?x"), Some("localhost:80"));
         assert_eq!(http_host("git@github.com:a/b"), None);

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn both_ends_may_block_and_an_interruption_is_no_end() {
+    async fn dropped_writer_is_an_error_not_eof() {
         let data: Vec<u8> = (0..300_000u32).map(|n| n as u8).collect();
         let (writer, mut reader) = pipe();
         let reading = tokio::task::spawn_blocking(move || {

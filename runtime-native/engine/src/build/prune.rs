@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_recently_used_goes_first_unless_another_needs_it() {
+    fn prunes_in_lru_order_and_respects_dependencies_and_filters() {
         assert_eq!(chosen(|_| {}, false, 0), "eba");
         assert_eq!(chosen(|_| {}, true, 0), "ceba");
         assert_eq!(chosen(|_| {}, false, 25), "eb");

@@ -97,7 +97,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn reads_scalars_as_texts_and_follows_aliases() {
+    fn reads_scalars_as_strings_and_follows_aliases() {
         let text =
             "---\nname: 0\nargs: &a [755, 'null']\nagain: *a\nenv:\ntimeout: 5\nadditionalGids: [44]\n";
         let args = json!(["755", "null"]);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_empty_cut_off_or_endless() {
+    fn rejects_empty_truncated_and_exponentially_expanding_documents() {
         let doubled = (1..30).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1));
         let endless = format!("a0: &a0 x\n{}", doubled.collect::<String>());
         for text in ["", "kind: [acme", &"[".repeat(100), &endless] {

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_have_ports() {
+    fn host_and_port_are_parsed_with_a_default_port() {
         for (text, port, expected) in [
             ("logs:1514", None, "logs:1514"),
             ("logs", Some(514), "logs:514"),

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_client_misses_byte_counts_and_no_states() {
+    async fn progress_is_coalesced_for_a_slow_client_without_losing_states() {
         let lines = ProgressQueue::default();
         for id in ["a", "b"] {
             lines.push(line(id, "Pulling fs layer", 0, 0));

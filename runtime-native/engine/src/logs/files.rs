@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_a_file_once_that_is_found_under_two_numbers() {
+    fn file_seen_twice_during_rotation_is_read_once() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("json.log");
         fs::write(&log, lines(2..4)).unwrap();

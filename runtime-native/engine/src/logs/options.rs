@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_and_refusals() {
+    fn defaults_apply_and_invalid_options_are_rejected() {
         let local = check("local", &HashMap::new()).unwrap();
         assert_eq!(
             (local.max_size, local.max_file, local.compress),

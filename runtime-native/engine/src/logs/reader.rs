@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reads_packed_files_and_what_is_whole_of_torn_ones() {
+    async fn reads_compressed_files_and_skips_a_torn_last_entry() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("container.log");
         for (number, range) in [(2, 0..5000), (1, 5000..10_000)] {
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn follows_a_file_that_was_packed_meanwhile() {
+    async fn follows_a_file_that_is_compressed_during_the_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("container.log");
         fs::write(&path, entries(0..2)).unwrap();
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn says_where_files_were_deleted_before_they_were_read() {
+    async fn reports_a_gap_when_unread_files_were_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("container.log");
         let write = |number: u64, range: std::ops::Range<usize>| {

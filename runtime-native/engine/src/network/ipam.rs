@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_given_once() {
+    fn addresses_are_not_allocated_twice() {
         let subnet = to_ip_net(parse_subnet("10.0.0.0/29").unwrap());
         let host = |n| IpAddr::from([10, 0, 0, n]);
         let mut pool = AddressPool::new(subnet, None, false);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_addresses_are_given_once() {
+    fn ipv6_addresses_are_not_allocated_twice() {
         let subnet = parse_subnet6("fd00:1::9/126").unwrap();
         assert_eq!(subnet.to_string(), "fd00:1::8/126");
         let mut pool = AddressPool::new(subnet.into(), None, false);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_network_avoids_what_is_taken() {
+    fn free_subnet_skips_subnets_in_use() {
         let taken = [
             parse_subnet("172.17.3.0/24").unwrap(),
             parse_subnet("172.18.0.0/15").unwrap(),

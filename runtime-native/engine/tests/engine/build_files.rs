@@ -153,7 +153,7 @@ async fn files_are_copied_onto_images_and_other_layers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checksum_changes_with_the_selected_files_alone() {
+async fn checksum_depends_only_on_the_selected_files() {
     let engine = TestEngine::start().await;
     let build = engine.build().await;
     let one = build.receive(&context("1")).await.unwrap();
@@ -168,7 +168,7 @@ async fn a_checksum_changes_with_the_selected_files_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn results_leave_as_an_archive_and_downloads_arrive() {
+async fn fetched_url_can_be_copied_and_exported_as_tar() {
     let engine = TestEngine::start().await;
     let build = engine.build().await;
     let server = engine.in_network(|| std::net::TcpListener::bind("127.0.0.1:0").unwrap());

@@ -38,7 +38,7 @@ async fn a_failed_command_gives_its_output_and_exit_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mounts_give_files_to_a_command_and_leave_none_in_the_layer() {
+async fn step_mounts_are_visible_to_the_command_but_not_in_the_layer() {
     let engine = TestEngine::start().await;
     let base = engine.base().await;
     let build = engine.build().await;

@@ -276,7 +276,7 @@ async fn steps_are_cached_and_become_an_image() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_build_that_ends_leaves_only_its_cache() {
+async fn ended_build_is_cleaned_up_except_for_its_cache() {
     let mut engine = TestEngine::start().await;
     let base = engine.base().await;
     let build = engine.build().await;

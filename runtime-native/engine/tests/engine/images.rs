@@ -38,7 +38,7 @@ impl TestEngine {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_node_gets_an_image_by_its_digests() {
+async fn manifests_and_blobs_are_served_by_digest() {
     let engine = TestEngine::start().await;
     let manifest = engine.manifest(image::NAME).await.unwrap();
     let by_digest = engine
@@ -80,7 +80,7 @@ async fn another_node_gets_an_image_by_its_digests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_blob_is_read_to_its_end_though_its_image_is_removed() {
+async fn blob_stays_readable_while_its_image_is_removed() {
     let engine = TestEngine::start().await;
     let manifest = engine.manifest(image::NAME).await.unwrap();
     let document: serde_json::Value = serde_json::from_slice(&manifest.document).unwrap();
@@ -111,7 +111,7 @@ async fn a_blob_is_read_to_its_end_though_its_image_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_is_named_and_a_used_image_is_never_collected() {
+async fn gc_keeps_images_in_use_and_verify_reports_corruption() {
     let engine = TestEngine::start().await;
     assert_eq!(engine.verify(false).await.faults, []);
     let id = engine.create("user", spec(&["exit", "0"])).await.unwrap();

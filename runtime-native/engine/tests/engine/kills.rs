@@ -42,7 +42,7 @@ async fn unrecorded_operations_are_undone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_limited_pause_ends_without_its_caller() {
+async fn timed_pause_ends_on_timeout_or_engine_restart() {
     let mut engine = TestEngine::start().await;
     engine.create("db", spec(&["sleep", "600"])).await.unwrap();
     engine.start_container("db").await.unwrap();

@@ -19,7 +19,7 @@ fn mount(kind: &str, source: &str, target: &str) -> Mount {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mounts_of_every_kind() {
+async fn volume_bind_tmpfs_and_etc_mounts_work() {
     let engine = TestEngine::start().await;
     let with = |mounts: Vec<Mount>, words: &[&str]| ContainerSpec {
         mounts,

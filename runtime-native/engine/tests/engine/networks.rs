@@ -19,7 +19,7 @@ fn published(host_port: u32) -> ContainerSpec {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_published_port_leads_to_its_container() {
+async fn published_port_reaches_its_container_and_conflicts_are_rejected() {
     let engine = TestEngine::start().await;
     let id = engine.create("web", published(8080)).await.unwrap();
     engine.start_container("web").await.unwrap();
@@ -151,7 +151,7 @@ async fn names_resolve_on_user_defined_networks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_container_on_an_overlay_only_reaches_the_outside() {
+async fn overlay_only_container_publishes_ports_through_the_gateway_bridge() {
     let engine = TestEngine::start().await;
     let overlay = Network {
         id: "abcdefghijklmnopqrstuvwxy".into(),

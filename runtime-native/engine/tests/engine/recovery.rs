@@ -113,7 +113,7 @@ async fn containers_keep_running_during_an_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_leaves_containers_alone() {
+async fn engine_shutdown_leaves_containers_running() {
     let mut engine = TestEngine::start().await;
     engine.create("steady", spec(&["sleep", "600"])).await.unwrap();
     engine.start_container("steady").await.unwrap();

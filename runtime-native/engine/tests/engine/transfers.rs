@@ -74,7 +74,7 @@ fn pull(name: &str) -> proto::PullRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_image_goes_to_a_registry_and_comes_back() {
+async fn image_is_pushed_to_a_registry_and_pulled_back() {
     let engine = TestEngine::start().await;
     let _registry = Registry::start(&engine).await;
     let name = format!("{HOST}/team/helper:1");

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms_are_those_of_buildkit() {
+    fn url_forms_are_parsed_like_in_buildkit() {
         let cases = [
             (
                 "https://example.com/foo.git",
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn other_sources_are_no_repositories() {
+    fn other_sources_are_not_git_urls() {
         for text in [
             "https://example.com/",
             "https://example.com/foo",

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn any_header_gives_a_name() {
+    fn random_content_disposition_never_yields_a_path() {
         creel_fuzz::run(&[1, 2], |rng| {
             let mut header = b"attachment; filename=\"a/b\\\"\"; filename*=UTF-8''%2f%00; x".to_vec();
             creel_fuzz::bytes(rng, &mut header);

@@ -163,7 +163,7 @@ async fn branches_tags_and_commits_are_checked_out() {
 }
 
 #[tokio::test]
-async fn a_plain_web_server_is_enough() {
+async fn fetches_over_the_dumb_http_protocol() {
     let repositories = Repositories::new(plain);
     let (first, second) = (repositories.commit("v1"), repositories.commit("main"));
     for (reference, commit) in [("", &second), ("v1", &first), (&first, &first)] {
@@ -209,7 +209,7 @@ async fn only_a_subdirectory_is_kept() {
 }
 
 #[tokio::test]
-async fn the_checksum_is_that_of_the_commit() {
+async fn checksum_must_match_the_commit() {
     let repositories = Repositories::new(smart);
     let (first, second) = (repositories.commit("v1"), repositories.commit("main"));
     let with = |checksum: &str, fetch_by_commit| GitRequest {
@@ -256,7 +256,7 @@ async fn the_git_directory_is_kept_if_wanted() {
 }
 
 #[tokio::test]
-async fn submodules_come_from_the_network_alone() {
+async fn submodules_are_fetched_but_not_from_file_urls() {
     let repositories = Repositories::new(smart);
     let base = repositories.base.path();
     let path = base.join("outer.git");
@@ -348,7 +348,7 @@ async fn credentials_are_sent_in_a_header() {
 }
 
 #[tokio::test]
-async fn git_ends_with_the_build() {
+async fn git_is_killed_on_timeout() {
     static CLOSED: AtomicBool = AtomicBool::new(false);
     let repositories = Repositories::new(|_, _, stream| {
         let _ = stream.read(&mut [0]);

@@ -80,7 +80,7 @@ async fn a_file_gets_the_attributes_that_buildkit_gives_it() {
 }
 
 #[tokio::test]
-async fn another_content_than_expected_is_refused() {
+async fn checksum_mismatch_is_rejected() {
     let server = Server::start(|_, stream| respond(stream, "200 OK", "", b"text"));
     let checked = |digest| UrlRequest {
         checksum: Some(digest),
@@ -126,7 +126,7 @@ async fn errors_name_the_status_and_the_url() {
 }
 
 #[tokio::test]
-async fn an_interrupted_download_begins_again() {
+async fn interrupted_download_is_retried() {
     let attempts = AtomicUsize::new(0);
     let server = Server::start(move |_, stream| match attempts.fetch_add(1, Ordering::Relaxed) {
         0 => respond(stream, "503 Service Unavailable", "", b""),
@@ -139,7 +139,7 @@ async fn an_interrupted_download_begins_again() {
 }
 
 #[tokio::test]
-async fn a_silent_server_and_a_cancelled_download_leave_nothing() {
+async fn timed_out_or_cancelled_download_leaves_no_file() {
     let server = Server::start(|_, stream| {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf");
         let _ = stream.read(&mut [0]);

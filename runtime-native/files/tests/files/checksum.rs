@@ -16,7 +16,7 @@ fn sum(fixture: &Fixture, selection: &Selection) -> Checksum {
 type Change = fn(&Fixture);
 
 #[test]
-fn everything_counts_but_times() {
+fn checksum_covers_content_and_metadata_but_not_timestamps() {
     let new = || Fixture::new(&["d/f=text", "d/sub/x", "d/link->f", "other=text"]);
     let before = sum(&new(), &selection(&["d"]));
     assert_eq!(before.files, 4);
@@ -113,7 +113,7 @@ fn a_changed_file_is_read_again_although_its_time_and_size_are_the_same() {
 }
 
 #[test]
-fn many_files_have_one_digest_whatever_the_threads_do() {
+fn parallel_checksum_is_deterministic() {
     let fixture = Fixture::new(&[]);
     for directory in 0..200 {
         let path = fixture.source(&format!("d{directory}"));

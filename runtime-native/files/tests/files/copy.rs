@@ -40,7 +40,7 @@ fn targets_are_chosen_as_by_buildkit() {
 }
 
 #[test]
-fn what_exists_is_merged_or_replaced_but_a_directory_never_is() {
+fn directories_are_merged_files_are_replaced_and_type_conflicts_are_errors() {
     let fixture = Fixture::new(&["d/a=new", "d/b=new", "d/link->b", "d/sub/x", "f=file"]).with_target(&[
         "t/a=old",
         "t/c=old",

@@ -38,7 +38,7 @@ fn check_refusal(error: &FilesError) {
 }
 
 #[test]
-fn contexts_by_chance_are_unpacked_inside_alone() {
+fn random_contexts_never_write_outside_the_target() {
     let outside = Outside::new();
     creel_fuzz::run(&KEPT, |rng| {
         let folder = tempfile::tempdir().unwrap();
@@ -51,7 +51,7 @@ fn contexts_by_chance_are_unpacked_inside_alone() {
 }
 
 #[test]
-fn archives_by_chance_are_added_inside_alone() {
+fn random_archives_never_write_outside_the_target() {
     let outside = Outside::new();
     creel_fuzz::run(&KEPT, |rng| {
         let link = format!("link->{}", outside.folder());

@@ -57,7 +57,7 @@ fn a_missing_path_is_an_error_with_buildkits_text() {
 }
 
 #[test]
-fn links_do_not_lead_outside() {
+fn symlinks_do_not_escape_the_root() {
     let fixture = Fixture::new(&["up->../target", "abs->/etc", "host->/etc/passwd"]).with_target(&["secret"]);
     for path in [
         "up/secret",
@@ -108,7 +108,7 @@ fn parents_follow_no_links_and_must_exist() {
 }
 
 #[test]
-fn any_pattern_is_refused_or_harmless() {
+fn random_patterns_do_not_panic() {
     let fixture = Fixture::new(&["a/b/c.txt", "[x]", "a-b", "ä"]);
     creel_fuzz::run(&[1, 2, 3], |rng| {
         let mut pattern = b"a/[^b-c]*/?\\*/**/./!x.txt".to_vec();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const GZIP: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 
 #[test]
-fn an_image_without_a_manifest_has_one_made_that_is_the_same_everywhere() {
+fn generated_manifest_is_the_same_on_every_node() {
     let layers = [layer(&[("a", "1")]), layer(&[("b", "2")])];
     let archive = docker_archive(&[(&["app:1"], &layers, "/app")]);
     let mut node = Node::new();
@@ -51,7 +51,7 @@ fn an_image_without_a_manifest_has_one_made_that_is_the_same_everywhere() {
 }
 
 #[test]
-fn a_name_by_digest_stays_good_when_the_image_comes_with_another_manifest() {
+fn digest_reference_stays_valid_after_a_load_with_another_manifest() {
     let node = Node::new();
     let layers = [layer(&[("a", "1")])];
     let plain = docker_archive(&[(&["app:1"], &layers, "/app")]);
@@ -83,7 +83,7 @@ fn a_name_by_digest_stays_good_when_the_image_comes_with_another_manifest() {
 }
 
 #[test]
-fn an_index_that_led_to_an_image_is_kept_for_others() {
+fn index_of_an_image_is_kept_and_resolvable_by_digest() {
     let node = Node::new();
     let layers = [layer(&[("a", "1")])];
     let (archive, index) = index_archive(&layers, "/app", "app:1");
@@ -104,7 +104,7 @@ fn an_index_that_led_to_an_image_is_kept_for_others() {
 }
 
 #[test]
-fn a_name_that_the_image_does_not_have_removes_nothing() {
+fn removal_by_digest_in_another_repository_is_not_found() {
     let node = Node::new();
     let archive = docker_archive(&[(&["app:1"], &[layer(&[("a", "1")])], "/app")]);
     let id = node.store.load(&archive[..], |_| {}).unwrap()[0].id.clone();
@@ -119,7 +119,7 @@ fn a_name_that_the_image_does_not_have_removes_nothing() {
 
 /// What a pull does: blobs, held before they are written, then the image with its names.
 #[test]
-fn a_pull_that_is_cut_goes_on_with_what_it_had() {
+fn interrupted_pull_keeps_its_blobs_and_resumes() {
     let mut node = Node::new();
     let layers = [layer(&[("a", "1")]), layer(&[("b", "2")])];
     let config = config(&layers, "/app");

@@ -46,7 +46,7 @@ fn archive(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn images_by_chance_are_loaded_whole_or_not_at_all() {
+fn random_images_are_loaded_atomically() {
     let node = Node::with_driver("vfs");
     creel_fuzz::run(&KEPT, |rng| {
         let bytes = archive(rng);
@@ -81,7 +81,7 @@ fn images_by_chance_are_loaded_whole_or_not_at_all() {
 }
 
 #[test]
-fn file_systems_by_chance_are_imported_whole_or_not_at_all() {
+fn random_file_systems_are_imported_atomically() {
     let node = Node::with_driver("vfs");
     creel_fuzz::run(&KEPT, |rng| {
         let mut bytes = layer(&[("a", "1"), ("b/c", "2")]);

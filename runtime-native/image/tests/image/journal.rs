@@ -29,7 +29,7 @@ fn remove(node: &Node, name: &str) {
 }
 
 #[test]
-fn a_change_of_many_images_is_one_line_that_survives_a_restart() {
+fn journaled_changes_survive_a_restart_and_a_torn_line_is_dropped() {
     let mut node = Node::new();
     load(&node, 60, 1);
     node.store.compact().unwrap();

@@ -71,7 +71,7 @@ fn removing_the_last_name_removes_the_image() {
 }
 
 #[test]
-fn by_id_all_names_go_if_they_are_of_one_repository() {
+fn removal_by_id_needs_force_with_multiple_repositories() {
     let node = Node::new();
     let id = load(&node, &["app:1", "other:1"], &[layer(&[("a", "1")])], "/a");
     let error = node
@@ -94,7 +94,7 @@ fn by_id_all_names_go_if_they_are_of_one_repository() {
 }
 
 #[test]
-fn what_is_in_use_stays() {
+fn removing_an_image_in_use_is_a_conflict() {
     let node = Node::new();
     let id = load(&node, &["app:1"], &[layer(&[("a", "1")])], "/a");
     let running = |_: &Digest| {
@@ -167,7 +167,7 @@ fn what_is_in_use_stays() {
 }
 
 #[test]
-fn parents_and_prune() {
+fn removal_and_prune_respect_parent_images() {
     let node = Node::new();
     let base = load(&node, &["base:1"], &[layer(&[("base", "1")])], "/a");
     let config = || (*node.store.get(&base).unwrap().config).clone();
@@ -234,7 +234,7 @@ fn parents_and_prune() {
 }
 
 #[test]
-fn filters() {
+fn list_applies_filters() {
     let node = Node::new();
     load(&node, &["app:1", "app:2"], &[layer(&[("a", "1")])], "/a");
     load(&node, &["reg.example/team/app:1"], &[layer(&[("b", "1")])], "/b");
@@ -337,7 +337,7 @@ fn filters() {
 }
 
 #[test]
-fn what_is_saved_loads_the_same_elsewhere() {
+fn save_and_load_round_trip() {
     let (node, other) = (Node::new(), Node::with_driver("vfs"));
     let layers = [layer(&[("a", "1")]), layer(&[("b", "2")])];
     let id = load(&node, &["app:1", "app:2"], &layers, "/app");
@@ -425,7 +425,7 @@ fn import_makes_one_layer_with_the_configuration() {
 }
 
 #[test]
-fn loads_and_removals_at_once() {
+fn concurrent_loads_and_removals_leak_nothing() {
     let node = Node::new();
     let shared = layer(&[("shared", "1")]);
     let seed = creel_fuzz::seed() as u32 % 3;

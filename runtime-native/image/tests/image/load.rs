@@ -55,7 +55,7 @@ fn a_docker_archive_becomes_a_root_file_system() {
 }
 
 #[test]
-fn several_images_share_layers_and_take_names_over() {
+fn loaded_images_share_layers_and_move_existing_tags() {
     let node = Node::new();
     let base = layer(&[("base", "1")]);
     let first = docker_archive(&[
@@ -175,7 +175,7 @@ fn an_xz_archive_cannot_ask_for_much_memory() {
 }
 
 #[test]
-fn layers_that_no_registry_would_know_are_kept_plain() {
+fn bzip2_and_xz_layers_are_stored_uncompressed() {
     let node = Node::new();
     let plain = layer(&[("a", "1")]);
     for (name, archive) in [("bz", bzip2(&plain)), ("xz", xz(&plain, &[]))] {
@@ -191,7 +191,7 @@ fn layers_that_no_registry_would_know_are_kept_plain() {
 }
 
 #[test]
-fn one_bad_image_undoes_the_others() {
+fn one_bad_image_rolls_back_the_whole_load() {
     let node = Node::new();
     let layers = [layer(&[("a", "1")])];
     let mut archive = docker_archive(&[(&["good:1"], &layers, "/app"), (&["bad:1"], &layers, "/bad")]);
@@ -227,7 +227,7 @@ fn another_storage_driver_gets_its_layers_from_the_blobs() {
 }
 
 #[test]
-fn what_a_crash_left_is_swept_and_what_is_damaged_is_kept() {
+fn reopen_removes_crash_leftovers_and_keeps_corrupt_images() {
     let mut node = Node::new();
     let archive = docker_archive(&[(&["app:1"], &[layer(&[("a", "1")])], "/app")]);
     let id = node.store.load(&archive[..], |_| {}).unwrap()[0].id.clone();
@@ -256,7 +256,7 @@ fn what_a_crash_left_is_swept_and_what_is_damaged_is_kept() {
 }
 
 #[test]
-fn a_full_disk_is_said_and_leaves_nothing() {
+fn load_on_a_full_disk_fails_and_is_rolled_back() {
     let node = Node::with_space(8 << 20);
     let noise: String = (0..6 << 20)
         .map(|n: u32| char::from(b'a' + (n % 23) as u8))

@@ -45,7 +45,7 @@ fn by(container: &str) -> Option<ImageUse> {
 }
 
 #[test]
-fn what_was_not_used_for_long_goes_and_what_is_used_stays() {
+fn max_age_removes_old_unused_images_only() {
     let mut node = Node::new();
     let base = layer(&[("base", "1")]);
     let old = load(&node, "web:1", &[base.clone(), layer(&[("v", "1")])]);
@@ -89,7 +89,7 @@ fn what_was_not_used_for_long_goes_and_what_is_used_stays() {
 }
 
 #[test]
-fn on_a_full_disk_the_longest_unused_go_first() {
+fn disk_limit_removes_least_recently_used_images_first() {
     let mut node = Node::with_space(16 << 20);
     let big = |fill: char| [layer(&[("big", &fill.to_string().repeat(2 << 20))])];
     let ids = ['a', 'b', 'c'].map(|fill| load(&node, &format!("{fill}:1"), &big(fill)));
@@ -118,7 +118,7 @@ fn on_a_full_disk_the_longest_unused_go_first() {
 }
 
 #[test]
-fn what_images_share_is_counted_once() {
+fn disk_usage_counts_shared_layers_once() {
     let node = Node::new();
     let (base, own, other) = (
         layer(&[("base", &"b".repeat(50_000))]),

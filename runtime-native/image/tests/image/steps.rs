@@ -96,7 +96,7 @@ fn a_policy_removes_steps_that_no_build_has_used() {
 }
 
 #[test]
-fn an_uncached_step_ends_with_its_lease() {
+fn uncached_step_is_removed_with_its_lease() {
     let node = Node::new();
     let mut lease = node.store.lease();
     let result = committed(&node, "one", "", &mut lease);

@@ -18,7 +18,7 @@ fn damage(node: &Node, digest: &Digest, cut: bool) {
 }
 
 #[test]
-fn damaged_blobs_are_named_and_come_again_with_the_next_load() {
+fn corrupt_blobs_are_reported_and_restored_by_the_next_load() {
     for cut in [true, false] {
         let mut node = Node::new();
         let (base, own) = (layer(&[("base", "1")]), layer(&[("own", "2")]));
@@ -81,7 +81,7 @@ fn damaged_blobs_are_named_and_come_again_with_the_next_load() {
 }
 
 #[test]
-fn a_blob_of_another_size_is_not_trusted() {
+fn blob_with_the_wrong_size_is_treated_as_corrupt() {
     let node = Node::new();
     let own = layer(&[("own", "2")]);
     let archive = docker_archive(&[(&["app:1"], std::slice::from_ref(&own), "/app")]);
@@ -97,7 +97,7 @@ fn a_blob_of_another_size_is_not_trusted() {
 }
 
 #[test]
-fn a_layer_that_cannot_be_unpacked_for_its_blob_says_so_and_makes_room_for_another() {
+fn unpacking_a_corrupt_blob_fails_until_it_is_loaded_again() {
     let mut node = Node::new();
     let own = layer(&[("own", "2")]);
     let archive = docker_archive(&[(&["app:1"], std::slice::from_ref(&own), "/app")]);

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_answer_to_the_question_counts() {
+    fn response_must_match_the_query_id_and_name() {
         let asked = question("example.org.");
         let as_answer = |mut message: Vec<u8>| {
             message[2] |= 0x80;

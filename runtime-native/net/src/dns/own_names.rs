@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_follow_the_table() {
+    fn answer_depends_on_the_resolution_mode_and_backends() {
         // o: own address, v: virtual address, b: another backend, x: another service with the alias
         let addresses = |text: &str| Vec::from_iter(text.bytes().map(|last| IpAddr::from([10, 0, 0, last])));
         for (resolution, vips, backends, usual, expected) in [

@@ -156,13 +156,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_changed_where_all_is_right() {
+    fn no_changes_when_rules_are_up_to_date() {
         assert_eq!(changes(DONE, &names(&["creel0"])), None);
         assert_eq!(changes(BARE, &[]), None);
     }
 
     #[test]
-    fn what_differs_is_written() {
+    fn only_differing_rules_are_written() {
         let first = changes(BARE, &names(&["creel0"])).unwrap();
         assert!(first.contains("\n-I FORWARD -j CREEL-FORWARD\n"), "{first}");
         let second = changes(DONE, &names(&["creel0", "cr-1"])).unwrap();

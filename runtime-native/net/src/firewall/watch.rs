@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repair_is_due_within_a_second_and_further_changes_delay_it_little() {
+    fn repair_is_debounced_with_a_bounded_delay() {
         let (first, second) = (Instant::now(), Duration::from_secs(1));
         assert!(repair_time(first, first) < first + second);
         assert!(repair_time(first, first + 60 * second) < first + 2 * second);

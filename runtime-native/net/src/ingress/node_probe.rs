@@ -305,13 +305,13 @@ mod tests {
     }
 
     #[test]
-    fn a_round_asks_all_nodes_of_a_small_cluster() {
+    fn every_round_probes_all_nodes_of_a_small_cluster() {
         let mut probed = cluster(TURNS as u8);
         assert!((1..5).all(|round| nodes_to_ask(&mut probed, round).len() == TURNS));
     }
 
     #[test]
-    fn fifty_nodes_take_turns_and_one_that_has_stopped_answering_is_always_asked() {
+    fn large_cluster_is_probed_in_rotation_and_an_unresponsive_node_every_round() {
         let mut probed = cluster(49);
         let silent = Ipv4Addr::new(10, 0, 0, 30);
         let node = probed.entry(silent).or_default();

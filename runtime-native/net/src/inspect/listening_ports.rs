@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_are_those_that_others_reach() {
+    fn listening_ports_exclude_loopback() {
         let netns = Netns::current().unwrap();
         let bind = |address: &str| TcpListener::bind(address).unwrap();
         let (open, six, hidden) = (bind("0.0.0.0:0"), bind("[::]:0"), bind("127.0.0.1:0"));

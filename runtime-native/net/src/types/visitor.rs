@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stand_in_of_a_visitor_never_changes() {
+    fn derived_ipv4_address_of_an_ipv6_client_is_stable() {
         assert_eq!(
             stand_in("2001:db8::1".parse().unwrap()).to_string(),
             "127.158.3.216"

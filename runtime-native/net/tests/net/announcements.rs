@@ -136,7 +136,7 @@ fn a_ticket_is_valid_for_one_sender_and_until_the_leader_is_back() {
 }
 
 #[test]
-fn a_reused_address_loses_its_earlier_meaning() {
+fn reused_address_drops_its_stale_backend_and_vip_entries() {
     let world = World::new();
     let cluster = Cluster::new(&world, false);
     let former_vip = Ipv4Addr::new(10, 20, 0, 101);

@@ -217,7 +217,7 @@ fn flow(client: &Netns, from: Ipv4Addr, address: Ipv4Addr, port: u16) -> UdpSock
 }
 
 #[test]
-fn services_and_ports_that_are_called_alternately_take_their_own_turns() {
+fn round_robin_is_independent_per_service_and_port() {
     let cluster = Cluster::new();
     cluster.serve(100, &[10, 11], Method::RoundRobin);
     cluster.serve(101, &[12, 13], Method::RoundRobin);
@@ -415,7 +415,7 @@ fn a_sticky_client_reaches_one_backend_through_every_node() {
 }
 
 #[test]
-fn local_backends_come_first() {
+fn local_backends_are_preferred() {
     let cluster = Cluster::new();
     for (tasks, expected) in [
         (&[10, 11, 12][..], "10:80 12:80"),

@@ -91,7 +91,7 @@ fn a_published_port_is_reached_from_everywhere() {
 }
 
 #[test]
-fn conflicts_are_refused_by_kind() {
+fn conflicts_are_rejected_with_the_matching_error_kind() {
     let world = World::new();
     let node = world.node(1);
     let host = node.host();
@@ -127,7 +127,7 @@ fn conflicts_are_refused_by_kind() {
 }
 
 #[test]
-fn without_icc_neighbours_are_strangers_and_internal_networks_have_no_way_out() {
+fn disabled_icc_isolates_containers_and_internal_networks_have_no_egress() {
     let world = World::new();
     let client = world.machine(9);
     let node = world.node(1);
@@ -168,7 +168,7 @@ fn without_icc_neighbours_are_strangers_and_internal_networks_have_no_way_out() 
 }
 
 #[test]
-fn a_restart_disturbs_nothing_and_an_end_leaves_nothing() {
+fn restart_keeps_connections_and_purge_removes_everything() {
     let world = World::new();
     let client = world.machine(9);
     let mut node = world.node(1);
@@ -206,7 +206,7 @@ fn a_restart_disturbs_nothing_and_an_end_leaves_nothing() {
 }
 
 #[test]
-fn a_client_that_keeps_sending_finds_the_next_container() {
+fn udp_flow_moves_to_the_replacement_container() {
     let world = World::new();
     let client = world.machine(9);
     let node = world.node(1);
@@ -334,7 +334,7 @@ fn a_port_with_closed_connections_can_be_published_but_only_once() {
 }
 
 #[test]
-fn an_address_that_changes_its_hardware_is_found_at_once() {
+fn mac_change_is_announced_to_neighbours() {
     let world = World::new();
     let node = world.node(1);
     let host = node.host();

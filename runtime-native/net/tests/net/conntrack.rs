@@ -13,7 +13,7 @@ const CLIENT_PORTS: Range<u16> = 20_000..20_400;
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 30, 0, 100);
 
 #[test]
-fn a_published_port_keeps_new_connections_from_the_ports_of_flushed_ones() {
+fn new_connections_to_a_published_port_survive_reusing_flushed_source_ports() {
     let world = World::new();
     let node = world.node(1);
     join_ingress(&node, 1);
@@ -21,7 +21,7 @@ fn a_published_port_keeps_new_connections_from_the_ports_of_flushed_ones() {
 }
 
 #[test]
-fn a_virtual_address_keeps_new_connections_from_the_ports_of_flushed_ones() {
+fn new_connections_to_a_vip_survive_reusing_flushed_source_ports() {
     let world = World::new();
     let node = world.node(1);
     join_ingress(&node, 1);
@@ -32,7 +32,7 @@ fn a_virtual_address_keeps_new_connections_from_the_ports_of_flushed_ones() {
 }
 
 #[test]
-fn a_task_that_calls_its_own_service_is_flushed_even_after_its_table_was_written_anew() {
+fn connection_to_own_service_is_aborted_on_backend_removal_even_after_a_table_rewrite() {
     for is_rewritten in [false, true] {
         let world = World::new();
         let node = world.node(1);
@@ -135,7 +135,7 @@ fn assert_new_connections_survive(node: &Node, client: &Netns, address: Ipv4Addr
 
 #[test]
 #[ignore = "fills three quarters of a conntrack table"]
-fn the_table_of_an_overlay_is_watched() {
+fn nearly_full_conntrack_table_of_an_overlay_is_reported() {
     let world = World::new();
     let node = world.node(1);
     node.host().create_overlay(overlay("user", 4097)).unwrap();

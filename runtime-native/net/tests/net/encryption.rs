@@ -119,7 +119,7 @@ fn an_overlay_is_encrypted_while_it_is_used_and_survives_restarts() {
 }
 
 #[test]
-fn the_tunnel_is_tried_past_a_firewall_that_drops_pings() {
+fn tunnel_probe_works_when_icmp_is_dropped() {
     let world = World::new();
     let nodes = [world.node(1), world.node(2)];
     let _sandboxes = start_tasks(&nodes, true);

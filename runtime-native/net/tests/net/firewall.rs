@@ -108,7 +108,7 @@ fn rules_come_back_after_all_were_flushed() {
 }
 
 #[test]
-fn only_containers_packets_are_forwarded_unless_others_want_more() {
+fn only_container_traffic_is_forwarded_unless_the_admin_enables_ip_forward() {
     let world = World::new();
     let client = world.machine(9);
     let node = world.node(1);
@@ -132,7 +132,7 @@ fn only_containers_packets_are_forwarded_unless_others_want_more() {
 }
 
 #[test]
-fn bridges_of_others_go_on() {
+fn foreign_bridges_keep_forwarding() {
     let world = World::new();
     let node = world.node(1);
     let mut links = Links::open(&node.netns).unwrap();

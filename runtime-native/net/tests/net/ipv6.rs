@@ -52,7 +52,7 @@ pub fn add_outer_address(netns: &Netns, address: Ipv6Addr) {
 }
 
 #[test]
-fn networks_have_ipv6_beside_ipv4_and_alone() {
+fn dual_stack_and_ipv6_only_networks_work() {
     let world = World::new();
     let client = world.machine(9);
     let node = world.node(1);
@@ -161,7 +161,7 @@ fn connect_to_ipv4(netns: &Netns, ip: Ipv4Addr, port: u16) -> bool {
 }
 
 #[test]
-fn forwarding_ends_with_the_last_network() {
+fn ipv6_forwarding_is_disabled_with_the_last_network() {
     let world = World::new();
     let node = world.node(1);
     let mut spec = bridge("six", 1);

@@ -30,7 +30,7 @@ fn web(tasks: impl Iterator<Item = u32>) -> Vec<Balancer> {
 }
 
 #[test]
-fn a_node_knows_five_thousand_tasks() {
+fn balancing_works_with_five_thousand_tasks() {
     let world = World::new();
     let (client, nodes) = (world.machine(200), [world.node(1), world.node(2)]);
     for (n, node) in (1..).zip(&nodes) {

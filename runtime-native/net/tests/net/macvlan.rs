@@ -5,7 +5,7 @@ use creel_net::link::Links;
 use creel_net::{MacvlanMode, MacvlanSpec};
 
 #[test]
-fn containers_are_machines_on_the_nodes_network() {
+fn containers_are_reachable_on_the_parent_network() {
     let world = World::new();
     let outside = world.machine(9);
     let node = world.node(1);

@@ -101,7 +101,7 @@ fn dns_server(netns: &Netns, address: [u8; 4]) {
 }
 
 #[test]
-fn containers_find_each_other_and_the_world() {
+fn container_names_and_external_names_resolve() {
     let world = World::new();
     let mut node = world.node(1);
     node.host().create_bridge(bridge("net-a", 1)).unwrap();
@@ -183,7 +183,7 @@ fn containers_find_each_other_and_the_world() {
 }
 
 #[test]
-fn services_have_names_for_the_whole_and_for_their_tasks() {
+fn service_and_task_names_resolve() {
     let world = World::new();
     let node = world.node(1);
     node.host().create_overlay(overlay("user", 4097)).unwrap();
@@ -227,7 +227,7 @@ fn services_have_names_for_the_whole_and_for_their_tasks() {
 }
 
 #[test]
-fn external_names_are_asked_as_resolv_conf_says() {
+fn external_queries_are_forwarded_according_to_resolv_conf() {
     let world = World::new();
     let node = world.node(1);
     node.host().create_bridge(bridge("net-a", 1)).unwrap();
@@ -280,7 +280,7 @@ fn external_names_are_asked_as_resolv_conf_says() {
 }
 
 #[test]
-fn garbage_harms_nobody() {
+fn resolver_survives_malformed_queries() {
     let world = World::new();
     let node = world.node(1);
     node.host().create_bridge(bridge("net-a", 1)).unwrap();

@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 /// Every address is used twice: node 1 has the client's on the ingress network, node 2 that of node 1, and the tasks those of
 /// another client and of node 2, on which that one runs.
 #[test]
-fn the_ingress_network_hides_nothing_of_the_same_subnet() {
+fn ingress_subnet_may_overlap_the_nodes_subnet() {
     let world = World::new();
     let at = machine_address;
     let (client, twin) = (world.machine(9), world.machine(8));
@@ -100,7 +100,7 @@ fn the_ingress_network_hides_nothing_of_the_same_subnet() {
 
 /// Earlier releases gave the node its ingress address and a route, and masqueraded.
 #[test]
-fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
+fn upgrade_removes_ingress_routes_from_the_host_and_keeps_connections() {
     let world = World::new();
     let (client, mut node) = (world.machine(9), world.node(1));
     join_ingress(&node, 1);

@@ -60,7 +60,7 @@ fn on_overlay(node: &Node, id: &str, address: Ipv4Addr) -> Endpoint {
 }
 
 #[test]
-fn virtual_addresses_spread_drain_and_refuse() {
+fn vips_balance_drain_and_refuse_connections_without_backends() {
     let world = World::new();
     let mut nodes = [world.node(1), world.node(2)];
     for node in &nodes {

@@ -35,7 +35,7 @@ pub fn drop_input(node: &Node, packets: &str) {
 }
 
 #[test]
-fn dropped_pings_are_told_from_a_closed_port() {
+fn probe_distinguishes_dropped_icmp_from_a_blocked_vxlan_port() {
     let world = World::new();
     let nodes = two_nodes(&world);
     nodes.iter().for_each(|node| drop_input(node, "ip protocol icmp"));

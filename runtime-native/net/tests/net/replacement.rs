@@ -162,7 +162,7 @@ fn a_request_in_flight_differs_from_an_idle_connection() {
 }
 
 #[test]
-fn a_server_is_a_tcp_or_udp_socket_that_others_reach() {
+fn only_non_loopback_listeners_count_as_servers() {
     let world = World::new();
     let host = world.machine(1);
     let tcp = |address: &'static str| host.run(move || TcpListener::bind(address)).unwrap().unwrap();

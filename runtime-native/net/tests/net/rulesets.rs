@@ -35,7 +35,7 @@ fn outdated_rules_from_a_saved_ruleset_are_replaced() {
 }
 
 #[test]
-fn an_upgrade_takes_over_the_ends_of_open_connections_and_deletes_the_old_sets() {
+fn upgrade_migrates_connected_addresses_and_deletes_the_old_nft_sets() {
     let world = World::new();
     let mut node = world.node(1);
     node.host().create_overlay(overlay("user", 4097)).unwrap();

@@ -57,7 +57,7 @@ fn a_container_cannot_use_addresses_of_others() {
 }
 
 #[test]
-fn a_container_cannot_take_the_frames_of_others() {
+fn mac_spoofing_does_not_divert_traffic() {
     let world = World::new();
     let node = world.node(1);
     let host = node.host();
@@ -80,7 +80,7 @@ fn a_container_cannot_take_the_frames_of_others() {
 }
 
 #[test]
-fn neither_on_overlays_nor_with_ipv6() {
+fn spoofing_is_blocked_on_bridges_and_overlays_for_ipv4_and_ipv6() {
     for on_overlay in [false, true] {
         let world = World::new();
         let node = world.node(1);

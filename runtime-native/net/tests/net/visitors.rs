@@ -252,7 +252,7 @@ fn a_task_that_listens_on_ipv6_sees_the_visitor() {
 }
 
 #[test]
-fn only_the_proxy_uses_the_paths() {
+fn internal_ipv6_addresses_are_closed_except_for_published_ports() {
     let cluster = Cluster::new();
     let (task, neighbour) = (cluster.task(10, true), cluster.task(11, true));
     cluster.publish(10, true);
@@ -307,7 +307,7 @@ fn a_visitor_is_served_while_the_path_is_broken_and_its_udp_flow_follows_the_bac
 }
 
 #[test]
-fn a_port_belongs_to_an_address() {
+fn published_port_binds_only_its_address() {
     let cluster = Cluster::new();
     cluster.task(10, true);
     cluster.task(11, false);
@@ -412,7 +412,7 @@ fn the_loopback_addresses_of_a_node_are_closed_to_its_neighbours() {
 }
 
 #[test]
-fn a_new_udp_client_takes_the_place_of_an_idle_one() {
+fn new_udp_client_evicts_an_idle_one() {
     // SAFETY: the calls only read and write this structure.
     unsafe {
         let mut limit: libc::rlimit = std::mem::zeroed();

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_unit_is_refused() {
+    fn invalid_cgroups_paths_are_rejected() {
         for path in [
             "/a/b",
             "a:b",

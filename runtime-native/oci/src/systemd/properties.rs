@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_a_cgroup_are_properties() {
+    fn cgroup_values_convert_to_unit_properties() {
         assert_eq!(number("max\n"), Some(u64::MAX));
         assert_eq!(number("67108864\n"), Some(67_108_864));
         assert_eq!(quota("50000 100000\n"), Some((500_000, 100_000)));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn annotations_are_properties() {
+    fn annotations_convert_to_unit_properties() {
         let of = |name: &str, text: &str| {
             let annotations = HashMap::from([(format!("{PREFIX}{name}"), text.to_owned())]);
             of_annotations(&annotations).map(|mut all| all.remove(0))

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_abandoned_only_if_its_client_has_waited_in_vain() {
+    fn request_is_abandoned_only_if_dropped_after_a_long_wait() {
         let (metrics, now) = (Metrics::default(), Instant::now());
         metrics.begin(now - PATIENCE, false).finish();
         drop(metrics.begin(now + PATIENCE, false));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_other_than_uploads_wait_until_they_end() {
+    fn pending_requests_count_as_waiting_except_uploads() {
         let metrics = Metrics::default();
         let pending =
             [false, false, true].map(|is_upload| metrics.begin(Instant::now() + PATIENCE, is_upload));

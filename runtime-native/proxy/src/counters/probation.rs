@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probation_keeps_the_responses_before_it_apart() {
+    fn responses_before_a_probation_are_counted_separately() {
         let tally = Tally::default();
         tally.note_answer(true, true);
         tally.begin(1);

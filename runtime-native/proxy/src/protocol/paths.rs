@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn leaves_all_paths_to_a_service_that_has_the_whole_host() {
+    fn root_only_route_matches_unnormalized_paths() {
         assert_eq!(find([("/", true)].into_iter(), "/a/../b"), Found::Route(0));
     }
 }

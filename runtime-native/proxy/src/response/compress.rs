@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leaves_streams_and_packed_formats_alone() {
+    fn streams_and_compressed_formats_are_not_compressible() {
         for kind in ["text/html; charset=utf-8", "image/svg+xml", "application/ld+json"] {
             assert!(is_compressible(kind), "{kind}");
         }

@@ -110,7 +110,7 @@ mod tests {
     use std::io::Read;
 
     #[test]
-    fn takes_the_coding_that_the_client_likes_best() {
+    fn picks_the_clients_preferred_encoding() {
         for (offers, coding) in [
             ("gzip, deflate, br, zstd", Some(Coding::Zstd)),
             ("zstd;q=0.5, GZIP", Some(Coding::Gzip)),
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_can_be_read_before_the_next() {
+    fn each_chunk_is_flushed_and_decodable() {
         for coding in [Coding::Zstd, Coding::Gzip] {
             let decoder = |packed: Vec<u8>| -> Box<dyn Read> {
                 match coding {

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn leads_neither_to_itself_nor_where_a_visitor_says() {
+    fn prevents_redirect_loops_and_open_redirects() {
         assert_eq!(location("^https?://(.*)", "https://${1}", "/b"), None);
         assert_eq!(location("^/$", "https://www.a.example", "/"), None);
         for path in [

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn says_no_while_the_node_is_drained_or_paused_and_after_its_removal() {
+    fn returns_503_while_the_node_is_drained_paused_or_removed() {
         assert_eq!(status("a", false, 1), 200);
         assert_eq!(status("a", true, 0), 503);
         assert_eq!(status("a", false, u64::MAX), 503);

@@ -337,7 +337,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_call_is_laid_out_as_the_specification_has_it() {
+    fn method_call_is_marshalled_according_to_the_specification() {
         let properties = [("Delegate".to_owned(), Value::Bool(true))];
         let bytes = Body::default().text("x").properties(&properties).call(1, "M");
         assert_eq!(&bytes[..4], b"l\x01\x00\x01");

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_ends_with_its_own_signal_and_says_how() {
+    fn job_waits_for_its_own_job_removed_signal_and_reports_failure() {
         let removed = |job: &str, result: &str| {
             let number = Body::default().bool(true);
             let body = number.text(job).text("x.scope").text(result);

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn only_common_containers_are_created_here() {
+    fn unsupported_specs_have_no_native_plan() {
         assert!(Plan::of(&spec(|_| ())).is_some());
         assert!(Plan::of(&spec(|input| input.process.terminal = true)).is_some());
         assert!(planned("/data", "bind", &["rbind", "rro"]).is_some());
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_contrary_options_applies() {
+    fn last_of_conflicting_mount_options_wins() {
         let mount = planned(
             "/data",
             "bind",

@@ -89,7 +89,7 @@ fn the_default_policy_depends_on_architecture_and_capabilities() {
 
 #[test]
 #[cfg(target_arch = "x86_64")]
-fn every_comparison_means_what_it_says() {
+fn argument_comparisons_evaluate_correctly() {
     let samples = [
         0,
         1,
@@ -228,7 +228,7 @@ fn the_default_policy_is_a_short_program() {
 
 #[test]
 #[cfg(target_arch = "x86_64")]
-fn the_first_list_that_has_a_value_decides() {
+fn first_rule_with_a_matching_value_wins() {
     use serde_json::json;
     creel_fuzz::run(&[], |rng| {
         let (mut tests, mut rules) = (Vec::new(), Vec::new());

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_the_containers_own_is_set() {
+    fn only_namespaced_sysctls_are_allowed() {
         let with = |name: &str, change: fn(&mut SpecInput)| {
             let mut input = SpecInput::default();
             input.sysctls.insert(name.into(), "1".into());

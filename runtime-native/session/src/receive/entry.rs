@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_lead_elsewhere_are_refused() {
+    fn absolute_and_unnormalized_paths_are_rejected() {
         let long = "a/".repeat(2048) + "a";
         for path in [
             "", "/", "/x", "..", "../x", "a/../b", "a//b", "a/", "./a", "a/.", "a\0b", &long,
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn hard_links_lead_only_to_earlier_files() {
+    fn hard_links_must_point_to_earlier_files() {
         assert!(entry("b", 0o644, "a/z").is_ok());
         assert!(entry("a-b", 0o644, "a/b").is_ok());
         for target in ["b", "c", "../a", "/a", "b/a"] {

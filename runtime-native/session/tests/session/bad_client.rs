@@ -12,7 +12,7 @@ fn whole(id: u32, text: &str) -> Vec<Packet> {
 }
 
 #[tokio::test]
-async fn lists_that_break_the_rules_are_refused_and_the_client_learns_why() {
+async fn invalid_file_lists_are_rejected_and_the_error_is_sent_to_the_client() {
     let cases: [(&[Packet], &str); 13] = [
         (&[file("../x", FILE, "")], "invalid file name"),
         (&[file("/etc/x", FILE, "")], "invalid file name"),
@@ -90,7 +90,7 @@ async fn a_link_that_was_here_before_is_not_followed() {
 }
 
 #[tokio::test]
-async fn a_file_of_another_size_than_announced_is_taken_as_it_is() {
+async fn file_with_an_unexpected_size_is_accepted_and_requested_again() {
     let target = tempfile::tempdir().unwrap();
     let script = Script {
         packets: vec![file("long", FILE, ""), file("short", FILE, ""), Packet::default()],

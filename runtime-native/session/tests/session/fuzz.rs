@@ -189,7 +189,7 @@ fn check(target: &Path, files: &Files) {
 }
 
 #[test]
-fn transfers_by_chance_arrive_whole_or_are_refused() {
+fn random_transfers_complete_or_are_rejected() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let (target, victim) = (folder.path().join("target"), folder.path().join("victim"));

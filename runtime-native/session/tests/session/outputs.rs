@@ -116,7 +116,7 @@ async fn a_client_gets_a_file() {
 
 #[tokio::test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-async fn a_client_without_space_says_so() {
+async fn client_write_error_is_returned() {
     let source = tempfile::tempdir().unwrap();
     fs::write(source.path().join("file"), "x").unwrap();
     let client = Client::start(&["-output=0=/dev/null/out".to_owned()]).await;

@@ -62,7 +62,7 @@ fn change(root: &Path, rng: &mut Rng, step: u64) {
 
 #[test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-fn random_changes_arrive() {
+fn random_changes_are_synced() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let source = tempfile::tempdir().unwrap();
     let client = runtime.block_on(Client::with_context(source.path()));

@@ -80,7 +80,7 @@ fn example(root: &Path) {
 
 #[tokio::test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-async fn a_directory_arrives_as_it_is() {
+async fn received_directory_matches_the_source() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     example(source.path());
     let client = Client::with_context(source.path()).await;
@@ -122,7 +122,7 @@ async fn only_what_changed_is_sent_again() {
 
 #[tokio::test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-async fn names_of_one_file_can_become_two_files_and_one_again() {
+async fn splitting_and_relinking_hard_links_is_synced() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (a, b) = (source.path().join("a"), source.path().join("b"));
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);

@@ -9,7 +9,7 @@ use super::support::Client;
 
 #[tokio::test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-async fn secrets_and_credentials_are_found_or_not() {
+async fn secrets_and_credentials_are_returned_if_the_client_has_them() {
     let args = ["-secret=one=value", "-user=registry-1.docker.io=me:pass:word"].map(str::to_owned);
     let client = Client::start(&args).await;
     let session = &client.session;
@@ -29,7 +29,7 @@ async fn secrets_and_credentials_are_found_or_not() {
 
 #[tokio::test]
 #[ignore = "compiles BuildKit's client, which takes minutes: npm run test:long"]
-async fn a_client_that_serves_nothing_has_nothing() {
+async fn client_without_services_returns_none_or_unsupported() {
     let client = Client::start(&[]).await;
     let session = &client.session;
     assert_eq!(session.secret("one").await.unwrap(), None);

@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_shim_of_another_version_can_be_ended_and_nothing_else() {
+    async fn shim_with_another_protocol_version_can_only_be_killed() {
         let dir = tempfile::tempdir().unwrap();
         let state = r#"{"reply":"state","id":"c","pid":7,"status":"running","execs":0}"#;
         let notified = answer_once(dir.path(), state);

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn joins_pieces_to_lines_and_cuts_long_ones() {
+    fn joins_partial_writes_into_lines_and_splits_long_ones() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = log(directory.path(), 0, 1);
         log.write(Stream::Stdout, b"one\ntw").unwrap();
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_non_blocking_log_says_how_much_output_it_dropped() {
+    fn non_blocking_log_reports_dropped_bytes() {
         let directory = tempfile::tempdir().unwrap();
         let mut config = config(directory.path(), LogDriver::JsonFile);
         config.buffer = Some(100);

@@ -7,7 +7,7 @@ use creel_runtime::cgroup::Cgroup;
 use creel_shim::client::ShimError;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fifty_at_once_each_with_its_own_output() {
+async fn fifty_concurrent_containers_keep_their_own_output_and_exit_code() {
     let fixture = std::sync::Arc::new(Fixture::new());
     let mut running = tokio::task::JoinSet::new();
     for number in 0..50 {

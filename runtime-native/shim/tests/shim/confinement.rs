@@ -110,7 +110,7 @@ async fn the_default_seccomp_policy_is_enforced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_usual_files_are_open_and_devices_are_closed() {
+async fn only_stdio_is_inherited_and_devices_and_kernel_files_are_protected() {
     let fixture = Fixture::new();
     let (_, fds, _) = fixture.run(&["probe", "fds"], Options::default()).await;
     assert_eq!(fds, "fd 0\nfd 1\nfd 2\n");

@@ -8,7 +8,7 @@ use creel_runtime::ContainerState;
 use creel_shim::client::{Shim, ShimError};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_logs_and_records_the_end() {
+async fn runs_logs_and_records_the_exit_status() {
     let fixture = Fixture::new();
     let container = fixture
         .create(&[
@@ -157,7 +157,7 @@ async fn output_survives_the_zygote_and_a_killed_shim_is_cleaned_up() {
 
 /// A zygote that is stopped when the request arrives never passes it on.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_a_killed_zygote_had_not_passed_on_is_sent_again() {
+async fn request_is_retried_if_the_zygote_is_killed_before_forwarding_it() {
     let fixture = Fixture::new();
     let zygote = fixture.zygote.pid().unwrap() as i32;
     unsafe { libc::kill(zygote, libc::SIGSTOP) };

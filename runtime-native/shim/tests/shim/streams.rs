@@ -16,7 +16,7 @@ fn both_ways() -> AttachRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn input_reaches_the_process_and_ends_with_its_client() {
+async fn stdin_reaches_the_process_and_client_shutdown_is_eof() {
     let fixture = Fixture::new();
     let container = fixture
         .create_with(

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_measured_not_split() {
+    fn records_are_delimited_by_length_not_newline() {
         let mut extended = Extended::default();
         extended.add(b"23 SCHILY.xattr.a=\n=\n.\n11 path=ab\n").unwrap();
         assert_eq!(extended.fields["SCHILY.xattr.a"], b"\n=\n.");

@@ -6,7 +6,7 @@ use crate::common::{Layer, Root};
 use creel_storage::{DRIVER_NAMES, Digest, ErrorKind, PrepareOptions, open};
 
 #[test]
-fn unknown_drivers_say_what_lacks() {
+fn unavailable_drivers_are_rejected_with_a_reason() {
     let root = Root::new();
     for (name, kind, word) in [
         (
@@ -31,7 +31,7 @@ fn unknown_drivers_say_what_lacks() {
 }
 
 #[test]
-fn the_file_system_and_what_is_there_choose() {
+fn driver_is_chosen_by_file_system_and_existing_data() {
     let (plain, btrfs) = (Root::new(), Root::on_btrfs());
     assert_eq!(open(None, plain.path()).unwrap().name(), "overlay2");
     assert_eq!(open(None, btrfs.path()).unwrap().name(), "btrfs");
@@ -56,7 +56,7 @@ fn the_file_system_and_what_is_there_choose() {
 }
 
 #[test]
-fn subvolumes_go_with_what_they_were_for() {
+fn subvolumes_are_deleted_with_their_layer_or_container() {
     let root = Root::on_btrfs();
     let driver = open(None, root.path()).unwrap();
     let bytes = Layer::new().file("f", b"image").finish();

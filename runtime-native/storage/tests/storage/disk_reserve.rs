@@ -130,7 +130,7 @@ fn names(path: &Path) -> usize {
 }
 
 #[test]
-fn a_layer_is_refused_while_there_is_room_for_others() {
+fn layer_is_rejected_before_it_fills_the_disk_reserve() {
     // btrfs takes minutes for so many small files: e2e's bombs try it
     for (driver, root, size) in in_memory() {
         let name = driver.name();
@@ -152,7 +152,7 @@ fn a_layer_is_refused_while_there_is_room_for_others() {
 }
 
 #[test]
-fn files_for_a_container_are_refused_as_well_and_what_stood_there_stays() {
+fn copy_into_a_container_respects_the_disk_reserve_and_keeps_existing_files() {
     for (driver, root, size) in small() {
         let name = driver.name();
         let base = Layer::new().file("d/0", b"before").finish();
@@ -184,7 +184,7 @@ fn files_for_a_container_are_refused_as_well_and_what_stood_there_stays() {
 }
 
 #[test]
-fn a_file_that_no_disk_can_hold_is_refused_at_once() {
+fn huge_declared_file_size_is_rejected_immediately() {
     for (driver, _root, _) in small() {
         let mut header = tar::Header::new_gnu();
         header.set_entry_type(tar::EntryType::Regular);

@@ -10,7 +10,7 @@ use crate::common::{Layer, each_driver};
 use creel_storage::{ChangeKind, Digest, Placement, PrepareOptions, chain_id, place, write_archive};
 
 #[test]
-fn changes_are_told_by_name() {
+fn changes_list_added_modified_and_deleted_paths() {
     each_driver(|driver| {
         let bytes = Layer::new()
             .file("etc/kept", b"1")
@@ -78,7 +78,7 @@ fn swapping(root: &Path, outside: &Path, work: impl FnOnce()) {
 }
 
 #[test]
-fn an_archive_goes_nowhere_else_while_links_are_exchanged() {
+fn unpacking_stays_in_the_root_during_a_symlink_race() {
     let (root, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fs::set_permissions(outside.path(), fs::Permissions::from_mode(0o700)).unwrap();
     let fd = File::open(root.path()).unwrap().into();
@@ -99,7 +99,7 @@ fn an_archive_goes_nowhere_else_while_links_are_exchanged() {
 }
 
 #[test]
-fn nothing_else_is_archived_while_links_are_exchanged() {
+fn archiving_stays_in_the_root_during_a_symlink_race() {
     let (root, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fs::write(outside.path().join("secret"), "the host's own").unwrap();
     let fd = File::open(root.path()).unwrap().into();
@@ -114,7 +114,7 @@ fn nothing_else_is_archived_while_links_are_exchanged() {
 }
 
 #[test]
-fn kinds_are_kept_where_asked() {
+fn keep_kind_rejects_overwriting_a_directory_with_a_file() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("x")).unwrap();
     let fd = File::open(root.path()).unwrap().into();

@@ -16,7 +16,7 @@ use tar::{EntryType, Header};
 const KEPT: [u64; 6] = [1, 2, 3, 4, 5, 6];
 
 #[test]
-fn layers_by_chance_touch_nothing_outside() {
+fn random_layers_never_write_outside_the_root() {
     let outside = Outside::new();
     let drivers = drivers();
     creel_fuzz::run(&KEPT, |rng| {
@@ -35,7 +35,7 @@ fn layers_by_chance_touch_nothing_outside() {
 }
 
 #[test]
-fn files_by_chance_are_placed_inside_alone() {
+fn random_archives_are_never_placed_outside_the_root() {
     let outside = Outside::new();
     creel_fuzz::run(&KEPT, |rng| {
         let inside = Root::new();
@@ -76,7 +76,7 @@ impl Read for Endless {
 }
 
 #[test]
-fn headers_without_end_are_refused_early() {
+fn endless_extended_headers_are_rejected_early() {
     for kind in *b"xgLK" {
         let mut header = Header::new_ustar();
         let mut data = b"511 SCHILY.xattr.user.".to_vec();
@@ -100,7 +100,7 @@ fn headers_without_end_are_refused_early() {
 }
 
 #[test]
-fn a_bomb_ends_with_the_disk_and_leaves_nothing() {
+fn archive_that_fills_the_disk_fails_and_is_cleaned_up() {
     let root = Root::new();
     let flags = rustix::mount::MountFlags::empty();
     rustix::mount::mount("creel-fuzz", root.path(), "tmpfs", flags, Some(c"size=16m")).unwrap();

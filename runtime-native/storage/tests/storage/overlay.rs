@@ -64,7 +64,7 @@ fn mounts_and_content_are_adopted_after_a_restart() {
 }
 
 #[test]
-fn a_busy_mount_is_removed_all_the_same() {
+fn busy_mount_can_be_removed() {
     let root = Root::new();
     let driver = open(None, root.path()).unwrap();
     let path = driver.prepare("c", None, &PrepareOptions::default()).unwrap();
@@ -87,7 +87,7 @@ fn leftovers_of_a_crash_are_swept() {
 }
 
 #[test]
-fn a_root_that_cannot_be_an_upper_is_refused_in_words() {
+fn overlay2_on_overlayfs_is_rejected_with_a_reason() {
     let root = Root::new();
     let driver = open(None, root.path()).unwrap();
     let inner = driver.prepare("c", None, &PrepareOptions::default()).unwrap();

@@ -59,7 +59,7 @@ fn map(options: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn options_are_mounted_while_somebody_holds_the_volume() {
+fn volume_with_mount_options_is_mounted_while_in_use() {
     let root = crate::common::Root::new();
     let elsewhere = tempfile::tempdir().unwrap();
     fs::write(elsewhere.path().join("there"), b"1").unwrap();

@@ -58,7 +58,7 @@ fn propose(id: u64, text: &str) -> Command {
 }
 
 #[test]
-fn what_a_proposal_is_answered_with_waits_for_the_disk() {
+fn proposal_is_acknowledged_only_after_a_sync() {
     let disk = MemoryDisk::default();
     let mut node = open(&disk);
     settled(&mut node, &disk, vec![]);
@@ -69,7 +69,7 @@ fn what_a_proposal_is_answered_with_waits_for_the_disk() {
 }
 
 #[test]
-fn a_power_cut_takes_what_was_not_settled_and_nothing_else() {
+fn power_loss_drops_only_unsynced_entries() {
     for kept in [0, 8] {
         let disk = MemoryDisk::default();
         let mut node = open(&disk);
@@ -85,7 +85,7 @@ fn a_power_cut_takes_what_was_not_settled_and_nothing_else() {
 }
 
 #[test]
-fn does_not_lead_alone_once_others_were_taken_in() {
+fn restarted_node_does_not_elect_itself_after_a_voter_was_added() {
     let disk = MemoryDisk::default();
     let mut node = open(&disk);
     settled(&mut node, &disk, vec![]);
@@ -110,7 +110,7 @@ fn does_not_lead_alone_once_others_were_taken_in() {
 }
 
 #[test]
-fn begins_with_its_snapshot_and_what_follows() {
+fn restart_replays_the_snapshot_and_later_entries() {
     let disk = MemoryDisk::default();
     let mut node = open(&disk);
     settled(&mut node, &disk, vec![]);
@@ -135,7 +135,7 @@ fn begins_with_its_snapshot_and_what_follows() {
 }
 
 #[test]
-fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
+fn proposals_fail_on_a_full_disk_and_succeed_once_space_is_freed() {
     let disk = MemoryDisk::default();
     let mut node = open(&disk);
     settled(&mut node, &disk, vec![]);

@@ -96,7 +96,7 @@ fn keeps_entries_state_and_members() {
 }
 
 #[test]
-fn compacts_behind_a_snapshot_but_for_a_tail() {
+fn compaction_keeps_a_tail_of_entries_before_the_snapshot() {
     let dir = TempDir::new();
     let mut storage = open(&dir);
     let entries: Vec<Entry> = (2..=20).map(|i| entry(i, 1, &i.to_string())).collect();
@@ -115,7 +115,7 @@ fn compacts_behind_a_snapshot_but_for_a_tail() {
 }
 
 #[test]
-fn one_process_at_a_time() {
+fn opening_locked_storage_is_a_conflict() {
     let dir = TempDir::new();
     let storage = open(&dir);
     let error = LogStorage::open(dir.path(), 1, &Start::Existing, None, 0)
@@ -151,7 +151,7 @@ fn a_leaders_snapshot_replaces_the_log() {
 }
 
 #[test]
-fn a_snapshot_for_a_new_member_names_it() {
+fn snapshot_for_a_new_member_lists_it_as_a_learner() {
     let dir = TempDir::new();
     let storage = open(&dir);
     let sent = storage.snapshot(0, 9).unwrap();
@@ -168,7 +168,7 @@ fn a_snapshot_for_a_new_member_names_it() {
 }
 
 #[test]
-fn a_torn_write_is_forgiven_and_damage_is_named() {
+fn torn_write_is_dropped_and_corruption_is_an_error() {
     let dir = TempDir::new();
     let mut storage = open(&dir);
     for i in 2..=4 {
@@ -208,7 +208,7 @@ fn a_torn_write_is_forgiven_and_damage_is_named() {
 }
 
 #[test]
-fn a_cut_snapshot_is_named() {
+fn truncated_snapshot_is_an_error_with_its_path() {
     let dir = TempDir::new();
     let cipher = Cipher::new(None);
     snapshot_file::write(dir.path(), &head(5, 1), &vec![7; 3 << 20], &cipher).unwrap();
@@ -252,7 +252,7 @@ fn a_log_of_a_newer_version_is_refused() {
 }
 
 #[test]
-fn how_far_it_is_committed_is_kept_with_the_next_write_or_at_the_end() {
+fn commit_index_is_persisted_lazily() {
     let dir = TempDir::new();
     let mut storage = open(&dir);
     storage

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn policies() {
+    fn restart_depends_on_policy_exit_code_and_retries() {
         let policy = |name: &str, max_retries| RestartPolicy {
             name: name.into(),
             max_retries,

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_named_changes() {
+    fn update_changes_only_the_given_resources() {
         let old = Resources {
             memory: 64 << 20,
             memory_swap: 128 << 20,

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn resolvers_by_network() {
+    fn resolv_conf_depends_on_the_resolver_and_dns_options() {
         let host = "nameserver 127.0.0.53\nnameserver 10.0.0.2\nsearch corp lan\noptions edns0\n";
         let text = files(None, Resolver::Host).resolv_conf(host);
         assert!(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_are_no_servers_and_the_last_search_list_counts() {
+    fn resolv_conf_comments_are_ignored_and_the_last_search_list_wins() {
         let host = "nameserver 127.0.0.53 # stub\nsearch old\ndomain corp\n";
         let text = files(None, Resolver::Host).resolv_conf(host);
         assert!(
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_name_the_container_itself() {
+    fn hosts_file_has_extra_hosts_and_the_containers_hostname() {
         let endpoint = Endpoint {
             address: "172.17.0.2".into(),
             ..Endpoint::default()

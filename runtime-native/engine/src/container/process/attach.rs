@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys() {
+    fn detach_keys_are_parsed() {
         assert_eq!(detach_keys("").unwrap(), [16, 17]);
         assert_eq!(detach_keys("ctrl-a,x,ctrl-@").unwrap(), [1, b'x', 0]);
         assert!(detach_keys("ctrl-aa").is_err());

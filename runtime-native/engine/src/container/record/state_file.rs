@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_the_first_builds_are_read() {
+    fn legacy_plain_json_files_are_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state.json");
         for length in [1, 3000, 5000, 9000] {

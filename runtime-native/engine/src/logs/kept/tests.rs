@@ -135,7 +135,7 @@ impl Node {
 }
 
 #[test]
-fn goes_on_after_a_kill_at_each_step() {
+fn compression_recovers_from_a_crash_at_each_step() {
     let mut node = Node::new(1 << 30);
     for id in ["begun", "moved", "packed"] {
         node.ran("web", id, 3);
@@ -155,7 +155,7 @@ fn goes_on_after_a_kill_at_each_step() {
 }
 
 #[test]
-fn a_service_that_writes_much_displaces_its_own_oldest_lines() {
+fn noisy_service_evicts_only_its_own_oldest_lines() {
     const LIMIT: u64 = 600_000;
     let node = Node::new(LIMIT);
     node.ran("db", "quiet", 3);
@@ -170,7 +170,7 @@ fn a_service_that_writes_much_displaces_its_own_oldest_lines() {
 }
 
 #[test]
-fn deletes_what_is_too_old_also_if_it_is_damaged() {
+fn expired_logs_are_deleted_even_if_corrupt() {
     let mut node = Node::new(1 << 30);
     node.ran("web", "old", 1);
     node.ran("web", "young", 1);
@@ -205,7 +205,7 @@ fn keeps_nothing_with_a_limit_of_zero() {
 }
 
 #[test]
-fn makes_room_on_a_full_disk_or_gives_the_log_up() {
+fn full_disk_evicts_the_oldest_log_or_drops_the_new_one() {
     let node = Node::new(1 << 30);
     // The first attempt to write finds no room; its file is removed then.
     let fill = |id| std::os::unix::fs::symlink("/dev/full", node.kept.path(id, "tmp")).unwrap();

@@ -80,7 +80,7 @@ fn lines(numbers: impl IntoIterator<Item = i64>) -> Vec<String> {
 }
 
 #[test]
-fn merges_logs_of_all_kinds_by_time_and_cuts_them() {
+fn merges_running_and_kept_logs_by_time_and_applies_since_until_and_tail() {
     const LAST: i64 = 15_000;
     let node = Node::new(1 << 30);
     for (id, rest) in [("packed", 0), ("waiting", 1), ("running", 2)] {
@@ -236,7 +236,7 @@ fn follows_new_lines_and_new_tasks() {
 }
 
 #[test]
-fn names_a_damaged_log_and_reads_the_others() {
+fn reports_a_corrupt_log_and_reads_the_others() {
     let node = Node::new(1 << 30);
     for (n, id) in (1..).zip(["a", "b"]) {
         node.create("web", id, 0);

@@ -86,7 +86,7 @@ async fn escapes_the_url_of_each_request_and_no_body() {
 }
 
 #[tokio::test]
-async fn reads_no_request_after_chunks_whose_end_is_unclear() {
+async fn reads_no_request_after_malformed_chunked_encoding() {
     let head = "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
     for chunks in [
         "0\r\n\n",
@@ -168,7 +168,7 @@ async fn gives_the_reason_for_a_refusal_also_in_a_pipeline() {
 }
 
 #[tokio::test]
-async fn an_overdue_connection_gets_408_only_within_a_header() {
+async fn timed_out_connection_gets_408_only_within_a_header() {
     for (sent, end) in [
         ("\r\n", None),
         ("GET / HTTP/1.1\r\nA:", Some(Refusal::SlowHeader.text())),
@@ -184,7 +184,7 @@ async fn an_overdue_connection_gets_408_only_within_a_header() {
 }
 
 #[tokio::test]
-async fn changes_nothing_that_comes_before_an_upgrade_is_granted() {
+async fn bytes_sent_before_an_upgrade_pass_through_unchanged() {
     let ((mut client, wire), upgrade) = (connect(100_000), &Mutex::new(None));
     let early = b"\r\nGET /?\"\xfc HTTP/1.1\r\n".repeat(1000);
     client

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn containers_write_apart_and_hold_their_layers() {
+fn containers_have_separate_writes_and_keep_their_layers_in_use() {
     each_driver(|driver| {
         let base = apply(driver, None, Layer::new().file("f", b"image"));
         let top = apply(driver, Some(&base), Layer::new().file("g", b"image"));
@@ -36,7 +36,7 @@ fn containers_write_apart_and_hold_their_layers() {
 }
 
 #[test]
-fn what_a_power_cut_left_of_a_root_is_completed_or_removed() {
+fn rootfs_damaged_by_power_loss_is_repaired_or_removed() {
     for (driver, root) in drivers() {
         let name = driver.name();
         let base = apply(&*driver, None, Layer::new().file("f", b"image"));

@@ -37,7 +37,7 @@ fn whiteouts_and_opaque_directories() {
 }
 
 #[test]
-fn a_whiteout_spares_what_its_own_layer_brings() {
+fn whiteout_does_not_hide_files_of_its_own_layer() {
     each_driver(|driver| {
         let root = mounted(
             driver,
@@ -56,7 +56,7 @@ fn a_whiteout_spares_what_its_own_layer_brings() {
 }
 
 #[test]
-fn kinds_replace_each_other() {
+fn entries_can_replace_entries_of_another_type() {
     each_driver(|driver| {
         let root = mounted(
             driver,
@@ -83,7 +83,7 @@ fn kinds_replace_each_other() {
 }
 
 #[test]
-fn an_archive_cannot_speak_to_overlay() {
+fn overlay_xattrs_in_an_archive_are_ignored() {
     each_driver(|driver| {
         let marks: [(&str, &[u8]); 2] = [
             ("trusted.overlay.opaque", b"y"),
@@ -117,7 +117,7 @@ fn a_hundred_layers() {
 }
 
 #[test]
-fn implied_directories_look_like_those_below() {
+fn implicit_directories_inherit_metadata_from_lower_layers() {
     each_driver(|driver| {
         let root = mounted(
             driver,

@@ -141,7 +141,7 @@ fn image() -> Layer {
 }
 
 #[test]
-fn a_containers_tree_is_the_same_as_a_layer() {
+fn diff_of_a_container_round_trips_across_drivers() {
     for (driver, _root) in drivers() {
         let driver = driver.as_ref();
         let base = apply(driver, None, image());
@@ -178,7 +178,7 @@ fn a_containers_tree_is_the_same_as_a_layer() {
 }
 
 #[test]
-fn every_driver_tells_the_same_changes() {
+fn every_driver_reports_the_same_changes() {
     let mut all = Vec::new();
     each_driver(|driver| {
         let base = apply(driver, None, image());
@@ -217,7 +217,7 @@ fn every_driver_tells_the_same_changes() {
 }
 
 #[test]
-fn what_a_layer_cannot_hold() {
+fn diff_skips_sockets_and_excluded_paths_and_rejects_whiteout_names() {
     each_driver(|driver| {
         let root = driver.prepare("c", None, &PrepareOptions::default()).unwrap();
         let _socket = UnixListener::bind(root.join("socket")).unwrap();

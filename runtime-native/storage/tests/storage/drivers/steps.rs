@@ -68,7 +68,7 @@ fn a_committed_container_is_the_layer_of_its_archive() {
 }
 
 #[test]
-fn later_times_are_limited_on_disk_as_in_the_archive() {
+fn mtimes_are_clamped_on_disk_and_in_the_archive() {
     const LIMIT: i64 = 1_600_000_000;
     each_driver(|driver| {
         let first = driver.prepare("first", None, &temporary()).unwrap();
