@@ -20,7 +20,7 @@ const ABI: &str = "/etc/apparmor.d/abi/3.0";
 const PARSER: &str = "/sbin/apparmor_parser";
 const ENABLED: &str = "/sys/module/apparmor/parameters/enabled";
 /// Lists the loaded profiles: `NAME (MODE)`.
-const LOADED: &str = "/sys/kernel/security/apparmor/profiles";
+const LOADED_PROFILES: &str = "/sys/kernel/security/apparmor/profiles";
 const LOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What this host has of AppArmor.
@@ -36,7 +36,7 @@ impl AppArmor {
     /// Loads the default profile, or replaces that of an earlier release.
     pub async fn open() -> Self {
         let enabled = fs::read(ENABLED).is_ok_and(|text| text.starts_with(b"Y"));
-        if !enabled || !Path::new(LOADED).exists() || !Path::new(PARSER).exists() {
+        if !enabled || !Path::new(LOADED_PROFILES).exists() || !Path::new(PARSER).exists() {
             return Self::Absent;
         }
         match load().await {
@@ -101,7 +101,7 @@ fn profile_of(spec: &ContainerSpec) -> Option<&str> {
 }
 
 fn is_default_loaded() -> bool {
-    let loaded = fs::read_to_string(LOADED).unwrap_or_default();
+    let loaded = fs::read_to_string(LOADED_PROFILES).unwrap_or_default();
     loaded
         .lines()
         .any(|line| line.split(" (").next() == Some(DEFAULT))

@@ -15,14 +15,14 @@ use crate::proto;
 use crate::write_file::write_file;
 
 /// The file that marks a data root with default limits.
-const MARK: &str = "default-limits";
+const MARKER_FILE: &str = "default-limits";
 /// A json-file log gets as much room as one of the driver `local`.
 const LOG_FILE_BYTES: u64 = 20_000_000;
 const LOG_FILES: u32 = 5;
 /// The build cache gets a tenth of the file system, but at least this many bytes.
-const LEAST_CACHE_BYTES: u64 = 2 << 30;
+const MIN_CACHE_BYTES: u64 = 2 << 30;
 /// The logs of removed tasks get a twentieth of the file system, but at most this many bytes.
-const MOST_KEPT_BYTES: u64 = 1 << 30;
+const MAX_KEPT_LOG_BYTES: u64 = 1 << 30;
 
 /// The limits of this node.
 pub struct DiskLimits {
@@ -38,17 +38,17 @@ impl DiskLimits {
     pub fn open(config: &Config) -> Result<Self> {
         let root = &config.data_root;
         if data_format::is_new(root) {
-            write_file(&root.join(MARK), b"", true)?;
+            write_file(&root.join(MARKER_FILE), b"", true)?;
         }
-        let by_default = root.join(MARK).exists();
+        let by_default = root.join(MARKER_FILE).exists();
         let build_cache = match config.build_cache_size {
-            None if by_default => Some((capacity(root)? / 10).max(LEAST_CACHE_BYTES)),
+            None if by_default => Some((capacity(root)? / 10).max(MIN_CACHE_BYTES)),
             size => size.filter(|size| *size > 0),
         };
         let kept_logs = kept::Limits {
             bytes: match config.kept_logs_size {
                 Some(size) => size,
-                None => (capacity(root)? / 20).min(MOST_KEPT_BYTES),
+                None => (capacity(root)? / 20).min(MAX_KEPT_LOG_BYTES),
             },
             age: Duration::from_secs(u64::from(config.kept_logs_days) * 86_400),
         };

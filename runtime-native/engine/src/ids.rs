@@ -2,7 +2,7 @@
 
 use crate::error::{EngineError, ErrorCode, Result};
 
-const LEFT: &[&str] = &[
+const ADJECTIVES: &[&str] = &[
     "agile", "amber", "ancient", "artful", "balmy", "blithe", "bold", "brave", "breezy", "bright", "brisk",
     "calm", "candid", "careful", "cheerful", "clever", "cosy", "crisp", "curious", "daring", "deft", "eager",
     "earnest", "fair", "fearless", "fleet", "fond", "frank", "gentle", "glad", "golden", "hardy", "hearty",
@@ -12,7 +12,7 @@ const LEFT: &[&str] = &[
     "tranquil", "trusty", "upbeat", "valiant", "vivid", "warm", "wise", "witty", "zesty",
 ];
 
-const RIGHT: &[&str] = &[
+const SURNAMES: &[&str] = &[
     "abel",
     "agnesi",
     "anning",
@@ -134,7 +134,7 @@ pub fn random_name(attempt: u32) -> String {
     let pick = |half: &[u8], words: &[&'static str]| {
         words[usize::from(u16::from_le_bytes([half[0], half[1]])) % words.len()]
     };
-    let name = format!("{}_{}", pick(&raw[..2], LEFT), pick(&raw[2..4], RIGHT));
+    let name = format!("{}_{}", pick(&raw[..2], ADJECTIVES), pick(&raw[2..4], SURNAMES));
     if attempt < 3 {
         name
     } else {

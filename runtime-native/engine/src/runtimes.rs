@@ -10,7 +10,7 @@ pub const CREEL: &str = "creel";
 /// Docker clients know the default runtime by this name, too.
 const RUNC_SHIM_NAME: &str = "io.containerd.runc.v2";
 /// Runtimes that are available if they are installed.
-const KNOWN: [&str; 2] = ["runc", "crun"];
+const KNOWN_RUNTIMES: [&str; 2] = ["runc", "crun"];
 
 /// The programs of the runtimes.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub struct Runtimes {
 impl Runtimes {
     /// The runtimes in `added` (`NAME=PATH`) and known ones found on the PATH. The error is a message for the user.
     pub fn new(added: &[String], default: &str) -> std::result::Result<Self, String> {
-        let mut programs: BTreeMap<String, PathBuf> = KNOWN
+        let mut programs: BTreeMap<String, PathBuf> = KNOWN_RUNTIMES
             .iter()
             .filter_map(|name| Some(((*name).to_owned(), find(name)?)))
             .collect();

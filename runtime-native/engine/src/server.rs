@@ -19,9 +19,9 @@ use crate::grpc;
 use crate::spawn::spawn;
 
 /// How long calls in progress may take once the engine shuts down.
-const GRACE: Duration = Duration::from_secs(2);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// How long it may take to remove all networks from the host, after a shutdown with all containers.
-const GRACE_ALONE: Duration = Duration::from_secs(10);
+const LEAVE_HOST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Opens the engine and serves until it is asked to shut down. Containers keep running.
 pub async fn run(config: Config) -> Result<()> {
@@ -64,18 +64,21 @@ pub async fn run(config: Config) -> Result<()> {
     // The reply to the shutdown request is sent first.
     let _ = quit.send(());
     // Calls that take longer are aborted.
-    let _ = tokio::time::timeout(GRACE, serve).await;
-    let _ = tokio::time::timeout(GRACE, engine.builds.steps_ended()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_GRACE, serve).await;
+    let _ = tokio::time::timeout(SHUTDOWN_GRACE, engine.builds.steps_ended()).await;
     let store = engine.images.store().clone();
-    if let Ok(Ok(Err(error))) =
-        tokio::time::timeout(GRACE, tokio::task::spawn_blocking(move || store.compact())).await
+    if let Ok(Ok(Err(error))) = tokio::time::timeout(
+        SHUTDOWN_GRACE,
+        tokio::task::spawn_blocking(move || store.compact()),
+    )
+    .await
     {
         tracing::warn!(%error, "the journal of the images stays: an earlier release would miss its changes");
     }
     let alone = engine.shutdown.includes_containers();
     match alone {
-        true => tokio::time::timeout(GRACE_ALONE, engine.networks.leave_host()).await,
-        false => tokio::time::timeout(GRACE, engine.networks.release_firewall()).await,
+        true => tokio::time::timeout(LEAVE_HOST_TIMEOUT, engine.networks.leave_host()).await,
+        false => tokio::time::timeout(SHUTDOWN_GRACE, engine.networks.release_firewall()).await,
     }
     .or_warn("release the host's network in time");
     creel_failure::remove_leftover(&config.socket);

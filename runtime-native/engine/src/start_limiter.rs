@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 /// From this many starts in progress on, cleanups wait. Fewer leave enough processor time.
-const MANY: usize = 8;
+const BUSY_THRESHOLD: usize = 8;
 /// Enough to keep a core busy while some of them wait for the kernel. More would only make a start wait for the CPU.
 const REMOVALS_PER_CORE: usize = 4;
 /// The longest that a cleanup or removal waits.
@@ -44,7 +44,7 @@ impl StartLimiter {
 
     /// Returns when not many starts are in progress any more, or after a limit.
     pub async fn wait_while_busy(&self) {
-        if *self.count.borrow() >= MANY {
+        if *self.count.borrow() >= BUSY_THRESHOLD {
             self.wait_idle(TIMEOUT).await;
         }
     }
@@ -101,7 +101,7 @@ mod tests {
     #[tokio::test]
     async fn a_cleanup_waits_for_many_starts_up_to_a_limit() {
         let starts = StartLimiter::default();
-        let mut burst: Vec<_> = (1..MANY).map(|_| starts.begin()).collect();
+        let mut burst: Vec<_> = (1..BUSY_THRESHOLD).map(|_| starts.begin()).collect();
         assert!(
             is_over(pin!(starts.wait_while_busy())),
             "few starts delay no cleanup"
@@ -115,7 +115,7 @@ mod tests {
         burst.clear();
         assert!(is_over(end), "no start is left");
 
-        burst.extend((0..MANY).map(|_| starts.begin()));
+        burst.extend((0..BUSY_THRESHOLD).map(|_| starts.begin()));
         starts.wait_while_busy().await;
     }
 }

@@ -14,7 +14,7 @@ use crate::ids::random_hex;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client's stream stays open until the exit of its process is recorded.
-const SETTLE: Duration = Duration::from_secs(2);
+const EXIT_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The directory of the one-time sockets.
 pub struct StreamSockets {
@@ -129,7 +129,7 @@ pub async fn join(mut client: UnixStream, mut process: UnixStream, settled: impl
     let output = async {
         // As above.
         let _ = tokio::io::copy(&mut from_process, &mut to_client).await;
-        let _ = tokio::time::timeout(SETTLE, settled).await;
+        let _ = tokio::time::timeout(EXIT_RECORD_TIMEOUT, settled).await;
         let _ = to_client.shutdown().await;
     };
     tokio::select! {

@@ -11,8 +11,8 @@ use crate::spawn::spawn;
 /// The time for a build that has ended to release what it used.
 const RELEASE: Duration = Duration::from_secs(2);
 /// Measuring the cache reads all its directories, so each pass is followed by a rest that is this many times as long.
-const REST: u32 = 20;
-const MAX_REST: Duration = Duration::from_secs(60);
+const COOLDOWN_FACTOR: u32 = 20;
+const MAX_COOLDOWN: Duration = Duration::from_secs(60);
 
 impl Builds {
     /// Removes the least recently used entries beyond the limit, now and after builds, until the engine stops.
@@ -44,7 +44,7 @@ impl Builds {
                 }
                 Err(error) => tracing::warn!(%error, "cannot keep the build cache within its limit"),
             }
-            tokio::time::sleep((begun.elapsed() * REST).min(MAX_REST)).await;
+            tokio::time::sleep((begun.elapsed() * COOLDOWN_FACTOR).min(MAX_COOLDOWN)).await;
             self.ended.notified().await;
         }
     }

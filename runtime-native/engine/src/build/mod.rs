@@ -91,9 +91,9 @@ impl Builds {
     pub fn open(data_root: &Path, limit: Option<u64>, needed: Dependencies) -> Result<Self> {
         let root = data_root.join("build");
         // Releases before 0.4.0 had the directories of builds there.
-        remove_left(&root.join("running"), "")?;
+        remove_stale_dirs(&root.join("running"), "")?;
         let running = data_root.join("tmp");
-        remove_left(&running, BUILD_PREFIX)?;
+        remove_stale_dirs(&running, BUILD_PREFIX)?;
         create_private(&root)?;
         create_private(&running)?;
         Ok(Self {
@@ -208,7 +208,7 @@ fn create_private(path: &Path) -> Result<()> {
 }
 
 /// Unmounts and deletes the directories of builds that ended with an earlier engine.
-fn remove_left(parent: &Path, prefix: &str) -> Result<()> {
+fn remove_stale_dirs(parent: &Path, prefix: &str) -> Result<()> {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     for build in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix)) {
         for entry in fs::read_dir(build.path()).into_iter().flatten().flatten() {

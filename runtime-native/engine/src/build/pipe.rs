@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 /// Pieces that may wait to be read.
 const QUEUE: usize = 8;
-const PIECE: usize = 128 << 10;
+const CHUNK_SIZE: usize = 128 << 10;
 
 /// A pipe. Its reader fails if the writer is dropped before its end.
 pub(super) fn pipe() -> (PipeWriter, PipeReader) {
@@ -42,7 +42,7 @@ impl PipeWriter {
     /// Copies a stream to its end.
     pub(super) async fn copy(self, mut from: impl AsyncRead + Unpin) -> io::Result<()> {
         loop {
-            let mut piece = Vec::with_capacity(PIECE);
+            let mut piece = Vec::with_capacity(CHUNK_SIZE);
             let n = from.read_buf(&mut piece).await?;
             // An empty piece is the end.
             self.0.send(piece).await.map_err(|_| closed())?;

@@ -27,7 +27,7 @@ use crate::spawn::spawn;
 /// The type of contexts in `docker buildx du`.
 const CONTEXT_KIND: &str = "source.local";
 /// After a transfer was interrupted, its threads may write for another moment.
-const SETTLE: Duration = Duration::from_secs(1);
+const LATE_WRITES_DELAY: Duration = Duration::from_secs(1);
 
 /// A kept directory that is being written to. If the transfer is interrupted, it is released later.
 struct Receiving(Option<CacheDirectory>);
@@ -36,7 +36,7 @@ impl Drop for Receiving {
     fn drop(&mut self) {
         if let Some(directory) = self.0.take() {
             spawn(async move {
-                tokio::time::sleep(SETTLE).await;
+                tokio::time::sleep(LATE_WRITES_DELAY).await;
                 drop(directory);
             });
         }

@@ -58,7 +58,7 @@ impl Builds {
         })
         .await?;
         replies.send(Kind::Container(step.container.id.clone())).await;
-        let exit_code = self.run_to_its_end(&step, &replies).await?;
+        let exit_code = self.run_until_exit(&step, &replies).await?;
         // A shell may ignore that a child was killed, and its incomplete layer would be cached. Under a limit that the user has
         // set, the exit code alone decides, as in Docker.
         if step.container.state().oom_killed && (exit_code != 0 || !has_memory_limit) {
@@ -80,7 +80,7 @@ impl Builds {
     }
 
     /// Starts a step's container, and sends its output until it exits. Returns the exit code.
-    async fn run_to_its_end(self: &Arc<Self>, step: &StepContainer, replies: &Replies) -> Result<i32> {
+    async fn run_until_exit(self: &Arc<Self>, step: &StepContainer, replies: &Replies) -> Result<i32> {
         let container = &step.container;
         let mut watched = container.watch();
         let output = container.attach_at_start(AttachRequest {

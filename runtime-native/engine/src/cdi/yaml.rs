@@ -6,7 +6,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 
 /// The fields of a spec whose values are numbers.
-const NUMBERS: [&str; 2] = ["timeout", "additionalGids"];
+const NUMERIC_FIELDS: [&str; 2] = ["timeout", "additionalGids"];
 const MAX_DEPTH: usize = 16;
 /// Also counts what aliases repeat.
 const MAX_VALUES: usize = 500_000;
@@ -76,7 +76,7 @@ fn map_of(items: Vec<Value>) -> Value {
     let (mut fields, mut items) = (Map::new(), items.into_iter());
     while let (Some(name), Some(value)) = (items.next(), items.next()) {
         let name = name.as_str().unwrap_or_default();
-        let is_number = NUMBERS.contains(&name);
+        let is_number = NUMERIC_FIELDS.contains(&name);
         fields.insert(name.into(), if is_number { numbers(value) } else { value });
     }
     fields.into()

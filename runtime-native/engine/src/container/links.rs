@@ -11,7 +11,7 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::network::{DEFAULT_BRIDGE, parse_link};
 use crate::proto::ContainerSpec;
 
-const ON_HOST: &str = "conflicting options: host type networking can't be used with links. This would result in undefined behavior";
+const HOST_NETWORK_CONFLICT: &str = "conflicting options: host type networking can't be used with links. This would result in undefined behavior";
 
 /// A link whose container runs.
 struct Linked {
@@ -43,7 +43,7 @@ impl Containers {
             let networks = target.state().networks;
             if target.definition().spec.network_mode == "host" || networks.iter().any(|n| n.network == "host")
             {
-                return Err(EngineError::invalid(ON_HOST));
+                return Err(EngineError::invalid(HOST_NETWORK_CONFLICT));
             }
             if links.iter().all(|link| link.alias != alias) {
                 links.push(Link {

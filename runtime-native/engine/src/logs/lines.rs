@@ -9,11 +9,11 @@ use super::reader::Source;
 
 const CHUNK: usize = 64 << 10;
 /// The shim cuts lines into entries of this length. A shorter entry without a newline is the end of the output.
-const PART: usize = 16 << 10;
+const MAX_ENTRY_LENGTH: usize = 16 << 10;
 /// Longer lines stay split.
 const MAX_LINE: usize = 1 << 20;
 /// How many entries from the end are tried as a start, before a log is read from its beginning to find a time.
-const GUESSES: [i64; 2] = [256, 65_536];
+const TAIL_GUESSES: [i64; 2] = [256, 65_536];
 
 /// One line of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl Lines {
 
     /// Somewhere before the first line of this time.
     pub fn before(source: &Source, time: i64) -> io::Result<Self> {
-        for tail in GUESSES {
+        for tail in TAIL_GUESSES {
             let mut first = None;
             Self::at_tail(source, tail)?.read(&mut |line| first = first.or(Some(line.time)))?;
             if first.is_some_and(|first| first < time) {
@@ -87,7 +87,7 @@ impl Lines {
             let Some(entry) = entry else { continue };
             self.time = entry.time_nanos;
             let begun = &mut self.begun[usize::from(entry.stderr)];
-            let goes_on = entry.text.len() >= PART && !entry.text.ends_with(b"\n");
+            let goes_on = entry.text.len() >= MAX_ENTRY_LENGTH && !entry.text.ends_with(b"\n");
             if goes_on || !begun.is_empty() {
                 begun.extend_from_slice(&entry.text);
             }

@@ -14,7 +14,7 @@ use crate::logs::{Source, driver, tag};
 use crate::option_values::{boolean, size};
 
 /// Options of all drivers.
-const COMMON: [&str; 6] = [
+const COMMON_OPTIONS: [&str; 6] = [
     "mode",
     "max-buffer-size",
     "cache-disabled",
@@ -102,7 +102,7 @@ pub fn check(name: &str, options: &HashMap<String, String>) -> Result<LogConfig>
     let has_attributes = driver.forwards() || driver == Driver::JsonFile;
     for key in options.keys().map(String::as_str) {
         let known = driver == Driver::Plugin
-            || COMMON.contains(&key)
+            || COMMON_OPTIONS.contains(&key)
             || own_options(driver).contains(&key)
             || has_attributes && attributes.contains(&key);
         if !known {

@@ -152,7 +152,7 @@ impl Plugins {
         let Some(client) = self.store.client(record) else {
             return Ok(());
         };
-        let limit: Duration = client.adjusted(Timeouts::USUAL).total;
+        let limit: Duration = client.adjusted(Timeouts::DEFAULT).total;
         let mut watched = container.watch();
         let exited = async {
             watched

@@ -100,7 +100,7 @@ impl Networks {
         plans.sort_by_key(|plan| !Interface::is_named(&plan.wanted));
         plans.extend(self.plan_gateway_bridge(&request.networks).await?);
         let first = (0..plans.len())
-            .filter(|i| plans[*i].entry.is_outward() && plans[*i].entry.is_bridge())
+            .filter(|i| plans[*i].entry.has_ipv4_egress() && plans[*i].entry.is_bridge())
             .min_by_key(|i| gateway_order(plans[*i].gateway_priority(), &plans[*i].entry.record.name));
         if let Some(first) = first {
             plans[first].published = true;
@@ -116,7 +116,7 @@ impl Networks {
             .iter()
             .filter_map(|n| self.find(&n.network).ok())
             .collect();
-        if !entries.iter().any(|e| e.needs_gateway_bridge()) || entries.iter().any(|e| e.is_outward()) {
+        if !entries.iter().any(|e| e.needs_gateway_bridge()) || entries.iter().any(|e| e.has_ipv4_egress()) {
             return Ok(None);
         }
         let entry = self.gateway_bridge().await?;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use super::Networks;
 use super::addresses::Addresses;
-use super::drivers::{Connection, NetworkDriver, WayOut};
+use super::drivers::{Connection, Egress, NetworkDriver};
 use super::ipam::AddressPool;
 use crate::error::Result;
 use crate::plugin::Held;
@@ -51,14 +51,14 @@ impl Entry {
     }
 
     /// Whether the network has an IPv4 gateway to the outside.
-    pub(super) fn is_outward(&self) -> bool {
-        self.driver.way_out() == WayOut::Gateway && !self.record.internal && !self.record.no_ipv4
+    pub(super) fn has_ipv4_egress(&self) -> bool {
+        self.driver.egress() == Egress::Gateway && !self.record.internal && !self.record.no_ipv4
     }
 
     /// Whether containers are to reach the outside, although the network has no gateway. The ingress network only brings in
     /// requests to published ports.
     pub(super) fn needs_gateway_bridge(&self) -> bool {
-        self.driver.way_out() == WayOut::GatewayBridge && !self.record.internal && !self.record.ingress
+        self.driver.egress() == Egress::GatewayBridge && !self.record.internal && !self.record.ingress
     }
 }
 

@@ -38,10 +38,10 @@ impl IpamDriver for IpamPlugin {
     async fn request_subnets(&self, network: &mut Network, held: &mut Held) -> Result<()> {
         let client = self
             .directory
-            .get(&self.name, kind::IPAM, Timeouts::USUAL)
+            .get(&self.name, kind::IPAM, Timeouts::DEFAULT)
             .await?;
         let spaces = client
-            .call("IpamDriver.GetDefaultAddressSpaces", json!({}), Timeouts::USUAL)
+            .call("IpamDriver.GetDefaultAddressSpaces", json!({}), Timeouts::DEFAULT)
             .await?;
         let v4 = Family {
             is_v6: false,
@@ -67,7 +67,7 @@ impl IpamDriver for IpamPlugin {
                 "Options": network.ipam_options,
                 "V6": family.is_v6,
             });
-            let answer = client.call(REQUEST_POOL, body, Timeouts::USUAL).await?;
+            let answer = client.call(REQUEST_POOL, body, Timeouts::DEFAULT).await?;
             let pool = answer.text("PoolID");
             held.add(&client, "IpamDriver.ReleasePool", json!({ "PoolID": pool }))?;
             let subnet = parse_field::<IpNet>(&client, REQUEST_POOL, &answer, "Pool")?
@@ -114,7 +114,7 @@ impl IpamDriver for IpamPlugin {
     ) -> Result<()> {
         let client = self
             .directory
-            .get(&self.name, kind::IPAM, Timeouts::USUAL)
+            .get(&self.name, kind::IPAM, Timeouts::DEFAULT)
             .await?;
         let mut options = json!({});
         if client
@@ -150,7 +150,7 @@ async fn request(
     held: &mut Held,
 ) -> Result<IpNet> {
     let body = json!({ "PoolID": pool, "Address": wanted, "Options": options });
-    let answer = client.call(REQUEST_ADDRESS, body, Timeouts::USUAL).await?;
+    let answer = client.call(REQUEST_ADDRESS, body, Timeouts::DEFAULT).await?;
     let address = parse_field::<IpNet>(client, REQUEST_ADDRESS, &answer, "Address")?;
     let address = address.ok_or_else(|| client.error(REQUEST_ADDRESS, "it returned no address"))?;
     held.add(

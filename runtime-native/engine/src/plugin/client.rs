@@ -36,7 +36,7 @@ pub struct Timeouts {
 impl Timeouts {
     /// For those who only might need the plugin.
     pub const QUICK: Self = Self::seconds(0, 2);
-    pub const USUAL: Self = Self::seconds(15, 30);
+    pub const DEFAULT: Self = Self::seconds(15, 30);
     /// For what may have to attach a disk in a cloud.
     pub const LONG: Self = Self::seconds(15, 120);
     /// For calls that nobody waits for.
@@ -88,7 +88,10 @@ impl Client {
 
     /// The same for a method that a plugin may lack: then the answer is empty.
     pub async fn call_optional(&self, method: &str, body: Value) -> Result<Answer> {
-        match self.try_call(method, body, self.adjusted(Timeouts::USUAL)).await {
+        match self
+            .try_call(method, body, self.adjusted(Timeouts::DEFAULT))
+            .await
+        {
             Err((CallError::NotImplemented, _)) => Ok(Answer::default()),
             outcome => outcome.map_err(|(_, error)| error),
         }
@@ -98,7 +101,7 @@ impl Client {
     pub fn adjusted(&self, timeouts: Timeouts) -> Timeouts {
         let total = self
             .timeout
-            .filter(|_| timeouts.total >= Timeouts::USUAL.total)
+            .filter(|_| timeouts.total >= Timeouts::DEFAULT.total)
             .unwrap_or(timeouts.total);
         Timeouts {
             connect: timeouts.connect.min(total),

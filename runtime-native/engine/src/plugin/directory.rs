@@ -13,7 +13,7 @@ use crate::proto::AvailablePlugin;
 use crate::spawn::spawn;
 
 /// How often a plugin that does not say what it implements is asked without need.
-const ASK_AGAIN: Duration = Duration::from_secs(20);
+const ACTIVATE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// All plugins that can be called.
 pub struct Directory {
@@ -130,10 +130,12 @@ impl Directory {
     pub fn available(&self) -> Vec<AvailablePlugin> {
         let all = self.all();
         for legacy in self.legacy.lock().expect("no panic while locked").values_mut() {
-            if legacy.client.kinds.get().is_none() && legacy.asked.is_none_or(|at| at.elapsed() > ASK_AGAIN) {
+            if legacy.client.kinds.get().is_none()
+                && legacy.asked.is_none_or(|at| at.elapsed() > ACTIVATE_INTERVAL)
+            {
                 legacy.asked = Some(Instant::now());
                 let client = legacy.client.clone();
-                spawn(async move { client.activate(Timeouts::USUAL).await.map(drop) });
+                spawn(async move { client.activate(Timeouts::DEFAULT).await.map(drop) });
             }
         }
         let describe = |client: Arc<Client>| {

@@ -21,11 +21,11 @@ use crate::spawn::spawn;
 use crate::write_file::write_file;
 
 /// How long others wait for leases to end. After that they end in the background.
-const SETTLE: Duration = Duration::from_secs(10);
-const FIRST_RETRY: Duration = Duration::from_millis(500);
-const LAST_RETRY: Duration = Duration::from_secs(30);
+const RELEASE_WAIT: Duration = Duration::from_secs(10);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// How long a plugin that is away is tried.
-const GIVE_UP: Duration = Duration::from_secs(24 * 60 * 60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// One thing that a plugin keeps.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -155,7 +155,7 @@ impl Leases {
             .filter(|lease| matches(lease))
             .filter_map(|lease| lease.ending.clone())
             .collect();
-        let end = Instant::now() + SETTLE;
+        let end = Instant::now() + RELEASE_WAIT;
         for mut lease in ending {
             let _ = tokio::time::timeout_at(end, lease.changed()).await;
         }
@@ -183,7 +183,7 @@ impl Leases {
     }
 
     async fn undo(&self, id: i64, waiters: &mut Option<watch::Sender<()>>) {
-        let (begun, mut delays) = (Instant::now(), Backoff::new(FIRST_RETRY, LAST_RETRY));
+        let (begun, mut delays) = (Instant::now(), Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY));
         loop {
             let Some(Lease {
                 plugin,
@@ -199,7 +199,9 @@ impl Leases {
             };
             match outcome {
                 Ok(_) | Err((CallError::NotImplemented, _)) => break,
-                Err((CallError::Unreachable | CallError::Unanswered, error)) if begun.elapsed() < GIVE_UP => {
+                Err((CallError::Unreachable | CallError::Unanswered, error))
+                    if begun.elapsed() < RETRY_TIMEOUT =>
+                {
                     if waiters.take().is_some() {
                         tracing::warn!(%error, "a plugin is away; {method} is sent when it is back");
                     }
@@ -296,7 +298,7 @@ impl Held {
             let _ = sender.send((outcome, pending));
         });
         // A little longer, so that a plugin that cannot be reached is reported as such.
-        let Ok(Ok((outcome, mut pending))) = timeout(limits.total + FIRST_RETRY, receiver).await else {
+        let Ok(Ok((outcome, mut pending))) = timeout(limits.total + MIN_RETRY_DELAY, receiver).await else {
             return Err((CallError::Unanswered, plugin.late(method, limits.total)));
         };
         self.ids.append(&mut pending.ids);

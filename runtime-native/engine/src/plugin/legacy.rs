@@ -10,7 +10,7 @@ use crate::dial::{Address, TlsFiles};
 use crate::error::{EngineError, ErrorCode, Result};
 
 /// The directories with the extensions of their files, in the order in which they are searched.
-const PLACES: [(&str, &str); 5] = [
+const SEARCH_PATHS: [(&str, &str); 5] = [
     ("/run/docker/plugins", "sock"),
     ("/etc/docker/plugins", "spec"),
     ("/etc/docker/plugins", "json"),
@@ -32,7 +32,7 @@ pub(super) fn find(name: &str) -> Option<Found> {
     if name.is_empty() || name.starts_with('.') || name.contains('/') {
         return None;
     }
-    let mut candidates = PLACES.iter().flat_map(|(dir, extension)| {
+    let mut candidates = SEARCH_PATHS.iter().flat_map(|(dir, extension)| {
         let (dir, file) = (Path::new(dir), format!("{name}.{extension}"));
         [dir.join(&file), dir.join(name).join(&file)].map(|path| (path, *extension == "sock"))
     });
@@ -54,7 +54,7 @@ pub(super) fn find(name: &str) -> Option<Found> {
 /// The names that [`find`] may find.
 pub(super) fn names() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for (dir, extension) in PLACES {
+    for (dir, extension) in SEARCH_PATHS {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             names.insert(

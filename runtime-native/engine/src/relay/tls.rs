@@ -43,7 +43,7 @@ pub(super) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     let own = Arc::new(CertifiedKey::new(vec![public.clone().into()], key));
     #[allow(deprecated, reason = "the other provider needs cmake")]
     let provider = Arc::new(ring::default_provider());
-    let verifier = Arc::new(OnlyKey {
+    let verifier = Arc::new(PinnedKeyVerifier {
         public,
         algorithms: provider.signature_verification_algorithms,
     });
@@ -77,14 +77,14 @@ pub(super) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
 
 /// The public key that the other end must have.
 #[derive(Debug)]
-struct OnlyKey {
+struct PinnedKeyVerifier {
     public: Vec<u8>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 type Signed = Result<HandshakeSignatureValid, Error>;
 
-impl OnlyKey {
+impl PinnedKeyVerifier {
     fn check(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
         match key.as_ref() == self.public {
             true => Ok(()),
@@ -133,7 +133,7 @@ macro_rules! signatures {
     };
 }
 
-impl ServerCertVerifier for OnlyKey {
+impl ServerCertVerifier for PinnedKeyVerifier {
     fn verify_server_cert(
         &self,
         key: &CertificateDer<'_>,
@@ -148,7 +148,7 @@ impl ServerCertVerifier for OnlyKey {
     signatures!();
 }
 
-impl ClientCertVerifier for OnlyKey {
+impl ClientCertVerifier for PinnedKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -23,7 +23,7 @@ impl Volumes {
     /// The driver of a volume that this node has created or used.
     pub(super) fn driver_of(&self, volume: &str) -> Arc<dyn VolumeDriver> {
         match self.records.get(volume) {
-            Some(record) => Arc::new(self.plugin_driver(&record.driver, Timeouts::USUAL)),
+            Some(record) => Arc::new(self.plugin_driver(&record.driver, Timeouts::DEFAULT)),
             None => self.local.clone(),
         }
     }
@@ -54,7 +54,7 @@ impl Volumes {
             .flatten()
             .min()
         {
-            Some(plugin) => Arc::new(self.plugin_driver(&plugin, Timeouts::USUAL)),
+            Some(plugin) => Arc::new(self.plugin_driver(&plugin, Timeouts::DEFAULT)),
             None => self.local.clone(),
         }
     }
@@ -68,7 +68,7 @@ impl Volumes {
                 let found = self.plugins.directory.find(name);
                 let plugin = found
                     .map_err(|error| error.context(format_args!("error looking up volume plugin {name}")))?;
-                Arc::new(self.plugin_driver(&plugin.name, Timeouts::USUAL))
+                Arc::new(self.plugin_driver(&plugin.name, Timeouts::DEFAULT))
             }
         };
         let present = self.driver_of(volume);

@@ -193,7 +193,7 @@ impl VolumeDriver for PluginDriver {
             )
         };
         held.keep(
-            tokio::time::timeout(client.adjusted(Timeouts::USUAL).total, checked)
+            tokio::time::timeout(client.adjusted(Timeouts::DEFAULT).total, checked)
                 .await
                 .map_err(silent)??,
         )

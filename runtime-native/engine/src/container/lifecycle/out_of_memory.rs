@@ -17,7 +17,7 @@ use crate::clock::now_nanos;
 use crate::container::{Container, Containers};
 
 /// The shortest time between two events of a container.
-const PAUSE: Duration = Duration::from_secs(1);
+const MIN_EVENT_INTERVAL: Duration = Duration::from_secs(1);
 /// cgroup v1 signals nothing when the whole machine is out of memory.
 const V1_POLL: Duration = Duration::from_secs(10);
 /// cgroup v1 signals before the kernel has chosen a process.
@@ -79,7 +79,7 @@ async fn watch_v1(directory: &Path, mut check: impl FnMut(bool)) -> io::Result<(
             return Ok(());
         }
         check(true);
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(MIN_EVENT_INTERVAL).await;
     }
 }
 
@@ -92,7 +92,7 @@ async fn watch_v2(directory: &Path, mut check: impl FnMut(bool)) -> io::Result<(
         file.rewind()?;
         io::read_to_string(file)?;
         check(false);
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(MIN_EVENT_INTERVAL).await;
         events.ready(Interest::PRIORITY).await?.clear_ready();
     }
 }

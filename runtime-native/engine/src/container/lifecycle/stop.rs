@@ -19,8 +19,8 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::StopRequest;
 
 /// How long a process may take to end after SIGKILL. One that hangs in the kernel must not block the caller for ever.
-const AFTER_KILL: Duration = Duration::from_secs(30);
-const FOR_EVER: Duration = Duration::from_secs(60 * 60 * 24 * 365);
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+const NO_TIMEOUT: Duration = Duration::from_secs(60 * 60 * 24 * 365);
 
 impl Containers {
     /// Stops a container: sends its stop signal, and SIGKILL after the timeout.
@@ -124,14 +124,14 @@ impl Containers {
         container: &Container,
         watched: &mut watch::Receiver<WatchedState>,
     ) -> Result<()> {
-        match tokio::time::timeout(AFTER_KILL, watched.wait_for(|watched| !watched.has_process)).await {
+        match tokio::time::timeout(KILL_TIMEOUT, watched.wait_for(|watched| !watched.has_process)).await {
             Ok(_) => Ok(()),
             Err(_) => Err(EngineError::new(
                 ErrorCode::ContainerFailed,
                 format!(
                     "container {} did not exit within {} s after SIGKILL",
                     container.id,
-                    AFTER_KILL.as_secs()
+                    KILL_TIMEOUT.as_secs()
                 ),
             )),
         }
@@ -278,5 +278,5 @@ pub(super) fn grace_seconds(definition: &Definition) -> i32 {
 
 /// How long a container may take to exit after its stop signal.
 fn grace_period(seconds: i32) -> Duration {
-    u64::try_from(seconds).map_or(FOR_EVER, Duration::from_secs)
+    u64::try_from(seconds).map_or(NO_TIMEOUT, Duration::from_secs)
 }

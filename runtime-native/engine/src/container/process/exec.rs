@@ -24,9 +24,9 @@ use crate::spawn::spawn;
 use crate::stream_socket::join;
 
 /// How long an exec can be inspected after its exit.
-const KEPT: Duration = Duration::from_secs(300);
+const EXEC_RETENTION: Duration = Duration::from_secs(300);
 /// How long to wait for the last output after the process has exited.
-const LAST_OUTPUT: Duration = Duration::from_secs(5);
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The exit code of a command that cannot be executed.
 const CANNOT_RUN: i32 = 126;
 
@@ -206,7 +206,7 @@ impl Containers {
             );
             drop(container);
             let _ = notify.send(());
-            tokio::time::sleep(KEPT).await;
+            tokio::time::sleep(EXEC_RETENTION).await;
             containers.execs.remove(&id);
         });
         ended
@@ -228,7 +228,7 @@ impl Containers {
 
     /// Runs a command without input to its end. Returns its exit code and the beginning of its output. After `limit` it
     /// is killed, and there is no exit code.
-    pub(crate) async fn exec_to_end(
+    pub(crate) async fn exec_and_wait(
         &self,
         container: &Arc<Container>,
         cmd: Vec<String>,
@@ -263,7 +263,7 @@ impl Containers {
             // It may have ended meanwhile.
             let _ = shim.kill_exec(&id, libc::SIGKILL).await;
         }
-        let printed = tokio::time::timeout(LAST_OUTPUT, printed).await;
+        let printed = tokio::time::timeout(OUTPUT_DRAIN_TIMEOUT, printed).await;
         let output = printed.ok().and_then(|read| read.ok()).unwrap_or_default();
         match ended {
             Ok(exit) => Ok((Some(exit.map_err(shim_error)?.code), output)),

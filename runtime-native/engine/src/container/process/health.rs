@@ -20,8 +20,8 @@ const MAX_OUTPUT: usize = 4096;
 /// A check that fails may fail because the container is exiting. This is how long to wait for that exit.
 const EXIT_GRACE: Duration = Duration::from_millis(100);
 /// The pause between early checks is a fifth of the container's age, within these bounds.
-const MIN_EARLY_PAUSE: Duration = Duration::from_millis(100);
-const MAX_EARLY_PAUSE: Duration = Duration::from_secs(2);
+const MIN_EARLY_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_EARLY_INTERVAL: Duration = Duration::from_secs(2);
 /// The file in a container's directory that keeps the health state for a restarted engine.
 const STATE_FILE: &str = "health.json";
 
@@ -102,13 +102,13 @@ impl Containers {
             let age = Duration::from_nanos((now_nanos() - container.state().started_nanos).max(0) as u64);
             // An expensive check must leave CPU time for the program that is starting.
             let pause = (age / 5)
-                .clamp(MIN_EARLY_PAUSE, MAX_EARLY_PAUSE)
+                .clamp(MIN_EARLY_INTERVAL, MAX_EARLY_INTERVAL)
                 .max(last_duration);
             if Instant::now() + pause >= due {
                 return;
             }
             tokio::time::sleep(pause).await;
-            if container.status() != Status::Running || self.has_yet_to_listen(container).await {
+            if container.status() != Status::Running || self.is_not_listening_yet(container).await {
                 continue;
             }
             let began = Instant::now();
@@ -123,7 +123,7 @@ impl Containers {
 
     /// Whether the container exposes a TCP port but listens on none. Database images initialize their data with a temporary
     /// server that others cannot reach, and that would pass a check such as `pg_isready`.
-    async fn has_yet_to_listen(&self, container: &Container) -> bool {
+    async fn is_not_listening_yet(&self, container: &Container) -> bool {
         let is_tcp = |port: &String| port.split_once('/').is_none_or(|(_, protocol)| protocol == "tcp");
         let exposes_tcp = container.definition().merged.exposed_ports.iter().any(is_tcp);
         exposes_tcp
@@ -147,7 +147,7 @@ impl Containers {
             }
             _ => check.test[1..].to_vec(),
         };
-        let (exit_code, output) = match self.exec_to_end(container, cmd, limit, MAX_OUTPUT).await {
+        let (exit_code, output) = match self.exec_and_wait(container, cmd, limit, MAX_OUTPUT).await {
             Ok((code, output)) => {
                 let output = String::from_utf8_lossy(&output).into_owned();
                 match code {

@@ -80,8 +80,8 @@ fn fill(stats: &mut ContainerStats, used: Stats) {
     stats.memory = memory.memory.usage;
     stats.memory_most = memory.memory.max_usage.min(MAX_SAFE_INTEGER);
     stats.memory_limit = match memory.memory.limit {
-        0 => memory_of_the_machine(),
-        limit => limit.min(memory_of_the_machine()),
+        0 => host_memory(),
+        limit => limit.min(host_memory()),
     };
     stats.memory_failures = memory.memory.fail_count;
     stats.memory_details = memory
@@ -106,7 +106,7 @@ fn io(stat: BlkioDeviceStat) -> IoStats {
     }
 }
 
-fn memory_of_the_machine() -> u64 {
+fn host_memory() -> u64 {
     let info = rustix::system::sysinfo();
     info.totalram * u64::from(info.mem_unit)
 }

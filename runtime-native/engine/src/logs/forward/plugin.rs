@@ -99,7 +99,7 @@ impl Pipe {
         ));
         // Plugins open the pipe before or after they answer, and wait for its other end.
         let (started, sender) = tokio::select! {
-            sender = open_when_read(&fifo.0) => (start.as_mut().await, Some(sender?)),
+            sender = open_fifo_writer(&fifo.0) => (start.as_mut().await, Some(sender?)),
             started = &mut start => (started, None),
         };
         drop(start);
@@ -109,7 +109,7 @@ impl Pipe {
         })?;
         let sender = match sender {
             Some(sender) => sender,
-            None => timeout(Timeouts::USUAL.total, open_when_read(&fifo.0)).await??,
+            None => timeout(Timeouts::DEFAULT.total, open_fifo_writer(&fifo.0)).await??,
         };
         Ok(Self {
             sender,
@@ -133,7 +133,7 @@ impl Pipe {
     }
 }
 
-async fn open_when_read(path: &Path) -> io::Result<pipe::Sender> {
+async fn open_fifo_writer(path: &Path) -> io::Result<pipe::Sender> {
     let mut delays = POLL_DELAYS;
     loop {
         match pipe::OpenOptions::new().open_sender(path) {

@@ -61,8 +61,8 @@ pub fn destination(options: &HashMap<String, String>, origin: Origin) -> Result<
         counted: scheme == "tcp+tls" && matches!(format, Format::Rfc5424 { .. }),
         datagrams: matches!(address, Address::Udp(_)),
         format,
-        hostname: word(&origin.hostname),
-        tag: word(&origin.tag),
+        hostname: header_field(&origin.hostname),
+        tag: header_field(&origin.tag),
     };
     Ok(Destination::new(address, encoder))
 }
@@ -109,7 +109,7 @@ fn facility(text: &str) -> Result<u8> {
 }
 
 /// A header field must not have spaces, and must not be empty.
-fn word(text: &str) -> String {
+fn header_field(text: &str) -> String {
     let text: String = text
         .chars()
         .map(|c| {

@@ -24,9 +24,9 @@ use crate::spawn::spawn;
 
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// How long the rest of a removed container's output may take.
-const LAST: Duration = Duration::from_secs(5);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new start of the container waits for what is being sent.
-const GRACE: Duration = Duration::from_secs(1);
+const RESTART_GRACE: Duration = Duration::from_secs(1);
 
 /// Commands for a forwarder.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,12 +73,12 @@ impl Forwarder {
 
     /// Sends the rest of the log, if the receiver takes it.
     pub async fn finish(self) {
-        self.end(Command::Finish, LAST).await;
+        self.end(Command::Finish, FINISH_TIMEOUT).await;
     }
 
     /// Ends before everything is sent. Another forwarder can continue.
     pub async fn stop(self) {
-        self.end(Command::Stop, GRACE).await;
+        self.end(Command::Stop, RESTART_GRACE).await;
     }
 
     async fn end(mut self, command: Command, limit: Duration) {

@@ -45,7 +45,9 @@ impl KeptLogs {
     fn load_one(&self, path: &Path, read_definition: ReadDefinition) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         match name.split_once('.') {
-            Some((id, "log")) => self.enlist(id).or_warn(format_args!("read {}", path.display())),
+            Some((id, "log")) => self
+                .add_to_list(id)
+                .or_warn(format_args!("read {}", path.display())),
             Some((_, "tmp")) => remove_leftover(path),
             Some((id, "waiting")) => {
                 // With a compressed log, the directory may be half removed.
@@ -65,7 +67,7 @@ impl KeptLogs {
     }
 
     /// Adds the file of a log to the list.
-    fn enlist(&self, id: &str) -> io::Result<()> {
+    fn add_to_list(&self, id: &str) -> io::Result<()> {
         let file = File::open(self.path(id, "log"))?;
         let metadata = file.metadata()?;
         let head = read_head(&file).inspect_err(|error| {
@@ -133,7 +135,7 @@ impl KeptLogs {
         let mut wanted = DISK_BLOCK;
         while let Err(error) = self.replace(&log.id, write) {
             let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
-            if !is_full || !self.make_room(wanted) {
+            if !is_full || !self.evict(wanted) {
                 return tracing::warn!(task = log.origin.task_name, %error, "cannot keep the log of a task");
             }
             wanted = wanted.saturating_mul(4);
@@ -148,7 +150,7 @@ impl KeptLogs {
         let replaced = options.open(&temporary).and_then(write).and_then(|has_lines| {
             if has_lines {
                 fs::rename(&temporary, self.path(id, "log"))?;
-                self.enlist(id)?;
+                self.add_to_list(id)?;
             }
             Ok(has_lines)
         });
@@ -157,10 +159,10 @@ impl KeptLogs {
     }
 
     /// Deletes logs of about so many bytes; false if there is none.
-    fn make_room(&self, bytes: u64) -> bool {
+    fn evict(&self, bytes: u64) -> bool {
         let mut freed = 0;
         while freed < bytes {
-            let Some(log) = self.state().packed.least_needed() else {
+            let Some(log) = self.state().packed.next_to_evict() else {
                 break;
             };
             self.delete(&log.id);

@@ -89,7 +89,7 @@ impl List {
     }
 
     /// The oldest log of the service that takes most room: so a service that writes much displaces only its own logs.
-    pub fn least_needed(&self) -> Option<Arc<Packed>> {
+    pub fn next_to_evict(&self) -> Option<Arc<Packed>> {
         self.oldest_of(self.shares.values().max_by_key(|share| share.bytes)?)
     }
 
@@ -103,7 +103,7 @@ impl List {
             let longest = self.shares.values().max_by_key(|share| share.by_age.len())?;
             return Some((self.oldest_of(longest)?, Excess::Number));
         }
-        let log = (self.bytes > limits.bytes).then(|| self.least_needed())??;
+        let log = (self.bytes > limits.bytes).then(|| self.next_to_evict())??;
         Some((log, Excess::Bytes))
     }
 

@@ -33,12 +33,12 @@ impl Filter {
     }
 
     /// Whether every line is wanted.
-    pub fn takes_all(&self) -> bool {
+    pub fn matches_all(&self) -> bool {
         self.stdout && self.stderr && self.pattern.is_none()
     }
 
     /// False if no line of this text is wanted. One search of all is faster than one of each line.
-    pub fn may_take_from(&self, lines: &[u8]) -> bool {
+    pub fn may_match(&self, lines: &[u8]) -> bool {
         !self.fits_blocks
             || self
                 .pattern

@@ -35,7 +35,7 @@ static SEARCHES: Semaphore = Semaphore::const_new(MAX_SEARCHES);
 /// How often logs that are followed are looked at.
 const POLL: Duration = Duration::from_millis(100);
 /// The kept logs, which may be many, are looked through only every so many times.
-const KEPT_EVERY: u64 = 10;
+const KEPT_SCAN_ROUNDS: u64 = 10;
 
 /// Lists the containers of the node.
 pub type ListContainers = Box<dyn Fn() -> Vec<Arc<Definition>> + Send>;
@@ -157,7 +157,7 @@ impl Selection {
         loop {
             round += 1;
             let is_last = now_nanos() > self.until();
-            let kept = (is_last || round % KEPT_EVERY == 0).then_some(&*context.kept);
+            let kept = (is_last || round % KEPT_SCAN_ROUNDS == 0).then_some(&*context.kept);
             let (logs, unreadable) = self.find_new(kept);
             report(context, unreadable)?;
             let times = self.request.since_nanos..=self.until();

@@ -150,7 +150,7 @@ impl Reader {
                 let Some(block) = blocks.pop_front() else {
                     return Ok(None);
                 };
-                let is_wanted = |text: &[u8]| filter.may_take_from(text);
+                let is_wanted = |text: &[u8]| filter.may_match(text);
                 context.unpacker.read(file, &block, is_wanted, &mut take)?;
             }
         }

@@ -9,7 +9,7 @@ use crate::logs::kept::{Place, TaskLog};
 use crate::logs::lines::Lines;
 
 /// How many entries more than the wanted lines are tried first, as a long line has several.
-const SPARE: usize = 256;
+const EXTRA_ENTRIES: usize = 256;
 
 /// The lines of a log between two times.
 pub struct Part {
@@ -62,18 +62,18 @@ pub fn cut(context: &mut Context, parts: &mut [Part], tail: usize) -> io::Result
         dropped: (i64::MIN, 0),
     };
     parts.sort_by_key(|part| Reverse(part.last));
-    let takes_all = context.filter.takes_all();
+    let matches_all = context.filter.matches_all();
     for part in parts.iter() {
         if part.last < latest.floor() {
             break;
         }
-        let guess = if takes_all {
+        let guess = if matches_all {
             start_of_tail(part, tail)
         } else {
             None
         };
         let first = part.first.max(latest.floor()).max(guess.unwrap_or(i64::MIN));
-        let mut reader = Reader::new(part.log.clone(), first..=part.last, takes_all.then_some(tail));
+        let mut reader = Reader::new(part.log.clone(), first..=part.last, matches_all.then_some(tail));
         while let Some(time) = reader.peek(context)? {
             latest.add(time);
             reader.take();
@@ -96,7 +96,7 @@ fn start_of_tail(part: &Part, tail: usize) -> Option<i64> {
     let Place::Plain(source) = &part.log.place else {
         return None;
     };
-    let mut lines = Lines::at_tail(source, (tail + SPARE) as i64).ok()?;
+    let mut lines = Lines::at_tail(source, (tail + EXTRA_ENTRIES) as i64).ok()?;
     let (mut first, mut count) = (None, 0);
     while count <= tail {
         let has_more = lines.read(&mut |line| {

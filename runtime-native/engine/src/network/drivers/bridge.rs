@@ -2,7 +2,7 @@
 
 use creel_net::{BridgeSpec, Host};
 
-use super::{Connection, NetworkDriver, WayOut};
+use super::{Connection, Egress, NetworkDriver};
 use crate::error::Result;
 use crate::network::{DEFAULT_BRIDGE, GATEWAY_BRIDGE, ipv6_of, local_subnet, net_error};
 use crate::option_values::boolean;
@@ -15,8 +15,8 @@ impl NetworkDriver for Bridge {
         Connection::LocalAddress
     }
 
-    fn way_out(&self) -> WayOut {
-        WayOut::Gateway
+    fn egress(&self) -> Egress {
+        Egress::Gateway
     }
 
     fn is_bridge(&self) -> bool {

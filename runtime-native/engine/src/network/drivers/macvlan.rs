@@ -2,7 +2,7 @@
 
 use creel_net::{Host, MacvlanMode, MacvlanSpec};
 
-use super::{Connection, NetworkDriver, WayOut};
+use super::{Connection, Egress, NetworkDriver};
 use crate::error::{EngineError, Result};
 use crate::network::{ipv6_of, local_subnet, net_error};
 use crate::proto::Network;
@@ -14,8 +14,8 @@ impl NetworkDriver for Macvlan {
         Connection::LocalAddress
     }
 
-    fn way_out(&self) -> WayOut {
-        WayOut::Gateway
+    fn egress(&self) -> Egress {
+        Egress::Gateway
     }
 
     fn create_devices(&self, host: &Host, network: &Network) -> Result<()> {

@@ -32,7 +32,7 @@ pub(super) enum Connection {
 
 /// How containers on a network that is not internal reach the outside.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum WayOut {
+pub(super) enum Egress {
     /// By the network's gateway.
     Gateway,
     /// By the gateway bridge, unless another of their networks has a gateway.
@@ -54,7 +54,7 @@ pub(super) struct NewEndpoint<'a> {
 pub(super) trait NetworkDriver: Send + Sync {
     fn connection(&self) -> Connection;
 
-    fn way_out(&self) -> WayOut;
+    fn egress(&self) -> Egress;
 
     /// Whether the host has the gateway's address, and so can publish the ports of containers.
     fn is_bridge(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use creel_net::{Host, OverlaySpec};
 
-use super::{Connection, NetworkDriver, WayOut};
+use super::{Connection, Egress, NetworkDriver};
 use crate::error::Result;
 use crate::network::{ipv6_of, net_error, parse_address, parse_subnet};
 use crate::proto::Network;
@@ -14,8 +14,8 @@ impl NetworkDriver for Overlay {
         Connection::ClusterAddress
     }
 
-    fn way_out(&self) -> WayOut {
-        WayOut::GatewayBridge
+    fn egress(&self) -> Egress {
+        Egress::GatewayBridge
     }
 
     fn create_devices(&self, host: &Host, network: &Network) -> Result<()> {

@@ -8,7 +8,7 @@ use creel_net::{ExternalLink, ExternalSpec, Host, Protocol, PublishedPort, Subne
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde_json::{Value, json};
 
-use super::{Connection, NetworkDriver, NewEndpoint, WayOut};
+use super::{Connection, Egress, NetworkDriver, NewEndpoint};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::network::addresses::{Addresses, parse_field, prefix_of, with_prefix};
 use crate::network::{ipv6_of, net_error};
@@ -23,7 +23,7 @@ pub(super) struct PluginDriver {
     name: String,
     directory: Arc<Directory>,
     /// As the plugin has answered for the last endpoint.
-    way_out: Mutex<WayOut>,
+    egress: Mutex<Egress>,
 }
 
 impl PluginDriver {
@@ -31,13 +31,13 @@ impl PluginDriver {
         Self {
             name: name.to_owned(),
             directory,
-            way_out: Mutex::new(WayOut::None),
+            egress: Mutex::new(Egress::None),
         }
     }
 
     async fn client(&self) -> Result<Arc<Client>> {
         self.directory
-            .get(&self.name, kind::NETWORK, Timeouts::USUAL)
+            .get(&self.name, kind::NETWORK, Timeouts::DEFAULT)
             .await
     }
 }
@@ -48,8 +48,8 @@ impl NetworkDriver for PluginDriver {
         Connection::LocalAddress
     }
 
-    fn way_out(&self) -> WayOut {
-        *self.way_out.lock().expect("no panic while locked")
+    fn egress(&self) -> Egress {
+        *self.egress.lock().expect("no panic while locked")
     }
 
     fn create_devices(&self, host: &Host, network: &Network) -> Result<()> {
@@ -70,7 +70,7 @@ impl NetworkDriver for PluginDriver {
     async fn announce(&self, network: &Network, held: &mut Held) -> Result<()> {
         let client = self.client().await?;
         let capabilities = client
-            .call("NetworkDriver.GetCapabilities", json!({}), Timeouts::USUAL)
+            .call("NetworkDriver.GetCapabilities", json!({}), Timeouts::DEFAULT)
             .await?;
         if capabilities.text("Scope") != "local" {
             let text = format!(
@@ -106,7 +106,7 @@ impl NetworkDriver for PluginDriver {
             &client,
             ("NetworkDriver.CreateNetwork", body),
             undo,
-            Timeouts::USUAL,
+            Timeouts::DEFAULT,
         )
         .await
         .map(drop)
@@ -133,7 +133,7 @@ impl NetworkDriver for PluginDriver {
         });
         let undo = ("NetworkDriver.DeleteEndpoint", ids.clone());
         let given = held
-            .acquire(&client, (CREATE_ENDPOINT, create), undo, Timeouts::USUAL)
+            .acquire(&client, (CREATE_ENDPOINT, create), undo, Timeouts::DEFAULT)
             .await?
             .field("Interface");
         addresses.v4 = addresses.v4.or(parse_field::<Ipv4Net>(
@@ -161,18 +161,18 @@ impl NetworkDriver for PluginDriver {
                 &client,
                 (JOIN, join),
                 ("NetworkDriver.Leave", ids.clone()),
-                Timeouts::USUAL,
+                Timeouts::DEFAULT,
             )
             .await?;
         let link = ExternalLink {
             prefix: address.prefix_len(),
             ..link_of(&client, &joined, network.internal)?
         };
-        *self.way_out.lock().expect("no panic while locked") =
+        *self.egress.lock().expect("no panic while locked") =
             match (link.gateway, joined.flag("DisableGatewayService")) {
-                (Some(_), _) => WayOut::Gateway,
-                (None, false) => WayOut::GatewayBridge,
-                (None, true) => WayOut::None,
+                (Some(_), _) => Egress::Gateway,
+                (None, false) => Egress::GatewayBridge,
+                (None, true) => Egress::None,
             };
         if link.gateway.is_some() {
             held.add(&client, "NetworkDriver.RevokeExternalConnectivity", ids)?;

@@ -2,7 +2,7 @@
 
 use creel_net::Host;
 
-use super::{Connection, NetworkDriver, WayOut};
+use super::{Connection, Egress, NetworkDriver};
 use crate::error::Result;
 use crate::proto::Network;
 
@@ -13,8 +13,8 @@ impl NetworkDriver for WithoutInterface {
         self.0
     }
 
-    fn way_out(&self) -> WayOut {
-        WayOut::None
+    fn egress(&self) -> Egress {
+        Egress::None
     }
 
     fn has_names(&self, _: &Network) -> bool {
