@@ -4,15 +4,15 @@ import type { Finding } from "@creel/shared/api/doctor";
 import type { OwnFiles } from "@creel/shared/api/system";
 import type { NodeResources, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { Guard } from "./access.ts";
+import type { Guard } from "./access/access.ts";
 import type {
   AuditBackend,
   ClusterBackend,
   EngineBackend,
   MembershipBackend,
   MetricsBackend,
-} from "./backend.ts";
-import type { EventHub } from "./events.ts";
+} from "./backend/backend.ts";
+import type { EventHub } from "./backend/events.ts";
 
 /** What GET /info and GET /version report besides the engine's own information. */
 export interface NodeFacts {

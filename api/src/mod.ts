@@ -6,9 +6,9 @@ export {
   LOCAL_ADMIN,
   type Origin,
   type RestRoute,
-} from "./access.ts";
-export { auditGuard } from "./audit.ts";
-export { authorizationGuard } from "./authorization.ts";
+} from "./access/access.ts";
+export { auditGuard } from "./access/audit.ts";
+export { authorizationGuard } from "./access/authorization.ts";
 export type {
   AuditBackend,
   AuditTopic,
@@ -25,9 +25,9 @@ export type {
   NodeImages,
   PlannedCluster,
   RequestedAddresses,
-} from "./backend.ts";
+} from "./backend/backend.ts";
+export { ClusterObjectEvent, type DockerEvent, EventHub } from "./backend/events.ts";
 export type { ApiContext, NodeFacts } from "./context.ts";
-export { ClusterObjectEvent, type DockerEvent, EventHub } from "./events.ts";
 export { clientSocket } from "./http/client-socket.ts";
 export { MIN_VERSION } from "./http/version.ts";
 export { toEvent } from "./map/event.ts";

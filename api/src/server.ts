@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type RequestListener, type Server }
 import { createServer as createTlsServer, type ServerOptions as TlsOptions } from "node:https";
 import { CreelError, messageOf } from "@creel/shared";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { type Identify, LOCAL_ADMIN, type RestRoute } from "./access.ts";
+import { type Identify, LOCAL_ADMIN, type RestRoute } from "./access/access.ts";
 import type { ApiContext } from "./context.ts";
 import { registerHandlers } from "./handlers/mod.ts";
 import { answerClientError } from "./http/client-error.ts";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { CreelError } from "@creel/shared";
 import { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ResolveReply, type ResolveRequest } from "@creel/shared/gen/engine/v1/engine.ts";
-import { identicalDigests } from "../src/identical-images.ts";
-import type { ImageContext } from "../src/image-digest.ts";
+import { identicalDigests } from "../src/images/identical-images.ts";
+import type { ImageContext } from "../src/images/image-digest.ts";
 
 const OLD = `sha256:${"a".repeat(64)}`;
 const NEW = `sha256:${"b".repeat(64)}`;

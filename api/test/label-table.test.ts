@@ -5,7 +5,7 @@ import { LABELS, type LabelName, type Labels, labelErrors, rowOf } from "@creel/
 import { withMembers } from "@creel/shared/members";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import type { ClusterView } from "../src/backend.ts";
+import type { ClusterView } from "../src/backend/backend.ts";
 import { Scope } from "../src/roles/scope.ts";
 import { unlistedInService } from "../src/roles/service-spec.ts";
 

@@ -5,7 +5,7 @@ import { Node, NodeState, Task, TaskState } from "@creel/shared/gen/cluster/v1/o
 import { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import { LogRecord, type SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { HandClock } from "../../manager/test/support/hand-clock.ts";
-import type { ClusterBackend, ClusterView } from "../src/backend.ts";
+import type { ClusterBackend, ClusterView } from "../src/backend/backend.ts";
 import { frame } from "../src/http/stdcopy.ts";
 import { LogSearch } from "../src/service-logs/search.ts";
 import type { LogSelection } from "../src/service-logs/selection.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DataSpecSchema } from "@creel/shared/api/secrets";
 import { ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import { Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "../src/backend.ts";
+import type { ClusterView } from "../src/backend/backend.ts";
 import { toSecretRotation } from "../src/map/secret-rotation.ts";
 import { fromBase64, fromSecretOrConfigBody, toSecretOrConfig } from "../src/map/secrets-and-configs.ts";
 import { toService } from "../src/map/service.ts";

@@ -7,8 +7,8 @@ import {
   ResolveReply,
   type ResolveRequest,
 } from "@creel/shared/gen/engine/v1/engine.ts";
+import { type PinOptions, pinImage } from "../src/images/service-image.ts";
 import type { ClusterBackend, EngineBackend, NodeImage } from "../src/mod.ts";
-import { type PinOptions, pinImage } from "../src/service-image.ts";
 
 const digest = (letter: string) => `sha256:${letter.repeat(64)}`;
 /** Later letters are newer images. */

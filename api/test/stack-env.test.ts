@@ -4,9 +4,9 @@ import type { ServiceBody } from "@creel/shared/api/service-spec";
 import { placeholderFor } from "@creel/shared/env-placeholders";
 import { createRedactor } from "@creel/shared/kinds/stack-env";
 import { expandTemplate, type TemplateContext } from "@creel/shared/task-template";
-import { LOCAL_ADMIN } from "../src/access.ts";
-import type { ClusterView } from "../src/backend.ts";
-import { EnvValues } from "../src/stack-env.ts";
+import { LOCAL_ADMIN } from "../src/access/access.ts";
+import type { ClusterView } from "../src/backend/backend.ts";
+import { EnvValues } from "../src/stacks/stack-env.ts";
 
 const PW = placeholderFor("PW");
 const TASK = { task: { serviceLabels: {}, slot: 7 }, nodeId: "n", node: {} } as TemplateContext;

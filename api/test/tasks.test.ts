@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Service, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "../src/backend.ts";
+import type { ClusterView } from "../src/backend/backend.ts";
 import { toService } from "../src/map/service.ts";
 import { toTask } from "../src/map/task.ts";
 import { noCluster, startApi } from "./support.ts";

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import type { Random } from "@creel/shared";
 import { writeDurablySync } from "@creel/shared/durable-file";
 
-/** The directory of the checkout or package. */
+/** The directory of the checkout or package. This file must be two folders deep, like the bundle in build/creeld. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The version in package.json. */

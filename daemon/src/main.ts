@@ -1,10 +1,10 @@
 import { writeSync } from "node:fs";
 import { flushCompileCache } from "node:module";
 import { createLogger, isCreelError, messageOf, messageWithHint, setLogLevel } from "@creel/shared";
-import { type DaemonConfig, Exit, readConfig } from "./config.ts";
+import { type DaemonConfig, Exit, readConfig } from "./config/config.ts";
 import type { Daemon } from "./daemon.ts";
+import { isMachineShuttingDown } from "./host/machine-shutdown.ts";
 import { creelVersion } from "./installation.ts";
-import { isMachineShuttingDown } from "./machine-shutdown.ts";
 
 /** After this time the process exits even if it has not stopped cleanly. */
 const STOP_TIMEOUT_MS = 20_000;
@@ -34,12 +34,12 @@ const config = parse();
 // keeps the process alive while it waits
 setInterval(() => {}, 2 ** 30);
 if (config.stopContainers) {
-  const { stopContainers } = await import("./stop-containers.ts");
+  const { stopContainers } = await import("./lifecycle/stop-containers.ts");
   await stopContainers(config).catch(fail);
   process.exit(0);
 }
 if (config.acceptDataRoot) {
-  const { forgetDataRoot } = await import("./data-root-disk.ts");
+  const { forgetDataRoot } = await import("./data-root/data-root-disk.ts");
   await forgetDataRoot(config.dataRoot).catch(fail);
   writeSync(1, `creeld now uses ${config.dataRoot} as it is\n`);
   process.exit(0);

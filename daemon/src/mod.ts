@@ -1,2 +1,2 @@
-export { type DaemonConfig, readConfig } from "./config.ts";
+export { type DaemonConfig, readConfig } from "./config/config.ts";
 export { type Daemon, startDaemon } from "./daemon.ts";

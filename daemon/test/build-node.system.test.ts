@@ -18,7 +18,7 @@ import { Availability, Node, NodeState } from "@creel/shared/gen/cluster/v1/obje
 import { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { ClusterServer, type Identity, LiveIdentity } from "@creel/shared/tls";
 import { connectEngine } from "@creel/worker";
-import { override } from "../../api/src/override.ts";
+import { override } from "../../api/src/backend/override.ts";
 import { apiContext, noCluster } from "../../api/test/support.ts";
 import { TestCluster } from "../../manager/test/harness/cluster.ts";
 import type { NodeDependencies } from "../src/cluster/dependencies.ts";

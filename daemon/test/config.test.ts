@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Exit, readConfig } from "../src/config.ts";
-import { parseHosts } from "../src/listen.ts";
-import { registryOptions } from "../src/registry-options.ts";
+import { Exit, readConfig } from "../src/config/config.ts";
+import { registryOptions } from "../src/config/registry-options.ts";
+import { parseHosts } from "../src/listen/listen.ts";
 
 describe("the daemon's configuration", () => {
   let dir: string;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sizeConntrackTable } from "../src/conntrack.ts";
+import { sizeConntrackTable } from "../src/host/conntrack.ts";
 
 describe("the conntrack table", () => {
   const setting = "net.netfilter.nf_conntrack_max = 7680";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isCreelError } from "@creel/shared";
-import { checkDataFormat } from "../src/data-format.ts";
+import { checkDataFormat } from "../src/data-root/data-format.ts";
 
 describe("the format of a data root", () => {
   it("is checked before anything is written", () => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createLogger, systemClock } from "@creel/shared";
 import { connectEngine } from "@creel/worker";
-import { EngineSupervisor } from "../src/engine-supervisor.ts";
+import { EngineSupervisor } from "../src/engine/engine-supervisor.ts";
 
 describe("the engine supervisor", () => {
   it("reports why creel-engine cannot start", async () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempDisposable, open, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { rotate } from "../src/log-rotation.ts";
+import { rotate } from "../src/data-root/log-rotation.ts";
 
 describe("the rotation of a log", () => {
   it("retains the tail, while the writer continues with the same descriptor", async () => {

@@ -11,7 +11,7 @@ async function watched(
 ): Promise<unknown[]> {
   const script = `
     import { createLogger, systemClock as clock } from "@creel/shared";
-    import { runWatchdog } from "../src/watchdog.ts";
+    import { runWatchdog } from "../src/lifecycle/watchdog.ts";
     runWatchdog({ pidfile: "/dev/null", env: ${JSON.stringify(env)}, limitMs: () => ${limitMs}, clock, logger: createLogger("fatal") });
     setTimeout(() => { ${action} }, ${ms});`;
   const child = spawn(process.execPath, ["--input-type=module", "-e", script], { cwd: import.meta.dirname });

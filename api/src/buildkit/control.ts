@@ -6,7 +6,7 @@ import type {
   SolveResponse,
 } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import type { handleBidiStreamingCall } from "@grpc/grpc-js";
-import { bytesToKeep } from "../build-cache-limit.ts";
+import { bytesToKeep } from "../backend/build-cache-limit.ts";
 import type { ApiContext } from "../context.ts";
 import type { AwaitableMap } from "./awaitable-map.ts";
 import { checkEntitlements, INSECURE } from "./entitlements.ts";

@@ -4,9 +4,9 @@ import { CreelError } from "@creel/shared";
 import { BUILD_NODE_HEADER } from "@creel/shared/api/system";
 import { BUILD_NODE_LABEL, buildCandidates } from "@creel/shared/build-node";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { BuildNode, EngineBackend } from "../backend.ts";
+import type { BuildNode, EngineBackend } from "../backend/backend.ts";
+import { override } from "../backend/override.ts";
 import type { ApiContext } from "../context.ts";
-import { override } from "../override.ts";
 import { Sessions } from "./sessions.ts";
 
 /** Runs builds on one node. */

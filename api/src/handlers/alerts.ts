@@ -18,8 +18,8 @@ import {
   MAX_SILENCE_DAYS,
 } from "@creel/shared/kinds/alerts";
 import { isSmtpUrl } from "@creel/shared/smtp-url";
-import { callerOf } from "../access.ts";
-import type { ClusterView } from "../backend.ts";
+import { callerOf } from "../access/access.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

@@ -3,7 +3,7 @@ import type { Build, BuildRequest } from "@creel/builder";
 import { CreelError, invalid } from "@creel/shared";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { bytesToKeep } from "../build-cache-limit.ts";
+import { bytesToKeep } from "../backend/build-cache-limit.ts";
 import { checkEntitlements, INSECURE } from "../buildkit/entitlements.ts";
 import { remoteContexts } from "../buildkit/frontend/contexts.ts";
 import type { Sessions } from "../buildkit/sessions.ts";

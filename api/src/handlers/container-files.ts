@@ -2,7 +2,6 @@ import { invalid } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 
 import type { FastifyReply } from "fastify";
-import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
 import { checkPath, flag, text, texts } from "../http/query.ts";
@@ -11,6 +10,7 @@ import { disconnectSignal } from "../http/stream.ts";
 import { committedConfig } from "../map/new-image-config.ts";
 import { toPathStat } from "../map/path-stat.ts";
 import { bodyOf } from "../schema/body.ts";
+import { resolveComposeName } from "../stacks/compose-names.ts";
 
 const readConfig = bodyOf(CreateContainerSchema);
 const COMMIT_TIMEOUT_MS = 30 * 60_000;

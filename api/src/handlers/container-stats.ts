@@ -1,11 +1,11 @@
 import { isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
-import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { toStats } from "../map/stats.ts";
+import { resolveComposeName } from "../stacks/compose-names.ts";
 
 const INTERVAL_MS = 1_000;
 

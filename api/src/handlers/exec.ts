@@ -2,8 +2,7 @@ import { CreelError, invalid } from "@creel/shared";
 import { ExecCreateSchema, ExecStartSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
 import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
-import { callerOf } from "../access.ts";
-import { resolveComposeName } from "../compose-names.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { withEndMark } from "../http/end-mark.ts";
 import { headerRead } from "../http/header-read.ts";
@@ -16,6 +15,7 @@ import { RAW_STREAM } from "../http/stream.ts";
 import { toStream } from "../http/upgrade.ts";
 import { toCommand, toConsoleSize } from "../map/container-spec.ts";
 import { bodyOf } from "../schema/body.ts";
+import { resolveComposeName } from "../stacks/compose-names.ts";
 
 const readCreate = bodyOf(ExecCreateSchema);
 const readStart = bodyOf(ExecStartSchema);

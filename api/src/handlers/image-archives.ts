@@ -9,7 +9,7 @@ import { sendProgress } from "../http/progress.ts";
 import { flag, text, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
-import { checkImagePlatform, checkNodePlatform } from "../image-platform.ts";
+import { checkImagePlatform, checkNodePlatform } from "../images/image-platform.ts";
 import { importedConfig } from "../map/new-image-config.ts";
 import { toImportMessages, toProgressMessages } from "../map/progress.ts";
 import { pullImage } from "./pull-push.ts";

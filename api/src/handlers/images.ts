@@ -5,7 +5,7 @@ import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { checkImagePlatform } from "../image-platform.ts";
+import { checkImagePlatform } from "../images/image-platform.ts";
 import { toImageFilter } from "../map/engine-filters.ts";
 import { toHistory, toImageInspect, toImageListEntry } from "../map/image.ts";
 import { untilNanos } from "../map/prune-filter.ts";

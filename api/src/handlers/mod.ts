@@ -2,7 +2,7 @@ import { buildkitHandlers } from "../buildkit/handlers.ts";
 import { BuildTargets } from "../buildkit/targets.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { RecentLookups } from "../recent-lookups.ts";
+import { RecentLookups } from "../images/recent-lookups.ts";
 import { alertHandlers } from "./alerts.ts";
 import { attachHandlers } from "./attach.ts";
 import { backupHandlers } from "./backup.ts";

@@ -8,6 +8,7 @@ import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { isRetryable } from "@creel/shared/tls";
+import { taskInterfaces } from "../backend/task-interfaces.ts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
@@ -18,9 +19,8 @@ import { fromLocalCreate, fromOverlayCreate, toLocal, toOverlay } from "../map/n
 import { toNetworkServices } from "../map/network-services.ts";
 import { networkWarnings } from "../map/network-warnings.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
-import { retryWhileAttached, withNetworkAttachments } from "../network-attachments.ts";
+import { retryWhileAttached, withNetworkAttachments } from "../networks/network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
-import { taskInterfaces } from "../task-interfaces.ts";
 
 const readCreate = bodyOf(NetworkCreateSchema);
 const readConnect = bodyOf(NetworkConnectSchema);

@@ -1,12 +1,12 @@
 import { invalid } from "@creel/shared";
 import { PlanSchema } from "@creel/shared/api/plan";
-import { callerOf } from "../access.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import type { RecentLookups } from "../images/recent-lookups.ts";
 import { toPlan } from "../map/plan.ts";
-import { PlanningApi } from "../planning.ts";
-import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
+import { PlanningApi } from "../stacks/planning.ts";
 import { jobHandlers } from "./jobs.ts";
 import { networkHandlers } from "./networks.ts";
 import { nodeHandlers } from "./nodes.ts";

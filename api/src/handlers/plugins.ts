@@ -4,7 +4,7 @@ import { anyOf } from "@creel/shared/filters";
 import { newImageName, withoutDigest } from "@creel/shared/image-reference";
 import { pluginName } from "@creel/shared/plugins";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { callerOf } from "../access.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive } from "../http/archive.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";

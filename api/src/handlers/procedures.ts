@@ -15,17 +15,17 @@ import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/k
 import { hostnameOf } from "@creel/shared/node-name";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { orphanWarning, validStackName } from "@creel/shared/stack";
-import { callerOf } from "../access.ts";
-import type { ClusterView } from "../backend.ts";
+import { callerOf } from "../access/access.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { fromMillis } from "../http/time.ts";
 import { findNode } from "../map/find.ts";
 import { fromTarget } from "../map/stack-record.ts";
-import { orphanedVolumes } from "../orphaned-volumes.ts";
 import { limitRemoval } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
+import { orphanedVolumes } from "../volumes/orphaned-volumes.ts";
 
 const readRemoval = bodyOf(RemoveStackSchema);
 const readDrain = bodyOf(DrainSchema);

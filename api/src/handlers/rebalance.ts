@@ -1,7 +1,7 @@
 import { RebalanceSchema, type TaskMove } from "@creel/shared/api/tasks";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { fromMillis } from "../http/time.ts";

@@ -6,10 +6,10 @@ import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, integer, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { identicalDigests } from "../identical-images.ts";
-import { builtAt, resolveImage } from "../image-digest.ts";
-import type { RecentLookups } from "../recent-lookups.ts";
-import { storedCredentials, withCredentials } from "../stored-credentials.ts";
+import { identicalDigests } from "../images/identical-images.ts";
+import { builtAt, resolveImage } from "../images/image-digest.ts";
+import type { RecentLookups } from "../images/recent-lookups.ts";
+import { storedCredentials, withCredentials } from "../images/stored-credentials.ts";
 
 const MAX_RESULTS = 100;
 const DEFAULT_RESULTS = 25;

@@ -3,7 +3,7 @@ import { DataSpecSchema, RotateSchema } from "@creel/shared/api/secrets";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Secret, SecretSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { integer, text } from "../http/query.ts";

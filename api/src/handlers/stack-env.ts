@@ -1,6 +1,6 @@
 import { EnvChangeSchema } from "@creel/shared/api/stack-env";
 import { STACK_ENV } from "@creel/shared/kinds/stack-env";
-import { callerOf } from "../access.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

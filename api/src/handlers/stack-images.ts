@@ -1,6 +1,6 @@
 import { CreelError, isCreelError } from "@creel/shared";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { callerOf } from "../access.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { sendArchive } from "../http/archive.ts";
 import { text } from "../http/query.ts";

@@ -1,7 +1,7 @@
 import { invalid } from "@creel/shared";
 import { ALL_TASKS, HISTORY_MINUTES, MACHINE } from "@creel/shared/usage-series";
-import { callerOf } from "../access.ts";
-import type { ClusterView } from "../backend.ts";
+import { callerOf } from "../access/access.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { integer, type Query, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

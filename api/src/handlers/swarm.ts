@@ -10,10 +10,10 @@ import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ApiContext } from "../context.ts";
 import { flag, integer } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { rotateToGivenRoot } from "../initial-root-ca.ts";
 import { availabilityOf } from "../map/node.ts";
 import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
 import { bodyOf } from "../schema/body.ts";
+import { rotateToGivenRoot } from "./initial-root-ca.ts";
 
 const readInit = bodyOf(SwarmInitSchema);
 const readAddress = bodyOf(NodeAddressSchema);

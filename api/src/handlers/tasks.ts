@@ -2,7 +2,7 @@ import { invalid } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { taskName } from "@creel/shared/task-template";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { text } from "../http/query.ts";

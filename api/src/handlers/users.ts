@@ -9,7 +9,7 @@ import {
 } from "@creel/shared/api/users";
 import type { Grants as StoredGrants, User as StoredUser } from "@creel/shared/gen/cluster/v1/users.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
-import { callerOf } from "../access.ts";
+import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { integer, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

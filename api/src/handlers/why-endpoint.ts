@@ -5,8 +5,8 @@ import { hostPortName } from "@creel/shared/host-ports";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { taskName } from "@creel/shared/task-template";
-import type { ClusterBackend, ClusterView } from "../backend.ts";
-import { MAX_TASKS, type TaskInterface, taskInterface } from "../task-interfaces.ts";
+import type { ClusterBackend, ClusterView } from "../backend/backend.ts";
+import { MAX_TASKS, type TaskInterface, taskInterface } from "../backend/task-interfaces.ts";
 
 /** A service on a network, with its matching tasks. */
 interface Found {

@@ -1,7 +1,7 @@
 import { invalid, type Why } from "@creel/shared";
 import type { Explanation } from "@creel/shared/api/why";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

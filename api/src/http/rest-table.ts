@@ -1,7 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { ParamsOf, QueryOf, RestApi, RestKey } from "@creel/shared/api/rest";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { Need, ObjectKind, RestRoute } from "../access.ts";
+import type { Need, ObjectKind, RestRoute } from "../access/access.ts";
 import type { Query } from "./query.ts";
 import type { Upgrade } from "./upgrade.ts";
 

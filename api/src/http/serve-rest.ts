@@ -1,6 +1,6 @@
 import type { CreelError, NonEmpty } from "@creel/shared";
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
-import { type Call, callerOf, checkCall, type Guard, type Identify, setCaller } from "../access.ts";
+import { type Call, callerOf, checkCall, type Guard, type Identify, setCaller } from "../access/access.ts";
 import type { Query } from "./query.ts";
 import { onceAnswered, toCreelError } from "./response.ts";
 import type { RestEntry, RestTable } from "./rest-table.ts";

@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 import { type CreelError, invalid } from "@creel/shared";
 import { END_MARK_HEADER } from "@creel/shared/api/system";
 import { createWebSocketStream, WebSocketServer } from "ws";
-import { type Call, checkCall, type Identify, type RestRoute } from "../access.ts";
+import { type Call, checkCall, type Identify, type RestRoute } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { headerRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";

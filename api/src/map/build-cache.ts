@@ -1,7 +1,7 @@
 import { invalid } from "@creel/shared";
 import type { BuildCacheEntry } from "@creel/shared/api/images";
 import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
-import type { CacheLimits } from "../build-cache-limit.ts";
+import type { CacheLimits } from "../backend/build-cache-limit.ts";
 import { parseFilters } from "../http/filters.ts";
 import { firstText, flag, integer, type Query } from "../http/query.ts";
 import { fromNanos } from "../http/time.ts";

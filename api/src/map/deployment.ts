@@ -3,7 +3,7 @@ import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { fromMillis } from "../http/time.ts";
 
 /** A deployment without its specs and values. */

@@ -1,5 +1,5 @@
 import type { Event } from "@creel/shared/api/system";
-import type { DockerEvent } from "../events.ts";
+import type { DockerEvent } from "../backend/events.ts";
 import { nanosToSeconds } from "../http/time.ts";
 import { exactNumber } from "./nanoseconds.ts";
 

@@ -1,7 +1,7 @@
 import { CreelError, type ErrorCode } from "@creel/shared";
 import type { Node, Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { taskName } from "@creel/shared/task-template";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 /** Finds an object by its id, else its name, else a unique prefix of its id. Throws `notFound` if there is none. */
 export function findOne<T extends { id: string }>(

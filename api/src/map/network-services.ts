@@ -3,8 +3,8 @@ import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { taskName } from "@creel/shared/task-template";
-import type { ClusterView } from "../backend.ts";
-import type { TaskInterface } from "../task-interfaces.ts";
+import type { ClusterView } from "../backend/backend.ts";
+import type { TaskInterface } from "../backend/task-interfaces.ts";
 
 /**
  * `Services` of `docker network inspect --verbose`: the services on a network of the cluster, with their running tasks, and

@@ -15,7 +15,7 @@ import {
   updateOrder,
 } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 const fact = (Name: string, Value: string, Reason: string, Guess = false): PolicyFact => ({
   Name,

@@ -12,7 +12,7 @@ import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf, policyOf } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { fromMillis } from "../http/time.ts";
 
 type ServicesByStack = Map<string | undefined, Service[]>;

@@ -1,7 +1,7 @@
 import type { Rotation } from "@creel/shared/api/secrets";
 import type { Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { fromMillis } from "../http/time.ts";
 import { toServiceStatus } from "./service.ts";
 

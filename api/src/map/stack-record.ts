@@ -21,7 +21,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 const KINDS: Record<RecordedPath["Kind"], PathKind> = {
   configuration: PathKind.PATH_KIND_CONFIGURATION,

@@ -5,7 +5,7 @@ import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf, volumeOwnerOn } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { type Claims, scopedTo } from "@creel/shared/stack-scope";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 /** The cluster's objects, each with its relation to the stack according to labels, specs and records. */
 export function toScope(view: ClusterView, stack: string): ScopedObject[] {

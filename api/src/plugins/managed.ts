@@ -1,7 +1,7 @@
 import type { PluginConfig } from "@creel/shared/api/plugins";
 import type { Progress, RegistryAuth, RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Plugin } from "@creel/shared/gen/engine/v1/plugin.ts";
-import type { EngineBackend } from "../backend.ts";
+import type { EngineBackend } from "../backend/backend.ts";
 import { readConfig } from "./config.ts";
 import { processOf } from "./process.ts";
 import { readSettings, type StoredSettings, settingsOf } from "./settings.ts";

@@ -1,6 +1,6 @@
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
-import type { ImageContext } from "../image-digest.ts";
+import type { ImageContext } from "../images/image-digest.ts";
 import { checkDeployment, checkStack, limitRemoval } from "./deployments.ts";
 import { checkOwnsRoutes } from "./http-routes.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";

@@ -8,7 +8,7 @@ import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { type OwnedKind, onlyReads, ownershipId } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import type { PlannedCluster } from "../backend.ts";
+import type { PlannedCluster } from "../backend/backend.ts";
 import type { Scope } from "./scope.ts";
 import { ownsVolume, stackOfSource } from "./volumes.ts";
 

@@ -3,7 +3,7 @@ import { isWithin } from "@creel/shared/data-files";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 /** Whether the path is strictly below the directory. */
 export function isBelow(directory: string, path: string): boolean {

@@ -5,7 +5,7 @@ import type { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, rollbackTarget, stackValue } from "@creel/shared/kinds/deployment";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
-import type { ImageContext } from "../image-digest.ts";
+import type { ImageContext } from "../images/image-digest.ts";
 import { limitRecord } from "./created-paths.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
 import type { Scope } from "./scope.ts";

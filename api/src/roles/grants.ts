@@ -1,7 +1,7 @@
 // A deployer's grants, and the hints with which errors name a missing grant.
 import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { createdGrants, isBelow } from "./created-paths.ts";
 
 /** A deployer's current grants. Changes take effect without reconnecting. */

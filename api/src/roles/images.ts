@@ -5,7 +5,7 @@ import { hasRegistry, isImageId, repositoryOf, withDefaultTag } from "@creel/sha
 import { directoryOf } from "@creel/shared/kinds/users";
 import { matchesStack } from "@creel/shared/owners";
 import type { ApiContext } from "../context.ts";
-import type { ImageContext } from "../image-digest.ts";
+import type { ImageContext } from "../images/image-digest.ts";
 import { claimImage } from "./claims.ts";
 import { matchesImage } from "./grants.ts";
 import type { Scope } from "./scope.ts";

@@ -2,12 +2,18 @@ import { createBuilder } from "@creel/builder";
 import type { FeatureApis } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
-import type { Guard } from "../access.ts";
-import type { BuildNode, ClusterBackend, EngineBackend, ManagerBackend, PlannedCluster } from "../backend.ts";
+import type { Guard } from "../access/access.ts";
+import type {
+  BuildNode,
+  ClusterBackend,
+  EngineBackend,
+  ManagerBackend,
+  PlannedCluster,
+} from "../backend/backend.ts";
+import type { EventHub } from "../backend/events.ts";
+import { onlyMethods, override } from "../backend/override.ts";
 import type { ApiContext } from "../context.ts";
-import type { EventHub } from "../events.ts";
 import { findService, findTask } from "../map/find.ts";
-import { onlyMethods, override } from "../override.ts";
 import { takeImageName } from "./images.ts";
 import { limitedJob, limitedWhy } from "./limited-causes.ts";
 import { limitedControl } from "./limited-control.ts";

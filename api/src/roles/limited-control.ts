@@ -1,8 +1,8 @@
 import { retryOutOfSequence } from "@creel/shared";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
-import type { PlannedCluster } from "../backend.ts";
-import type { ImageContext } from "../image-digest.ts";
+import type { PlannedCluster } from "../backend/backend.ts";
+import type { ImageContext } from "../images/image-digest.ts";
 import { checkChange } from "./changes.ts";
 import { objectClaims, serviceClaims } from "./claims.ts";
 import { type LimitedUser, Scope } from "./scope.ts";

@@ -1,5 +1,5 @@
 import { type Progress, ProgressLine } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { EngineBackend } from "../backend.ts";
+import type { EngineBackend } from "../backend/backend.ts";
 
 /** Loads an archive, and applies its tags only after `take` has allowed all of them. */
 export async function* limitedLoad(

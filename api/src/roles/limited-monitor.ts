@@ -1,7 +1,7 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus, Problem, Risk, Subject } from "@creel/shared/api/status";
 import { EXPIRING_USERS_ID } from "@creel/shared/api/status";
-import type { ManagerBackend } from "../backend.ts";
+import type { ManagerBackend } from "../backend/backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, withoutCommands } from "./task-errors.ts";
 

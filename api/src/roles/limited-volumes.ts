@@ -1,5 +1,5 @@
 import type { FeatureApis } from "@creel/manager";
-import { onlyMethods } from "../override.ts";
+import { onlyMethods } from "../backend/override.ts";
 import type { Scope } from "./scope.ts";
 import { checkVolume, managesVolume } from "./volumes.ts";
 

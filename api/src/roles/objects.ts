@@ -11,8 +11,8 @@ import {
 import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-reference";
 import { policyOf, RULE_LABELS } from "@creel/shared/policy";
 import { credentialsFor, STACK_LABEL } from "@creel/shared/stack";
-import type { ImageContext } from "../image-digest.ts";
-import { storedCredentials, withCredentials } from "../stored-credentials.ts";
+import type { ImageContext } from "../images/image-digest.ts";
+import { storedCredentials, withCredentials } from "../images/stored-credentials.ts";
 import { only, unlisted, unlistedLabels } from "./allow-list.ts";
 import { checkImageUse, ownsImage } from "./images.ts";
 import type { Scope } from "./scope.ts";

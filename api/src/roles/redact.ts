@@ -21,7 +21,7 @@ import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { rowOf } from "@creel/shared/labels";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, shownError } from "./task-errors.ts";
 

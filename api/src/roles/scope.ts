@@ -3,7 +3,7 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inheritedVolumes, matchesStack, Owners } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { Granted } from "./grants.ts";
 
 /** A user who is not an admin. A viewer has no stacks. */

@@ -1,5 +1,5 @@
 // Decides which volumes belong to a deployer.
-import { PLAIN_TEMPLATE, volumePattern } from "../volume-pattern.ts";
+import { PLAIN_TEMPLATE, volumePattern } from "../volumes/volume-pattern.ts";
 import type { Scope } from "./scope.ts";
 
 /** The stack that owns a mount's source. */

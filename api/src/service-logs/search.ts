@@ -3,7 +3,7 @@ import { type Node, NodeState, type Task } from "@creel/shared/gen/cluster/v1/ob
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 import { type LogLine, timeAt } from "./lines.ts";
 import { LogMerger } from "./merge.ts";

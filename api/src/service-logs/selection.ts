@@ -3,7 +3,7 @@ import { NodeState, type Service, type Task, TaskState } from "@creel/shared/gen
 import type { LogSelector } from "@creel/shared/gen/engine/v1/logs.ts";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "../backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { findService, findTask } from "../map/find.ts";
 
 const MAX_NAMES = 1000;

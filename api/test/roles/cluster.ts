@@ -14,7 +14,7 @@ import {
 import { type Grants, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ImageContext } from "../../src/image-digest.ts";
+import type { ImageContext } from "../../src/images/image-digest.ts";
 import { checkChange } from "../../src/roles/changes.ts";
 import { Scope } from "../../src/roles/scope.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ImageContext } from "../../src/image-digest.ts";
+import type { ImageContext } from "../../src/images/image-digest.ts";
 import { checkService } from "../../src/roles/objects.ts";
 import { checkVolume } from "../../src/roles/volumes.ts";
 import { DIGESTS, itChecks, named, type Request, spec, TwoTeams } from "./cluster.ts";

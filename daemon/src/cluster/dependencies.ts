@@ -5,7 +5,7 @@ import type { BusProblem } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineClient, HostPaths, Places, StackTags } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
-import type { EngineSupervisor } from "../engine-supervisor.ts";
+import type { EngineSupervisor } from "../engine/engine-supervisor.ts";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import type { NodeAddresses } from "./addresses.ts";
 import type { TaskApi } from "./task-api.ts";

@@ -1,7 +1,7 @@
 import { createServer } from "node:http";
 import type { MetricsBackend } from "@creel/api";
 import type { Logger } from "@creel/shared";
-import { listenTcp } from "../listen-tcp.ts";
+import { listenTcp } from "../listen/listen-tcp.ts";
 
 const LIMITS = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 2_000 };
 const MAX_CONNECTIONS = 64;

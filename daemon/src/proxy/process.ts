@@ -18,7 +18,7 @@ import { type Clock, CreelError, elapsed, sleep } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
-import { livePid } from "../pidfile.ts";
+import { livePid } from "../host/pidfile.ts";
 
 const START_TIMEOUT_MS = 30_000;
 /** A proxy that does not respond within this time is killed. */

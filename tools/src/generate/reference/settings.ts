@@ -2,10 +2,13 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { BUS_OPTIONS } from "../../../../bus/src/options.ts";
-import { command, type DaemonConfig, RELOADABLE, readConfig } from "../../../../daemon/src/config.ts";
-import { KEYS } from "../../../../daemon/src/config-file.ts";
-import { IGNORED_DOCKERD_KEYS, UNSUPPORTED_DOCKERD_KEYS } from "../../../../daemon/src/dockerd-keys.ts";
-import type { EngineOptions } from "../../../../daemon/src/engine-supervisor.ts";
+import { command, type DaemonConfig, RELOADABLE, readConfig } from "../../../../daemon/src/config/config.ts";
+import { KEYS } from "../../../../daemon/src/config/config-file.ts";
+import {
+  IGNORED_DOCKERD_KEYS,
+  UNSUPPORTED_DOCKERD_KEYS,
+} from "../../../../daemon/src/config/dockerd-keys.ts";
+import type { EngineOptions } from "../../../../daemon/src/engine/engine-supervisor.ts";
 import { code, meanings, page, plain, table } from "./markdown.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "./variables.ts";
 
@@ -81,7 +84,7 @@ export function settingsPage(scratch: string): string {
     });
   return page(
     "Settings",
-    "daemon/src/config-file.ts, config.ts, bus/src/options.ts and tools/src/generate/reference/variables.ts",
+    "daemon/src/config/config-file.ts, config.ts, bus/src/options.ts and tools/src/generate/reference/variables.ts",
     [
       "## Settings of a node",
       `Set these in \`/etc/creel/daemon.json\`, or pass them to \`creeld\` as flags. A key with a dot is nested in an object:

@@ -1,7 +1,7 @@
 import { append, isCreelError, sleep } from "@creel/shared";
 import type { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
-import type { ApiContext } from "./context.ts";
-import { gatewayWarnings } from "./map/network-warnings.ts";
+import type { ApiContext } from "../context.ts";
+import { gatewayWarnings } from "../map/network-warnings.ts";
 
 const BUILTIN = ["bridge", "host", "none"];
 const RELEASE_TIMEOUT_MS = 3_000;

@@ -8,10 +8,10 @@ import type { Api } from "@creel/api";
 import { CreelError, type Logger, messageOf, sleep, systemClock, unless } from "@creel/shared";
 import { writeDurably } from "@creel/shared/durable-file";
 import { compareDisks, type Disk, diskOf } from "@creel/worker";
-import type { DaemonConfig } from "./config.ts";
-import { storedEngineId } from "./installation.ts";
-import { listenAll } from "./listen.ts";
-import { notifyReady } from "./systemd.ts";
+import type { DaemonConfig } from "../config/config.ts";
+import { notifyReady } from "../host/systemd.ts";
+import { storedEngineId } from "../installation.ts";
+import { listenAll } from "../listen/listen.ts";
 
 const POLL_MS = 1_000;
 

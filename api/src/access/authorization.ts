@@ -1,7 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import { callPlugin } from "@creel/shared/plugins";
+import type { EngineBackend } from "../backend/backend.ts";
 import type { Call, Guard } from "./access.ts";
-import type { EngineBackend } from "./backend.ts";
 
 const TIMEOUT_MS = 10_000;
 /** Larger response bodies are not sent to plugins. A request's body is always sent. */

@@ -1,7 +1,7 @@
 import { elapsed, sleep } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ClusterView } from "./backend.ts";
-import type { ApiContext } from "./context.ts";
+import type { ClusterView } from "../backend/backend.ts";
+import type { ApiContext } from "../context.ts";
 
 /** Nodes report their listening ports every 5 s. */
 const REPORT_MS = 8_000;

@@ -1,7 +1,7 @@
 import { CreelError } from "@creel/shared";
-import type { ApiContext } from "./context.ts";
-import { goArchitecture } from "./map/architecture.ts";
-import { parsePlatform } from "./map/platform.ts";
+import type { ApiContext } from "../context.ts";
+import { goArchitecture } from "../map/architecture.ts";
+import { parsePlatform } from "../map/platform.ts";
 
 /** Throws if the image is not for the platform that the client asks for. This node has one platform of each image. */
 export async function checkImagePlatform(context: ApiContext, ref: string, platform: string): Promise<void> {

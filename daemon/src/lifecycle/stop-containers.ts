@@ -3,11 +3,11 @@ import { join } from "node:path";
 import { CreelError, createLogger, elapsed, messageOf, sleep, systemClock } from "@creel/shared";
 import { LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import { connectEngine, isShimRunning, Shutdown } from "@creel/worker";
-import { MembershipFiles } from "./cluster/membership-files.ts";
-import type { DaemonConfig } from "./config.ts";
+import { MembershipFiles } from "../cluster/membership-files.ts";
+import type { DaemonConfig } from "../config/config.ts";
+import { livePid, runningDaemon } from "../host/pidfile.ts";
+import { killProxies } from "../proxy/supervisor.ts";
 import { stopLeaseRenewer } from "./lease-renewer.ts";
-import { livePid, runningDaemon } from "./pidfile.ts";
-import { killProxies } from "./proxy/supervisor.ts";
 
 /** A container may have a grace period of any length. The service manager limits the time of a shutdown. */
 const TIMEOUT_MS = 24 * 3_600_000;

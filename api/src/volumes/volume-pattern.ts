@@ -1,4 +1,4 @@
-import type { ClusterView } from "./backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 
 /** In a volume's name, templates whose values the user does not choose. */
 export const PLAIN_TEMPLATE: RegExp = /\{\{ ?\.(Task\.Slot|Task\.ID|Node\.ID|Node\.Hostname) ?\}\}/g;

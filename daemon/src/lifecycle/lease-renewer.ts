@@ -1,7 +1,7 @@
 // The lease renewer (worker/src/failover) outlives creeld, like the engine and the proxy.
 
 import { join } from "node:path";
-import { livePid } from "./pidfile.ts";
+import { livePid } from "../host/pidfile.ts";
 
 export function renewerPidfile(execRoot: string): string {
   return join(execRoot, "leases.pid");

@@ -8,7 +8,7 @@ import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { nearest } from "@creel/shared/text";
 import { isNamedVolume, isUsersLabel, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
-import type { ClusterBackend } from "./backend.ts";
+import type { ClusterBackend } from "../backend/backend.ts";
 
 /** Refuses external volumes that no node has, and volumes that exist with another driver or other options. Returns warnings. */
 export async function checkStackVolumes(

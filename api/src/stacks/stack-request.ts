@@ -11,16 +11,16 @@ import type {
 import { withoutDigest } from "@creel/shared/image-reference";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "./backend.ts";
-import type { ApiContext } from "./context.ts";
-import { readRegistryAuth } from "./http/registry-auth.ts";
-import { fromOverlayCreate } from "./map/network.ts";
-import { ignoredOptions, networkWarnings } from "./map/network-warnings.ts";
-import { fromBase64, fromSecretOrConfigBody } from "./map/secrets-and-configs.ts";
-import { fromServiceBody } from "./map/service-spec.ts";
-import type { RecentLookups } from "./recent-lookups.ts";
-import { pinImage } from "./service-image.ts";
-import { nameGlobalDrivers } from "./service-volumes.ts";
+import type { ClusterView } from "../backend/backend.ts";
+import type { ApiContext } from "../context.ts";
+import { readRegistryAuth } from "../http/registry-auth.ts";
+import type { RecentLookups } from "../images/recent-lookups.ts";
+import { pinImage } from "../images/service-image.ts";
+import { fromOverlayCreate } from "../map/network.ts";
+import { ignoredOptions, networkWarnings } from "../map/network-warnings.ts";
+import { fromBase64, fromSecretOrConfigBody } from "../map/secrets-and-configs.ts";
+import { fromServiceBody } from "../map/service-spec.ts";
+import { nameGlobalDrivers } from "../volumes/service-volumes.ts";
 import type { EnvValues } from "./stack-env.ts";
 
 /** Converts the objects and values in a deployment's body to the managers' format. */

@@ -1,13 +1,19 @@
-import type { CreelError } from "@creel/shared";
+import type { Clock, CreelError } from "@creel/shared";
 import type { DeployResponse } from "@creel/shared/api/stacks";
 import type { AuditEntry } from "@creel/shared/api/users";
 import { commitText } from "@creel/shared/commit";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { taskName } from "@creel/shared/task-template";
+import type { AuditBackend, AuditTopic, ClusterBackend, ClusterView } from "../backend/backend.ts";
 import type { Call, Guard, ObjectKind, RestRoute } from "./access.ts";
-import type { AuditTopic, ClusterView } from "./backend.ts";
-import type { ApiContext } from "./context.ts";
+
+interface AuditDependencies {
+  audit: AuditBackend;
+  cluster: ClusterBackend;
+  clock: Clock;
+  hostname(): string;
+}
 
 const MAX_TEXT = 200;
 /** The length limit for the details of deployments and grants. */
@@ -42,12 +48,7 @@ type Subject = Pick<AuditEntry, "Object" | "Detail">;
  * Writes an audit entry for each call that changes state or is denied. Only names are recorded from the
  * request.
  */
-export function auditGuard({
-  audit,
-  cluster,
-  clock,
-  hostname,
-}: Pick<ApiContext, "audit" | "cluster" | "clock" | "hostname">): Guard {
+export function auditGuard({ audit, cluster, clock, hostname }: AuditDependencies): Guard {
   const subjects = new WeakMap<Call, Subject>();
   const isRecorded = ({ route, planned, caller }: Call) =>
     !planned &&

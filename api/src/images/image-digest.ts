@@ -1,8 +1,8 @@
 import { CreelError, conflict, isCreelError, maxOf, messageOf } from "@creel/shared";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, fullName, hasRegistry, withoutDigest, withoutTag } from "@creel/shared/image-reference";
-import type { NodeImage } from "./backend.ts";
-import type { ApiContext } from "./context.ts";
+import type { NodeImage } from "../backend/backend.ts";
+import type { ApiContext } from "../context.ts";
 
 /** Reproducible builds have no creation time, or one of 1970 or 1980. */
 const NO_REAL_TIME = BigInt(Date.UTC(2000, 0)) * 1_000_000n;

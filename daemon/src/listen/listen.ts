@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import type { Api, Identify } from "@creel/api";
 import { CreelError, invalid, type Logger, messageOf } from "@creel/shared";
 import { pemOf } from "@creel/shared/text";
-import type { DaemonConfig } from "./config.ts";
+import type { DaemonConfig } from "../config/config.ts";
 import { listenTcp } from "./listen-tcp.ts";
 
 /** The first file descriptor from systemd (SD_LISTEN_FDS_START). */

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { CreelError } from "@creel/shared";
 import type { Finding } from "@creel/shared/api/doctor";
-import { root } from "./installation.ts";
+import { root } from "../installation.ts";
 
 const TIMEOUT_MS = 60_000;
 

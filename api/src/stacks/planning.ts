@@ -1,14 +1,14 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { PlannedRequest } from "@creel/shared/api/plan";
 import Fastify, { type FastifyInstance } from "fastify";
-import type { Caller } from "./access.ts";
-import type { EngineBackend, PlannedCluster } from "./backend.ts";
-import type { ApiContext } from "./context.ts";
-import { FASTIFY_OPTIONS } from "./http/fastify-options.ts";
-import { parseJsonBodies } from "./http/json-body.ts";
-import { RestTable } from "./http/rest-table.ts";
-import { serveRest } from "./http/serve-rest.ts";
-import { override } from "./override.ts";
+import type { Caller } from "../access/access.ts";
+import type { EngineBackend, PlannedCluster } from "../backend/backend.ts";
+import { override } from "../backend/override.ts";
+import type { ApiContext } from "../context.ts";
+import { FASTIFY_OPTIONS } from "../http/fastify-options.ts";
+import { parseJsonBodies } from "../http/json-body.ts";
+import { RestTable } from "../http/rest-table.ts";
+import { serveRest } from "../http/serve-rest.ts";
 
 /**
  * Runs requests through the regular handlers and access checks, but on a copy of the cluster, so that a plan

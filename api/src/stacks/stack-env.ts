@@ -6,10 +6,10 @@ import type { DeployBody } from "@creel/shared/api/stacks";
 import type { Hook } from "@creel/shared/api/task-options";
 import { placeholdersIn, replacePlaceholders } from "@creel/shared/env-placeholders";
 import { envOf, withoutValues } from "@creel/shared/kinds/stack-env";
-import type { Caller } from "./access.ts";
-import type { ClusterView } from "./backend.ts";
-import { checkStack } from "./roles/deployments.ts";
-import { Scope } from "./roles/scope.ts";
+import type { Caller } from "../access/access.ts";
+import type { ClusterView } from "../backend/backend.ts";
+import { checkStack } from "../roles/deployments.ts";
+import { Scope } from "../roles/scope.ts";
 
 /**
  * Limits the bytes that substitution adds to one request, since a small request could otherwise exhaust

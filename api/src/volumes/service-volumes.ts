@@ -1,6 +1,6 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import type { EngineBackend } from "./backend.ts";
+import type { EngineBackend } from "../backend/backend.ts";
 
 const INSPECT_TIMEOUT_MS = 5_000;
 /** Limits the calls for one request. */

@@ -1,6 +1,6 @@
 import { sleep } from "@creel/shared";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { ApiContext } from "./context.ts";
+import type { ApiContext } from "../context.ts";
 
 const MAX_WAIT_MS = 30_000;
 const POLL_MS = 50;

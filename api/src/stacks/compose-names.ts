@@ -4,7 +4,7 @@ import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
-import type { ApiContext } from "./context.ts";
+import type { ApiContext } from "../context.ts";
 
 /**
  * Resolves a Compose container name to the id of the running container that replaces it. Returns `name` if

@@ -21,8 +21,8 @@ import {
   sleep,
 } from "@creel/shared";
 import type { EngineClient } from "@creel/worker";
+import { livePid } from "../host/pidfile.ts";
 import type { BridgeSettings } from "./bridge-settings.ts";
-import { livePid } from "./pidfile.ts";
 import { holdStartReserve, releaseStartReserve } from "./start-reserve.ts";
 
 const PROGRAM = /creel-engine/;

@@ -4,13 +4,13 @@ import { append, invalid, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { sizeInBytes } from "@creel/shared/text";
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
-import { type BridgeSettings, bridgeSettings } from "./bridge-settings.ts";
+import { type BridgeSettings, bridgeSettings } from "../engine/bridge-settings.ts";
+import type { EngineOptions } from "../engine/engine-supervisor.ts";
+import { type ImageGcPolicy, imageGcPolicy } from "../engine/image-gc.ts";
+import { root } from "../installation.ts";
 import { readConfigFile } from "./config-file.ts";
 import { type ContainerDefaults, containerDefaults } from "./container-defaults.ts";
-import type { EngineOptions } from "./engine-supervisor.ts";
 import { type GenericResources, parseGenericResources } from "./generic-resources.ts";
-import { type ImageGcPolicy, imageGcPolicy } from "./image-gc.ts";
-import { root } from "./installation.ts";
 import { registryOptions } from "./registry-options.ts";
 
 const CONFIG_FILE = "/etc/creel/daemon.json";

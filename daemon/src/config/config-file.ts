@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { invalid, messageOf } from "@creel/shared";
 import { isObject } from "@creel/shared/objects";
 import { jsonOf, nearest } from "@creel/shared/text";
-import { poolFlag } from "./bridge-settings.ts";
+import { poolFlag } from "../engine/bridge-settings.ts";
 import { dockerdKey } from "./dockerd-keys.ts";
 
 type Kind = "string" | "boolean" | "number" | "strings" | "programs" | "values" | "ulimits" | "pools";

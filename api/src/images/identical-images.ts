@@ -5,8 +5,8 @@ import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, withoutTag } from "@creel/shared/image-reference";
+import { goArchitecture } from "../map/architecture.ts";
 import { deployedDigests, type ImageContext } from "./image-digest.ts";
-import { goArchitecture } from "./map/architecture.ts";
 
 const TIMEOUT_MS = 15_000;
 

@@ -13,7 +13,7 @@ import { deployedServices } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { usesOf } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
-import type { ClusterView } from "./backend.ts";
+import type { ClusterView } from "../backend/backend.ts";
 import { volumePattern } from "./volume-pattern.ts";
 
 /** Bounds the work for a request. Volumes of further templates count as orphaned, and are retained. */
