@@ -103,11 +103,11 @@ describe("the stop signal", () => {
     });
 
   const container = (more: object) => ({ spec: { container: { image: "app:1", ...more } } });
-  const onStandby = { stoppedBy: { wasOnStandby: true } };
+  const outOfRotation = { stoppedBy: { wasOutOfRotation: true } };
   const noSockets = { unansweredMillis: [], acceptsNothing: true };
   const tasks: [string, DeepPartial<Task>, ClientActivity, TaskState][] = [
-    ["a task that was on standby", onStandby, { unansweredMillis: [] }, SHUTDOWN],
-    ["one on standby with a request in flight", onStandby, asked(0), RUNNING],
+    ["a task that was out of rotation", outOfRotation, { unansweredMillis: [] }, SHUTDOWN],
+    ["one out of rotation with a request in flight", outOfRotation, asked(0), RUNNING],
     ["a queue worker", {}, noSockets, SHUTDOWN],
     ["a UDP server", {}, { ...noSockets, acceptsNothing: false }, RUNNING],
     ["a NAT gateway", container({ capAdd: ["NET_ADMIN"] }), noSockets, RUNNING],

@@ -257,7 +257,7 @@ describe("a service update and its ports", () => {
     assert.equal(sim.outcome, "paused: good silent");
   });
 
-  it("accepts replicas on standby if the old version had them", () => {
+  it("accepts passive replicas if the old version had them", () => {
     const sim = new Web(replicas(2));
     sim.listen(sim.live("w")[0]!, {});
     sim.change("silent", {}, 30_000);

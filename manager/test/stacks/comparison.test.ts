@@ -37,7 +37,7 @@ describe("the comparison of a new task with an old one", () => {
   });
 });
 
-describe("the visits of a new version, with the old one on standby,", () => {
+describe("the visits of a new version, with the old one out of rotation,", () => {
   const visits = (requests: number, errors: number, more: Partial<Visits> = {}): Visits => ({
     requests,
     errors,

@@ -144,7 +144,7 @@ describe("a probation", () => {
     assert.equal(sim.last.state, "failed");
   });
 
-  it("lasts 20 s once for a whole deployment, with the old tasks on standby, and dependents do not wait for it", () => {
+  it("lasts 20 s once for a whole deployment, with the old tasks out of rotation, and dependents do not wait for it", () => {
     const sim = new Site();
     const stack = (version: number) => [
       web(version),

@@ -41,17 +41,17 @@ describe("the end of a probation", () => {
     assert.equal(sim.serving(), "web:1");
   });
 
-  for (const [probation, wasOnStandby] of [
+  for (const [probation, wasOutOfRotation] of [
     [5_000, true],
     [0, undefined],
   ] as const)
-    it(`after ${probation} ms tells the nodes ${wasOnStandby ? "that the old web tasks had no traffic" : "to drain the old tasks"}`, async () => {
+    it(`after ${probation} ms tells the nodes ${wasOutOfRotation ? "that the old web tasks had no traffic" : "to drain the old tasks"}`, async () => {
       const sim = new ProbedCluster(shop(1));
       const old = [...sim.running("web"), ...sim.running("jobs")];
       await sim.deploy(shop(2), { probation });
       assert.deepEqual(
-        old.map(({ id }) => sim.view.record(id)?.stoppedBy?.wasOnStandby),
-        [wasOnStandby, wasOnStandby, undefined],
+        old.map(({ id }) => sim.view.record(id)?.stoppedBy?.wasOutOfRotation),
+        [wasOutOfRotation, wasOutOfRotation, undefined],
       );
     });
 });

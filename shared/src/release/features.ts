@@ -45,8 +45,8 @@ export const CANCELLING: Feature = { what: "cancelling or superseding a deployme
 /** Updater decisions that are discarded if the service changes before they are committed. */
 export const GUARDED_UPDATES: Feature = { what: "guarding an update", level: 4 };
 
-/** Proxy support for standby tasks, which get no traffic. */
-export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
+/** Proxy support for tasks that are out of rotation: they run, but get no traffic (`ProxyBackend.standby`). */
+export const OUT_OF_ROTATION_TASKS: Feature = { what: "a task on standby", level: 4, everywhere: true };
 
 /** `PortConfig.ipv6` */
 export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 };
@@ -54,8 +54,11 @@ export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 
 /** A waiting task that has the addresses of its predecessor. An older leader would route them to the wrong one. */
 export const KEPT_ADDRESSES: Feature = { what: "keeping a replica's address through an update", level: 6 };
 
-/** `UpdatePlan.oldWasOnStandby` and `Cause.wasOnStandby` */
-export const STANDBY_STOPS: Feature = { what: "stopping a task on standby at once", level: 6 };
+/** `UpdatePlan.oldWasOutOfRotation` and `Cause.wasOutOfRotation` */
+export const OUT_OF_ROTATION_STOPS: Feature = {
+  what: "stopping a task that is out of rotation at once",
+  level: 6,
+};
 
 /** `StackPath.created`, which keeps a second stack of the project out of the directory. */
 export const CREATED_PATHS: Feature = { what: "creating a missing path on a node", level: 6 };

@@ -26,7 +26,7 @@ export async function awaitLateConnections(
   task: Task,
   listeners: TaskListeners | undefined,
 ): Promise<void> {
-  if (task.stoppedBy?.wasOnStandby) return;
+  if (task.stoppedBy?.wasOutOfRotation) return;
   if (listeners?.open.length === 0 && task.ports.length === 0 && !mayForward(task)) {
     // after an error, it counts as a server
     const activity = await engine.clientActivity?.(containerId).catch(() => undefined);

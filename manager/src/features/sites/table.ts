@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { nodesWithout, STANDBY } from "@creel/shared/features";
+import { nodesWithout, OUT_OF_ROTATION_TASKS } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { DASHBOARDS } from "@creel/shared/kinds/dashboard";
@@ -146,15 +146,16 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
   const hasReadyBackends = serving.length > 0 && serving.every(acceptsTraffic);
-  // in a service with members, tasks that get no traffic must not even be listed as standbys
-  const listsStandbys = hasReadyBackends && !abort && !hasMembers(service);
-  const listed = listsStandbys ? records.filter(acceptsTraffic) : serving;
+  // in a service with members, tasks that get no traffic must not even be listed as out of rotation
+  const listsOutOfRotation = hasReadyBackends && !abort && !hasMembers(service);
+  const listed = listsOutOfRotation ? records.filter(acceptsTraffic) : serving;
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
   const ports = listed.every(isNew) ? {} : earlierPorts(service);
-  const mayStandBy = listed.length > serving.length && nodesWithout(STANDBY, view.nodes()).length === 0;
+  const supportsOutOfRotation =
+    listed.length > serving.length && nodesWithout(OUT_OF_ROTATION_TASKS, view.nodes()).length === 0;
   const tasks = listed
     // An older proxy would send visitors to any task that is listed. That is harmless for the old version.
-    .filter((task) => active.has(task) || !isNew(task) || mayStandBy)
+    .filter((task) => active.has(task) || !isNew(task) || supportsOutOfRotation)
     .map(
       (task): ProxyBackend => ({
         id: task.id,

@@ -16,7 +16,7 @@ export interface UpdateSettings {
   /** Old tasks stay beside their replacements for now. */
   keepsOld: boolean;
   /** Old tasks have had no traffic for a while. */
-  oldWasOnStandby: boolean;
+  oldWasOutOfRotation: boolean;
   /** New tasks restart the containers of the old ones, which stop at once. */
   reusesContainers: boolean;
 }
@@ -50,7 +50,7 @@ export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSetti
     startFirst: !reusesContainers && (startsFirst || plan?.startFirst === true),
     reusesContainers,
     keepsOld: plan?.keepsOld === true,
-    oldWasOnStandby: plan?.oldWasOnStandby === true,
+    oldWasOutOfRotation: plan?.oldWasOutOfRotation === true,
   };
 }
 

@@ -45,7 +45,7 @@ export async function visitsOf(
 }
 
 /**
- * Compares new tasks with the old tasks on standby, which act as a control: they receive the reads that the new tasks fail, and
+ * Compares new tasks with the old tasks, which are out of rotation and act as a control: they receive the reads that the new tasks fail, and
  * some writes after failed writes. Each control error cancels one new error. The remainder must significantly exceed the old
  * tasks' usual error rate. If the old tasks have had too little traffic, `isCertain` is false.
  */

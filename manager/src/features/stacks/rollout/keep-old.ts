@@ -1,7 +1,7 @@
 // `creel.keep-old`: retains one old task after a deployment, so that long-open pages can still load their assets.
 
 import type { Millis } from "@creel/shared";
-import { nodesWithout, STANDBY } from "@creel/shared/features";
+import { nodesWithout, OUT_OF_ROTATION_TASKS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
@@ -18,17 +18,17 @@ import {
 } from "../../../state/store/mod.ts";
 import type { Round } from "../round.ts";
 
-/** The id of the task to keep when the probation has passed, or none. `standby`: the old tasks whose capacity nobody needs. */
+/** The id of the task to keep when the probation has passed, or none. `outOfRotation`: the old tasks whose capacity nobody needs. */
 export function taskToKeep(
   { view, deployment, warnings }: Round,
   service: Service,
-  standby: TaskRecord[],
+  outOfRotation: TaskRecord[],
 ): string | undefined {
   if (policyOf(service.spec).keepOldMs === 0 || deployment.rollbackTo > 0) return undefined;
   const skipReason =
-    (nodesWithout(STANDBY, view.nodes()).length > 0 && "upgrade all nodes") ||
-    (standby.length === 0 && "no old task was on standby");
-  if (!skipReason) return standby[0]?.id;
+    (nodesWithout(OUT_OF_ROTATION_TASKS, view.nodes()).length > 0 && "upgrade all nodes") ||
+    (outOfRotation.length === 0 && "no old task was on standby");
+  if (!skipReason) return outOfRotation[0]?.id;
   warnings.push(`service ${service.spec.name}: the label creel.keep-old is ignored: ${skipReason}`);
   return undefined;
 }

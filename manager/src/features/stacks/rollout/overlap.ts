@@ -4,8 +4,8 @@ import { contextIn, policyOf } from "@creel/shared/policy";
 import { dependenciesOf } from "../round.ts";
 
 /**
- * Whether only other services call it, and two versions may run at once. Excludes queue workers, which would consume jobs on
- * standby.
+ * Whether only other services call it, and two versions may run at once. Excludes queue workers, which would consume jobs while
+ * out of rotation.
  */
 export function isInternalServer(spec: ServiceSpec, { services }: StackContent): boolean {
   const { role, updates } = policyOf(spec, contextIn(services, spec.name));

@@ -1,7 +1,7 @@
 // Derives the stored step, rollout and update plan from a service's state. No other code changes a stored state.
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
-import { nodesWithout, STANDBY_STOPS } from "@creel/shared/features";
+import { nodesWithout, OUT_OF_ROTATION_STOPS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -14,7 +14,7 @@ import type { Observation } from "./observation.ts";
 import type { Probation } from "./probation.ts";
 
 /** Tasks that have had no traffic for this long need no time to leave the load balancers. */
-const MIN_STANDBY_MS = 2_000;
+const MIN_OUT_OF_ROTATION_MS = 2_000;
 
 /** Stores a state in the step, where all phases are `running`. */
 export function setState(step: DeploymentStep, { state, cause }: Transition, now: Millis): void {
@@ -53,16 +53,16 @@ function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfw
   if (observed.phase === "probation" && rollout.earlier.length > 0)
     plan.keptTask = taskToKeep(round, service, capacity.deferred.length === 0 ? ready.old : []) ?? "";
   else if (!hasAllSlots(observed)) plan.keptTask = "";
-  if (wasOnStandby(observed, rollout)) plan.oldWasOnStandby = true;
+  if (wasOutOfRotation(observed, rollout)) plan.oldWasOutOfRotation = true;
   return { ...plan, needsClearance: false, cleared: [], counting: 0 };
 }
 
 /** Whether the probation that ends now has kept all traffic from the old tasks. */
-function wasOnStandby({ round, phase }: Observation, { plan, phaseSince }: Rollout): boolean {
+function wasOutOfRotation({ round, phase }: Observation, { plan, phaseSince }: Rollout): boolean {
   return (
     phase === "probation" &&
     plan.traffic === "new" &&
-    round.now - phaseSince >= MIN_STANDBY_MS &&
-    nodesWithout(STANDBY_STOPS, round.view.nodes()).length === 0
+    round.now - phaseSince >= MIN_OUT_OF_ROTATION_MS &&
+    nodesWithout(OUT_OF_ROTATION_STOPS, round.view.nodes()).length === 0
   );
 }

@@ -30,14 +30,14 @@ export function missingPorts(view: StoreView, service: Service, task: TaskRecord
   const replicas = replicasOf(view, service, predecessor.specVersion);
   const declared = declaredPortsOf(service, replicas);
   const isDeclared = declared.length > 0;
-  // in an active/standby service, only one replica listens
-  const isStandby = (port: number): boolean =>
+  // in an active/passive service, only one replica listens
+  const isPassive = (port: number): boolean =>
     portCondition(task, port) === "closed" &&
     replicas.some((each) => portCondition(each, port) === "closed") &&
     view.recordsOfService(service.id).some((each) => acceptsTraffic(each) && mayServePort(each, port));
   const isReachable = task.spec.networks.length + targetPorts(service.spec).size > 0;
   const undeclared = isReachable && fixedPorts(task).length === 0 ? fixedPorts(predecessor) : [];
-  const expected = isDeclared ? declared.filter((port) => !isStandby(port)) : undeclared;
+  const expected = isDeclared ? declared.filter((port) => !isPassive(port)) : undeclared;
   const isLocal = (port: number): number => Number(portCondition(task, port) === "loopback");
   const [first, ...others] = expected
     .filter((port) => !mayServePort(task, port))

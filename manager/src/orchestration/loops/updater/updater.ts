@@ -145,10 +145,10 @@ function updateSlots(
   const stop = slots.filter(stopsNow).flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   // if a new task is missing, the old ones may be serving again
-  const wasOnStandby = settings.oldWasOnStandby && slots.every(({ isReplaced }) => isReplaced);
+  const wasOutOfRotation = settings.oldWasOutOfRotation && slots.every(({ isReplaced }) => isReplaced);
   const actions = [
     ...createTasks(service.id, replacement, cause),
-    ...stopTasks(stop, wasOnStandby ? { ...cause, wasOnStandby } : cause),
+    ...stopTasks(stop, wasOutOfRotation ? { ...cause, wasOutOfRotation } : cause),
   ];
   const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
   const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
