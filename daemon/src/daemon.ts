@@ -45,10 +45,10 @@ import { startImageGc } from "./engine/image-gc.ts";
 import { sizeConntrackTable } from "./host/conntrack.ts";
 import { doctorRunner } from "./host/doctor.ts";
 import { writePidfile } from "./host/pidfile.ts";
-import { adoptLeftovers, isSystemService, launcherOf, mountOrder, notifyReady } from "./host/systemd.ts";
+import { adoptLeftovers, isSystemService, launcherCommand, mountOrder, notifyReady } from "./host/systemd.ts";
 import { creelCommit, creelVersion, engineId, storedEngineId } from "./installation.ts";
 import { renewerPidfile } from "./lifecycle/lease-renewer.ts";
-import { returnMemory } from "./lifecycle/memory.ts";
+import { releaseMemoryWhenIdle } from "./lifecycle/memory.ts";
 import { hangLimitMs, runWatchdog } from "./lifecycle/watchdog.ts";
 import { checkHosts, listenAll } from "./listen/listen.ts";
 import { Metrics } from "./metrics/metrics.ts";
@@ -89,7 +89,7 @@ export async function startDaemon(
     checkDataFormat(config.dataRoot);
     cleanups.push(writePidfile(config.pidfile));
     await adoptLeftovers(config.engineBinary, logger);
-    const launcher = launcherOf(config.engineBinary);
+    const launcher = launcherCommand(config.engineBinary);
     setProgramLauncher(launcher);
     let holdsLease = (): boolean => false;
     const limitMs = (): number => hangLimitMs(holdsLease());
@@ -259,7 +259,7 @@ export async function startDaemon(
     cleanups.push(() => stopImageGc());
     const stopping = new AbortController();
     cleanups.push(() => stopping.abort());
-    void returnMemory(clock, logger, stopping.signal);
+    void releaseMemoryWhenIdle(clock, logger, stopping.signal);
     void rotateLogs(dataRoot, clock, logger, stopping.signal);
     cluster.resume();
     logger.info(

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { unreclaimableOf } from "../src/usage/counters.ts";
+import { unreclaimableBytes } from "../src/usage/counters.ts";
 import { HighMemory } from "../src/usage/high-memory.ts";
 
 describe("a task near its memory limit", () => {
@@ -14,7 +14,7 @@ describe("a task near its memory limit", () => {
   });
 
   it("is measured without page cache", () => {
-    assert.equal(unreclaimableOf({ anon: 10, shmem: 5, file: 85, active_file: 80 }), 15);
-    assert.equal(unreclaimableOf({ total_rss: 10, total_shmem: 5, total_cache: 85, shmem: 1 }), 15);
+    assert.equal(unreclaimableBytes({ anon: 10, shmem: 5, file: 85, active_file: 80 }), 15);
+    assert.equal(unreclaimableBytes({ total_rss: 10, total_shmem: 5, total_cache: 85, shmem: 1 }), 15);
   });
 });

@@ -15,7 +15,7 @@ import { COSEALG, decodeAttestationObject, isoBase64URL } from "@simplewebauthn/
 import { CHALLENGE_MS, isFreshChallenge, newChallenge } from "./challenges.ts";
 import type { Cluster, View } from "./cluster.ts";
 import { HttpError } from "./http.ts";
-import { type Holder, holderOf, startSession } from "./sessions.ts";
+import { authenticate, type Principal, startSession } from "./sessions.ts";
 
 const ALGORITHMS = [COSEALG.EdDSA, COSEALG.ES256, COSEALG.RS256];
 const INVALID_LINK = "this link has expired or was used already: ask an admin for a new one";
@@ -108,10 +108,10 @@ async function logIn(attempt: Attempt) {
   return { cookie };
 }
 
-function invited({ cluster, view, body: { Link } }: Attempt): Holder {
-  const holder = typeof Link === "string" && holderOf(view, "link", Link, cluster.clock.now());
-  if (!holder) throw new HttpError(403, INVALID_LINK);
-  return holder;
+function invited({ cluster, view, body: { Link } }: Attempt): Principal {
+  const principal = typeof Link === "string" && authenticate(view, "link", Link, cluster.clock.now());
+  if (!principal) throw new HttpError(403, INVALID_LINK);
+  return principal;
 }
 
 function challengeFor({ cluster, view, dashboard }: Attempt) {
@@ -119,7 +119,7 @@ function challengeFor({ cluster, view, dashboard }: Attempt) {
   return { challenge, rpID: dashboard.host, timeout: CHALLENGE_MS };
 }
 
-function expectations({ cluster, dashboard }: Attempt, { meta }: Holder["login"]) {
+function expectations({ cluster, dashboard }: Attempt, { meta }: Principal["login"]) {
   return {
     expectedChallenge: (challenge: string) =>
       isFreshChallenge(dashboard.challengeKey, challenge, meta.version, cluster.clock.now()),

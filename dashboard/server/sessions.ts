@@ -13,19 +13,19 @@ const MAX_SESSIONS = 5;
 const COOKIE = "__Host-creel-session";
 
 /** The login and user that a valid token identifies. */
-export interface Holder {
+export interface Principal {
   login: WithMeta<DashboardLogin>;
   user: User;
   token: DashboardToken;
 }
 
 /** Undefined unless `given` is a valid token of that kind. */
-export function holderOf(
+export function authenticate(
   view: View,
   kind: "link" | "sessions",
   given: string,
   now: number,
-): Holder | undefined {
+): Principal | undefined {
   const login = view.of(DASHBOARD_LOGINS).get(given.split(".", 1)[0]!);
   const user = login && userOfLogin(view, login, now);
   if (!user) return undefined;
@@ -51,10 +51,13 @@ export async function startSession(
 /** Returns the header `Set-Cookie`. */
 export async function endSession(cluster: Cluster, token: string, from: string): Promise<string> {
   await retryOutOfSequence(async () => {
-    const holder = holderOf(await cluster.latestView(), "sessions", token, cluster.clock.now());
-    if (!holder) return;
-    const { login } = holder;
-    await cluster.saveLogin({ ...login, sessions: login.sessions.filter((each) => each !== holder.token) });
+    const principal = authenticate(await cluster.latestView(), "sessions", token, cluster.clock.now());
+    if (!principal) return;
+    const { login } = principal;
+    await cluster.saveLogin({
+      ...login,
+      sessions: login.sessions.filter((each) => each !== principal.token),
+    });
     cluster.audit("logout", login, from);
   });
   return cookieOf("", 0);

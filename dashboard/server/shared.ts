@@ -7,7 +7,7 @@ import type { Cluster, View } from "./cluster.ts";
 import { HttpError, listenerOf, readJson, sendJson, serveFile, servePageRequest } from "./http.ts";
 import { LOGIN_ROUTES } from "./passkeys.ts";
 import { RateLimit, WINDOW_SECONDS } from "./rate-limit.ts";
-import { endSession, type Holder, holderOf, sessionTokenIn } from "./sessions.ts";
+import { authenticate, endSession, type Principal, sessionTokenIn } from "./sessions.ts";
 
 const MAX_LOGIN_BODY = 16_384;
 const MAX_CONNECTIONS = 4_096;
@@ -56,8 +56,8 @@ export class SharedAddress {
     const url = new URL(origin + request.url);
     const route = `${request.method} ${url.pathname}`;
     const token = sessionTokenIn(headers.cookie) ?? "";
-    const holderIn = (view: View) => holderOf(view, "sessions", token, cluster.clock.now());
-    const [known, login] = [holderIn(cluster.view()), LOGIN_ROUTES.get(route)];
+    const principalIn = (view: View) => authenticate(view, "sessions", token, cluster.clock.now());
+    const [known, login] = [principalIn(cluster.view()), LOGIN_ROUTES.get(route)];
 
     if ((!known || login) && !this.#limit.admits(from)) {
       response.setHeader("retry-after", WINDOW_SECONDS);
@@ -78,19 +78,19 @@ export class SharedAddress {
       return sendJson(response, 200, json ?? {});
     }
     // another manager may have started the session a moment ago
-    const holder = known ?? (token === "" ? undefined : holderIn(await cluster.latestView()));
-    if (!holder) throw new HttpError(401, "you are not logged in");
+    const principal = known ?? (token === "" ? undefined : principalIn(await cluster.latestView()));
+    if (!principal) throw new HttpError(401, "you are not logged in");
     if (route === "POST /api/logout") {
       response.setHeader("set-cookie", await endSession(cluster, token, from));
       return sendJson(response, 200, {});
     }
-    const accessOf = (current: Holder | undefined) =>
+    const accessOf = (current: Principal | undefined) =>
       current && `${dashboardOf(cluster.view())?.meta.version} ${current.user.stacks}`;
-    const granted = accessOf(holder);
+    const granted = accessOf(principal);
     await this.#serveUser(
-      holder,
+      principal,
       from,
-      () => accessOf(holderIn(cluster.view())) === granted,
+      () => accessOf(principalIn(cluster.view())) === granted,
       request,
       url,
       response,
@@ -99,7 +99,7 @@ export class SharedAddress {
 
   /** Serves a page request as the user, and aborts it once `isUnchanged` returns false. */
   async #serveUser(
-    { user, token }: Holder,
+    { user, token }: Principal,
     from: string,
     isUnchanged: () => boolean,
     request: IncomingMessage,

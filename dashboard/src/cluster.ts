@@ -27,7 +27,7 @@ export function useCluster(): void {
   useEffect(onChange, []);
 }
 
-export async function keepWatching(): Promise<void> {
+export async function watchCluster(): Promise<void> {
   for (;;) {
     while (document.hidden)
       await new Promise((resolve) => addEventListener("visibilitychange", resolve, { once: true }));

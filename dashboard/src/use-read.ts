@@ -11,7 +11,7 @@ const REFRESH_MS = 10_000;
  * The latest response, and the error of the latest request. Neither is set while the first request is in
  * flight.
  */
-export interface Reading<T> {
+export interface ReadState<T> {
   value?: T;
   error?: string;
 }
@@ -24,9 +24,9 @@ export function useRead<K extends ReadCall>(
   key: K,
   query: QueryOf<K>,
   everyMs?: number,
-): Reading<ResponseOf<K>> {
+): ReadState<ResponseOf<K>> {
   const id = key + JSON.stringify(query);
-  const [reading, setReading] = useState<Reading<ResponseOf<K>> & { id?: string }>({});
+  const [reading, setReading] = useState<ReadState<ResponseOf<K>> & { id?: string }>({});
   useEffect(() => {
     const over = new AbortController();
     void (async () => {

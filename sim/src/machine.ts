@@ -12,9 +12,9 @@ import {
   type LeasePorts,
   LeaseRenewer,
   leaseRenewal,
+  type NodeIdentityState,
   Reconciler,
   Shutdown,
-  type Standing,
   startWorker,
   type Worker,
 } from "@creel/worker";
@@ -46,7 +46,7 @@ export class Machine {
   readonly #formerAddrs = new Set<string>();
   /** The node's address as stored on disk. */
   #recordedAddr = "";
-  #standing: Standing = {};
+  #standing: NodeIdentityState = {};
   #starts = 0;
   #process: Process | undefined;
   /** The processes of lease renewers, which outlive their daemons. */

@@ -24,7 +24,7 @@ const CALL_TIMEOUT_MS = 2_500;
 const REPORT_MS = 10_000;
 
 /** What a machine stores about its right to be the node. */
-export interface Standing {
+export interface NodeIdentityState {
   /** The mark of a clone. `beside` is where the node was seen, as host:port; empty if it was not running. */
   clone?: { id: string; beside: string } | undefined;
   /** When the operator made this machine the node. */
@@ -46,28 +46,28 @@ export interface CloneGuardOptions {
 /** A machine's side of the table above. */
 export class CloneGuard {
   readonly #options: CloneGuardOptions;
-  readonly #standing: Standing;
+  readonly #identityState: NodeIdentityState;
 
-  constructor(options: CloneGuardOptions, standing: Standing) {
+  constructor(options: CloneGuardOptions, identityState: NodeIdentityState) {
     this.#options = options;
-    this.#standing = standing;
+    this.#identityState = identityState;
   }
 
   /** Returns the mark to store if this machine is a clone. */
-  async detect(): Promise<Standing["clone"]> {
+  async detect(): Promise<NodeIdentityState["clone"]> {
     const { otherAddr, claimedAt } = await this.#look();
-    if (otherAddr === "" && claimedAt <= (this.#standing.claimedAt ?? 0)) return undefined;
+    if (otherAddr === "" && claimedAt <= (this.#identityState.claimedAt ?? 0)) return undefined;
     return { id: newId(this.#options.random), beside: otherAddr };
   }
 
   /** Returns the standing with which this machine is the node. Throws while another machine runs as the node. */
-  async claim(): Promise<Standing> {
+  async claim(): Promise<NodeIdentityState> {
     const { nodeId, clock } = this.#options;
     const { otherAddr, claimedAt } = await this.#look();
     if (otherAddr !== "")
       throw new CreelError("node_copied", { id: nodeId, addr: otherAddr.replace(/:\d+$/, "") });
     // Only a clone's claim shuts out other machines. After a mere change of address, the node's snapshots remain valid.
-    if (!this.#standing.clone) return { claimedAt: this.#standing.claimedAt };
+    if (!this.#identityState.clone) return { claimedAt: this.#identityState.claimedAt };
     return { clone: undefined, claimedAt: Math.max(Math.floor(clock.now()), claimedAt + 1) };
   }
 
@@ -85,13 +85,13 @@ export class CloneGuard {
   }
 
   async #report(uplink: string, hasEnded: boolean): Promise<void> {
-    const id = this.#standing.clone?.id;
+    const id = this.#identityState.clone?.id;
     if (id) await this.#askManagers(({ report }) => report({ id, uplink, hasEnded }));
   }
 
   async #look(): Promise<CloneCheckReply> {
     const { peers, addr, processId } = this.#options;
-    const addrs = [...new Set([addr, this.#standing.clone?.beside || addr])];
+    const addrs = [...new Set([addr, this.#identityState.clone?.beside || addr])];
     const [replies, ...answers] = await Promise.all([
       this.#askManagers(({ check }) => check({ processId })),
       ...addrs.map((each) => isOtherProcessAt(peers, each, this.#options)),

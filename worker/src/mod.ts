@@ -2,7 +2,7 @@ export { TASK_LABEL } from "@creel/shared/task-template";
 export type { AddressLease } from "./attachments/attachments.ts";
 export { BuildNodeClient } from "./builds/client.ts";
 export { serveBuilds } from "./builds/service.ts";
-export { CloneGuard, type Standing } from "./clones.ts";
+export { CloneGuard, type NodeIdentityState } from "./clones.ts";
 export type {
   DispatcherConnector,
   DispatcherStream,

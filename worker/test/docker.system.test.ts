@@ -4,7 +4,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { systemClock } from "@creel/shared";
-import { keysIn } from "../src/docker/certificates.ts";
+import { parsePrivateKeys } from "../src/docker/certificates.ts";
 import { findDatabase } from "../src/docker/files.ts";
 import { fingerprintOf } from "../src/stacks/path-content.ts";
 import { patchFile } from "../src/volumes/patch.ts";
@@ -76,7 +76,7 @@ describe("the files of a migration", function () {
     const traefik = JSON.stringify({ le: { Certificates: [{ key: btoa(pem) }, { key: "AAAA" }] } }, null, 2);
     for (const text of [pem, `\ufeff${pem.replaceAll("\n", "\r\n")}`, traefik])
       assert.deepEqual(
-        keysIn(text).map((key) => key.equals(privateKey)),
+        parsePrivateKeys(text).map((key) => key.equals(privateKey)),
         [true],
       );
   });

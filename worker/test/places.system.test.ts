@@ -9,7 +9,7 @@ import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { diskOf, Places } from "../src/mod.ts";
 import type { TaskEnvironment } from "../src/tasks/environment.ts";
-import { placeProblem } from "../src/tasks/places.ts";
+import { checkMountDisks } from "../src/tasks/places.ts";
 
 describe("the disk check of a volume or directory, on real disks", () => {
   let dir: string;
@@ -57,7 +57,9 @@ describe("the disk check of a volume or directory, on real disks", () => {
 
   it("holds a task back if the check itself fails, but not for an invalid path", async () => {
     const problem = (source: string) =>
-      placeProblem({ places } as unknown as TaskEnvironment, [Mount.fromPartial({ type: "bind", source })]);
+      checkMountDisks({ places } as unknown as TaskEnvironment, [
+        Mount.fromPartial({ type: "bind", source }),
+      ]);
     sh("ln -s loop loop");
     for (const name of ["loop", "x".repeat(300), "\0"])
       assert.equal(await problem(join(dir, name)), undefined);

@@ -16,7 +16,7 @@ import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import { copy } from "../src/volumes/copy.ts";
 import type { StepContext } from "../src/volumes/environment.ts";
-import { Offers } from "../src/volumes/offers.ts";
+import { VolumeOffers } from "../src/volumes/offers.ts";
 import { FILE_TIME_LAG_MS, splitAtNul } from "../src/volumes/programs.ts";
 
 const ENGINE = fileURLToPath(new URL("../../build/native/creel-engine", import.meta.url));
@@ -49,7 +49,7 @@ function kill(words: string): void {
 describe("a volume transfer between two nodes", () => {
   let dir: string;
   let server: ClusterServer;
-  let offers: Offers;
+  let offers: VolumeOffers;
   /** The network between the nodes: it records what the source sends, and lets `disturb` change it. */
   let network: Server;
   let sent: Buffer[];
@@ -101,7 +101,7 @@ describe("a volume transfer between two nodes", () => {
     }
     fs.writeFileSync(fileOf("source"), CONTENT);
     const source = contextOf("source");
-    offers = new Offers(source);
+    offers = new VolumeOffers(source);
     server = new ClusterServer(source);
     server.onTransfer((socket, nodeId) => {
       accepted = socket;

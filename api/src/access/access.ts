@@ -7,7 +7,7 @@ import type { RestKey } from "@creel/shared/api/rest";
  * The permission that a route requires: `read` to view, `deploy` to change or access a stack's resources,
  * `admin` for the rest.
  */
-export type Need = "read" | "deploy" | "admin";
+export type Permission = "read" | "deploy" | "admin";
 
 /** The kind of object that a route acts on. The first parameter of its path identifies the object. */
 export type ObjectKind =
@@ -37,7 +37,7 @@ export interface RestRoute {
   key: RestKey;
   method: string;
   path: string;
-  needs: Need;
+  needs: Permission;
   kind: ObjectKind;
   /** Whether it can change state. */
   changes: boolean;
@@ -107,7 +107,7 @@ export interface Guard {
   finished?(call: Call, status: number, error?: CreelError): void;
 }
 
-const ALLOWED: Record<Caller["role"], readonly Need[]> = {
+const ALLOWED: Record<Caller["role"], readonly Permission[]> = {
   viewer: ["read"],
   deployer: ["read", "deploy"],
   admin: ["read", "deploy", "admin"],

@@ -12,7 +12,7 @@ import type {
 import { type Metadata, status } from "@grpc/grpc-js";
 import { toGoMode } from "../map/path-stat.ts";
 import { frontendCapabilities, llbCapabilities } from "./capabilities.ts";
-import type { Shared } from "./control.ts";
+import type { BuildkitContext } from "./control.ts";
 import { definitionOf } from "./definition.ts";
 import { StatusError } from "./errors.ts";
 import type { Caller } from "./grpc.ts";
@@ -22,7 +22,7 @@ import { describeWorker } from "./worker.ts";
 const BUILD_ID = "buildkit-controlapi-buildid";
 
 /** The service moby.buildkit.v1.frontend.LLBBridge. */
-export function bridgeService({ context, handlers, jobs, solver }: Shared): LLBBridgeServer {
+export function bridgeService({ context, handlers, jobs, solver }: BuildkitContext): LLBBridgeServer {
   const jobOf = async ({ metadata, signal }: Caller): Promise<Job> => {
     const id = buildIdOf(metadata);
     const job = await jobs.get(id, `no such build: ${id}`, signal);
@@ -88,7 +88,11 @@ function buildIdOf(metadata: Metadata): string {
   return id;
 }
 
-async function solve(solver: Shared["solver"], job: Job, request: SolveRequest): Promise<SolveResponse> {
+async function solve(
+  solver: BuildkitContext["solver"],
+  job: Job,
+  request: SolveRequest,
+): Promise<SolveResponse> {
   const { frontend, frontendOptions: options, frontendInputs: inputs, definition } = request;
   const { reference, metadata } = await solver.solve(job, { frontend, options, inputs, definition });
   const id = reference?.id ?? "";

@@ -24,7 +24,7 @@ import { buildkitVersion, describeWorker } from "./worker.ts";
 const KEEP_MS = 10_000;
 
 /** What both services of BuildKit's API share. */
-export interface Shared {
+export interface BuildkitContext {
   context: ApiContext;
   handlers: Handlers;
   jobs: AwaitableMap<Job>;
@@ -33,7 +33,7 @@ export interface Shared {
 }
 
 /** The service moby.buildkit.v1.Control. */
-export function controlService(shared: Shared): ControlServer {
+export function controlService(shared: BuildkitContext): ControlServer {
   const { context, handlers, jobs } = shared;
   const { builds } = context.engine;
   return {
@@ -69,7 +69,7 @@ export function controlService(shared: Shared): ControlServer {
 
 /** Runs a build to its end. Without a frontend in the request, the client describes it by calls of LLBBridge. */
 async function solve(
-  { context, jobs, solver }: Shared,
+  { context, jobs, solver }: BuildkitContext,
   request: SolveRequest,
   { signal }: Caller,
 ): Promise<SolveResponse> {
@@ -123,7 +123,7 @@ function checkSourcePolicy({ sourcePolicy }: SolveRequest): void {
 }
 
 /** Opens a session within this connection, and proxies it to the engine like `POST /session`. */
-function openSession({ sessions }: Shared): handleBidiStreamingCall<BytesMessage, BytesMessage> {
+function openSession({ sessions }: BuildkitContext): handleBidiStreamingCall<BytesMessage, BytesMessage> {
   return async (call) => {
     try {
       call.pause();

@@ -7,12 +7,12 @@ import type { ApiContext } from "../context.ts";
 import { clientSocket } from "../http/client-socket.ts";
 import { takeSocket } from "../http/hijack.ts";
 import { proxy } from "../http/proxy.ts";
-import { notUpgraded, type RestTable } from "../http/rest-table.ts";
+import { type RestTable, upgradeRequiredError } from "../http/rest-table.ts";
 import { RAW_STREAM } from "../http/stream.ts";
 import { toHttp2 } from "../http/upgrade.ts";
 import { AwaitableMap } from "./awaitable-map.ts";
 import { bridgeService } from "./bridge.ts";
-import { controlService, type Shared } from "./control.ts";
+import { type BuildkitContext, controlService } from "./control.ts";
 import { Handlers } from "./grpc.ts";
 import type { Job } from "./job.ts";
 import { readSessionHeaders } from "./sessions.ts";
@@ -29,7 +29,7 @@ const MAX_MESSAGE = 16 << 20;
  */
 export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: BuildTargets): void {
   const { sessions } = targets.local;
-  const shared: Shared = {
+  const shared: BuildkitContext = {
     context,
     sessions,
     handlers: new Handlers(context.logger),
@@ -70,7 +70,7 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: 
       return (client, head) => (taken ? handOver(client, engine, head) : proxy(client, engine, { head }));
     }),
     async (request, reply) => {
-      if (request.headers.upgrade !== "h2c") throw notUpgraded(request, "h2c");
+      if (request.headers.upgrade !== "h2c") throw upgradeRequiredError(request, "h2c");
       const { engine } = await (await targets.of(request.headers)).sessions.open(
         readSessionHeaders(request.headers),
       );

@@ -20,7 +20,7 @@ export interface SolveInput {
 }
 
 /** The result of a solve request: a reference and metadata. */
-export interface Solved {
+export interface SolveResult {
   reference: Reference | undefined;
   metadata: Record<string, Buffer>;
 }
@@ -34,7 +34,7 @@ export class Solver {
     this.#sessions = sessions;
   }
 
-  async solve(job: Job, { frontend, options, inputs, definition }: SolveInput): Promise<Solved> {
+  async solve(job: Job, { frontend, options, inputs, definition }: SolveInput): Promise<SolveResult> {
     if (frontend !== "") {
       const given = new Map(Object.entries(options));
       checkFrontend(frontend, given);
@@ -51,7 +51,7 @@ export class Solver {
     throw invalid(`no such reference: ${id}. Its build has ended`);
   }
 
-  async #solveDockerfile(job: Job, options: Options, inputs: Inputs): Promise<Solved> {
+  async #solveDockerfile(job: Job, options: Options, inputs: Inputs): Promise<SolveResult> {
     const request = toBuildRequest(options, inputs, {
       session: job.session,
       allowInsecure: job.allowInsecure,

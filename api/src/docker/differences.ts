@@ -11,7 +11,7 @@ import { toContainerSpec } from "../map/container-spec.ts";
 import { effectiveSpec } from "./effective-spec.ts";
 
 /** The response of Docker's `GET /containers/ID/json`. */
-export interface Inspected {
+export interface ContainerInspect {
   Config: CreateContainer;
   HostConfig: HostConfig;
   State: { Status: string; ExitCode: number; Health?: { Status: string } };
@@ -45,7 +45,7 @@ function portsText({ endpoint }: ServiceSpec): string {
 }
 
 /** Removes the fields that Docker adds to a container, but would reject in a create request. */
-function requestOf({ Config, HostConfig }: Inspected): CreateContainer {
+function requestOf({ Config, HostConfig }: ContainerInspect): CreateContainer {
   const SecurityOpt = HostConfig.SecurityOpt?.filter((option) => !option.startsWith("label"));
   return { ...Config, Hostname: "", ExposedPorts: {}, HostConfig: { ...HostConfig, SecurityOpt } };
 }
@@ -59,7 +59,7 @@ function runningSpec(
   container: DockerContainer,
   networkName: (inDocker: string) => string,
 ): ServiceSpec {
-  const inspected: Inspected = JSON.parse(container.inspect);
+  const inspected: ContainerInspect = JSON.parse(container.inspect);
   const spec = toContainerSpec(requestOf(inspected), []);
   const { resources, security, restart, log, networkMode } = spec;
   const { task } = wanted;
@@ -148,7 +148,7 @@ function mountsOf({ mounts }: DockerContainer, spec: ContainerSpec): { target: s
 function networksOf(
   { task }: ServiceSpec,
   { id, name }: DockerContainer,
-  { NetworkSettings, Config }: Inspected,
+  { NetworkSettings, Config }: ContainerInspect,
   networkName: (inDocker: string) => string,
 ): Partial<ServiceSpec["task"]["networks"][number]>[] {
   const networks = Object.entries(NetworkSettings.Networks ?? {})

@@ -30,7 +30,7 @@ export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
     const planned = plan.containers.find((each) => each.id === id);
     if (!planned) continue;
     const replica = hasRun ? undefined : replicaFor(spec, planned.slot ?? 0, nodeId);
-    const obstacle =
+    const skipReason =
       (isTask && "Swarm deletes them when it stops the task") ||
       (!replica && "no replica takes its place") ||
       (imageId !== image?.id && "its image changes") ||
@@ -43,17 +43,17 @@ export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
             imageId,
             hostname,
             uploads: uploadedFiles(spec, container),
-            path: obstacle ? "" : layerPath,
+            path: skipReason ? "" : layerPath,
           }
         : undefined;
-    if (!obstacle && running)
+    if (!skipReason && running)
       lines.add(
         "keep files outside volumes, also those written at shutdown, only until a service's next update, as Docker does",
       );
     if (writtenFiles.length === 0) continue;
-    if (!obstacle) lines.add(`copy ${filesText(container)}`);
+    if (!skipReason) lines.add(`copy ${filesText(container)}`);
     else if (!running && !replica) lines.add(`leave in Docker ${filesText(container)}`);
-    else risks.add(`Creel will not have ${filesText(container)}: ${obstacle}`);
+    else risks.add(`Creel will not have ${filesText(container)}: ${skipReason}`);
   }
 }
 
@@ -76,7 +76,7 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
     const { imageId, writtenFiles } = container;
     const path = container.layerPath || earlier?.path || "";
     const digest = plan.images.find((each) => each.id === imageId)?.digest;
-    const obstacle =
+    const skipReason =
       ((!digest || digest !== digestOf(spec.task.container.image)) && "its image has changed") ||
       (task?.nodeId !== nodeId && "it runs on another node") ||
       ((!path || !isSupported) && "this node cannot copy them");
@@ -88,15 +88,15 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
         imageId,
         uploads,
         hostname: earlier?.hostname ?? "",
-        path: obstacle ? "" : path,
+        path: skipReason ? "" : path,
       };
-    if (!obstacle)
+    if (!skipReason)
       lines.add(
         "copy the files that the containers have written outside their volumes, and keep Docker's earlier layers beside them as *.replaced-TIME",
       );
     else if (task)
       (writtenFiles.length > 0 ? risks : lines).add(
-        `Docker will not have the files that ${replica} has written outside its volumes, if any: ${obstacle}`,
+        `Docker will not have the files that ${replica} has written outside its volumes, if any: ${skipReason}`,
       );
   }
   for (const path of uploaded)

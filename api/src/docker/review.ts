@@ -17,14 +17,15 @@ import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { EXACT_MIGRATION } from "@creel/shared/kinds/docker";
 import { hasSchedule } from "@creel/shared/schedule";
 import { hostPathOf } from "@creel/shared/volume-mounts";
-import { differingKeys, type Inspected } from "./differences.ts";
+import { type ContainerInspect, differingKeys } from "./differences.ts";
 import { planLayers } from "./layers.ts";
 
 type Container = MigrationDraft["replicas"][number];
 
 const DOCKER_DIRECTORIES = /^(\/var)?\/(lib|run)\/(docker|containerd)(\/|$)/;
 
-const stateOf = ({ inspect }: Container): Inspected["State"] => (JSON.parse(inspect) as Inspected).State;
+const stateOf = ({ inspect }: Container): ContainerInspect["State"] =>
+  (JSON.parse(inspect) as ContainerInspect).State;
 
 /** Completes the draft of a migration from Docker. */
 export function reviewMigration(draft: MigrationDraft): void {

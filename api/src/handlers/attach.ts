@@ -1,12 +1,12 @@
 import { unless } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { withEndMark } from "../http/end-mark.ts";
-import { headerRead } from "../http/header-read.ts";
+import { waitForHeaderRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
 import { ProcessSocket } from "../http/process-socket.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { flag, type Query, text } from "../http/query.ts";
-import { notUpgraded, type RestTable } from "../http/rest-table.ts";
+import { type RestTable, upgradeRequiredError } from "../http/rest-table.ts";
 import { RAW_STREAM } from "../http/stream.ts";
 import { toStream, toWebSocket } from "../http/upgrade.ts";
 
@@ -19,7 +19,7 @@ export function attachHandlers(rest: RestTable, context: ApiContext): void {
       const hijack = await attach(context, params.id, query).catch(unless("no_such_container"));
       // clients that do not upgrade print the response body verbatim
       if (!hijack) return reply.code(404).type(RAW_STREAM).send(`No such container: ${params.id}\r\n`);
-      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, waitForHeaderRead(context, reply.raw.req));
     },
   );
   rest.upgrade(
@@ -31,7 +31,7 @@ export function attachHandlers(rest: RestTable, context: ApiContext): void {
     }),
     async (request) => {
       await context.engine.containers.inspect({ id: request.params.id });
-      throw notUpgraded(request, "websocket");
+      throw upgradeRequiredError(request, "websocket");
     },
   );
 }

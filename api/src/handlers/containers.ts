@@ -13,13 +13,13 @@ import { MULTIPLEXED_STREAM, RAW_STREAM, sendStream } from "../http/stream.ts";
 import { isLater } from "../http/time.ts";
 import { isBefore, versionOf } from "../http/version.ts";
 import { checkImagePlatform } from "../images/image-platform.ts";
-import { CONTAINER_FILTERS, containerTest, wantsAll } from "../map/container-filter.ts";
+import { CONTAINER_FILTERS, containerPredicate, wantsAll } from "../map/container-filter.ts";
 import { toInspect, toListEntry } from "../map/container-json.ts";
 import { toContainerSpec } from "../map/container-spec.ts";
 import { createWarnings } from "../map/container-warnings.ts";
 import { requestedDevices } from "../map/device-requests.ts";
 import { logsRequest } from "../map/logs.ts";
-import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
+import { PRUNE_FILTERS, prunePredicate } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
 import { withNetworkAttachments } from "../networks/network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -44,7 +44,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     const images = filters.has("ancestor")
       ? (await context.engine.images.list(ListImagesRequest.fromPartial({ all: true }))).images
       : [];
-    const test = containerTest(filters, listed, images);
+    const test = containerPredicate(filters, listed, images);
     const found = listed
       .filter((container) => (all || isLive(container)) && test(container))
       .sort((a, b) => (isLater(b.createdNanos, a.createdNanos) ? 1 : -1));
@@ -129,7 +129,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("POST /containers/prune", "admin:container", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), PRUNE_FILTERS);
-    const isWanted = pruneTest(filters, context.clock.now());
+    const isWanted = prunePredicate(filters, context.clock.now());
     const { containers: all } = await containers.list({ all: true, labels: {} });
     const ContainersDeleted: string[] = [];
     let SpaceReclaimed = 0;

@@ -5,7 +5,7 @@ import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
 import { callerOf } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
 import { withEndMark } from "../http/end-mark.ts";
-import { headerRead } from "../http/header-read.ts";
+import { waitForHeaderRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
 import { ProcessSocket } from "../http/process-socket.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
@@ -93,7 +93,7 @@ export function execHandlers(rest: RestTable, context: ApiContext): void {
         return reply.code(200).send();
       }
       const hijack = await prepareExec(context, request.params.id, request.body);
-      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, waitForHeaderRead(context, reply.raw.req));
     },
   );
 

@@ -18,7 +18,7 @@ import { findOne } from "../map/find.ts";
 import { fromLocalCreate, fromOverlayCreate, toLocal, toOverlay } from "../map/network.ts";
 import { toNetworkServices } from "../map/network-services.ts";
 import { networkWarnings } from "../map/network-warnings.ts";
-import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
+import { PRUNE_FILTERS, prunePredicate } from "../map/prune-filter.ts";
 import { retryWhileAttached, withNetworkAttachments } from "../networks/network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
 
@@ -220,7 +220,7 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("POST /networks/prune", "admin:network", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), PRUNE_FILTERS);
-    const isWanted = pruneTest(filters, context.clock.now());
+    const isWanted = prunePredicate(filters, context.clock.now());
     const NetworksDeleted: string[] = [];
     for (const network of await prunableNetworks(context)) {
       if (!isWanted(network.labels, network.createdNanos)) continue;

@@ -12,7 +12,7 @@ import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { fromNanos } from "../http/time.ts";
 import { findNode } from "../map/find.ts";
-import { pruneTest } from "../map/prune-filter.ts";
+import { prunePredicate } from "../map/prune-filter.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const readCreate = bodyOf(VolumeCreateSchema);
@@ -92,7 +92,7 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
   rest.add("POST /volumes/prune", "admin:volume", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), ["all", "label", "label!"]);
     const all = booleanFilter(filters, "all") ?? false;
-    const isWanted = pruneTest(filters, context.clock.now());
+    const isWanted = prunePredicate(filters, context.clock.now());
     const isUsed = await usageTest();
     const VolumesDeleted: string[] = [];
     let SpaceReclaimed = 0;

@@ -12,7 +12,10 @@ const GUESS_MS = 100;
  * Resolves when the client has read the response's header, which has been written. docker-py reads the header through a buffer
  * and the stream without it, so it loses output that arrives in the same read.
  */
-export async function headerRead({ engine, clock }: ApiContext, request: IncomingMessage): Promise<void> {
+export async function waitForHeaderRead(
+  { engine, clock }: ApiContext,
+  request: IncomingMessage,
+): Promise<void> {
   const socket = clientSocket(request.socket);
   if (socket) {
     try {

@@ -1,11 +1,11 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { ParamsOf, QueryOf, RestApi, RestKey } from "@creel/shared/api/rest";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { Need, ObjectKind, RestRoute } from "../access/access.ts";
+import type { ObjectKind, Permission, RestRoute } from "../access/access.ts";
 import type { Query } from "./query.ts";
 import type { Upgrade } from "./upgrade.ts";
 
-type Access = `${Need}:${ObjectKind}`;
+type Access = `${Permission}:${ObjectKind}`;
 
 /**
  * A route's required permission and object kind. By default, all methods except GET and HEAD count as
@@ -35,7 +35,7 @@ export interface RestEntry {
 }
 
 /** The error for a request that does not ask for the protocol of its route. */
-export function notUpgraded({ headers: { upgrade } }: FastifyRequest, protocol: string): CreelError {
+export function upgradeRequiredError({ headers: { upgrade } }: FastifyRequest, protocol: string): CreelError {
   const isOther = upgrade !== undefined && upgrade.toLowerCase() !== protocol;
   const fault = isOther ? `the protocol ${upgrade} is not supported` : "the request asks for no upgrade";
   return invalid(`${fault}: it needs the headers Connection: Upgrade and Upgrade: ${protocol}`);
@@ -64,7 +64,7 @@ export class RestTable {
     plain?: Handler<K>,
   ): void {
     const refuse = (request: FastifyRequest): never => {
-      throw notUpgraded(request, upgrade.protocol);
+      throw upgradeRequiredError(request, upgrade.protocol);
     };
     this.#put(key, declaration, plain ?? refuse, upgrade as Upgrade);
   }
@@ -73,7 +73,7 @@ export class RestTable {
     if (this.#entries.has(key)) throw new CreelError("internal", { message: `${key} is declared twice` });
     const { access, ...options } = typeof declaration === "string" ? { access: declaration } : declaration;
     const [method, path] = key.split(" ") as [string, string];
-    const [needs, kind] = access.split(":") as [Need, ObjectKind];
+    const [needs, kind] = access.split(":") as [Permission, ObjectKind];
     const defaults = { changes: method !== "GET" && method !== "HEAD", forwarded: false, streamsBody: false };
     const route = { key, method, path, needs, kind, ...defaults, ...options, protocol: upgrade?.protocol };
     this.#entries.set(key, { route, handler: handler as RestEntry["handler"], upgrade });

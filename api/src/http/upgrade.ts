@@ -6,7 +6,7 @@ import { END_MARK_HEADER } from "@creel/shared/api/system";
 import { createWebSocketStream, WebSocketServer } from "ws";
 import { type Call, checkCall, type Identify, type RestRoute } from "../access/access.ts";
 import type { ApiContext } from "../context.ts";
-import { headerRead } from "./header-read.ts";
+import { waitForHeaderRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";
 import { readJson } from "./json-body.ts";
 import { errorText, newRequestId, recordRequest, serverHeaders, toCreelError } from "./response.ts";
@@ -20,7 +20,11 @@ const MAX_MESSAGE = 16 << 20;
 export type UpgradeRequest<Params> = Omit<Call, "params"> & { params: Params; socket: Socket };
 
 /** Serves a connection from the end of the response's headers on; `head` is what the client has already sent. */
-export type ServeConnection = (client: Duplex, head: Buffer, headerRead?: Promise<void>) => Promise<void>;
+export type ServeConnection = (
+  client: Duplex,
+  head: Buffer,
+  waitForHeaderRead?: Promise<void>,
+) => Promise<void>;
 
 /** How a route upgrades a connection from HTTP/1.1 to another protocol. */
 export interface Upgrade<Params = Call["params"]> {
@@ -141,7 +145,11 @@ export class Upgrades {
         upgrade: protocol,
       });
       record(101);
-      await upgraded.serve(socket, head, protocol === "tcp" ? headerRead(context, request) : undefined);
+      await upgraded.serve(
+        socket,
+        head,
+        protocol === "tcp" ? waitForHeaderRead(context, request) : undefined,
+      );
     } catch (thrown) {
       const error = toCreelError(thrown);
       record(error.status, error);

@@ -79,7 +79,7 @@ export async function resolveImage(
       taggedAt: chosen.tagged ? chosen.since : undefined,
       isBuild,
       source: sourceText(ref, chosen.image, where),
-      warnings: [...warnings, ...passedOver(ref, found, chosen.image, chosen.since), ...unasked],
+      warnings: [...warnings, ...unusedImageWarnings(ref, found, chosen.image, chosen.since), ...unasked],
     };
   };
 
@@ -135,7 +135,7 @@ export async function resolveImage(
   return {
     image: remote,
     source: sourceText(ref, remote, `the registry ${fullName(ref).split("/")[0]}`),
-    warnings: passedOver(ref, unpushed, remote, 0),
+    warnings: unusedImageWarnings(ref, unpushed, remote, 0),
   };
 }
 
@@ -167,7 +167,7 @@ function newest(images: NodeImage[]): NodeImage | undefined {
 }
 
 /** Warns about other images that were given the tag at or after `since`. */
-function passedOver(ref: string, found: NodeImage[], taken: ResolveReply, since: number): string[] {
+function unusedImageWarnings(ref: string, found: NodeImage[], taken: ResolveReply, since: number): string[] {
   const others = found.filter(
     (each) => each.tagged && each.since >= since && each.image.digest !== taken.digest,
   );

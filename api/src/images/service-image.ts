@@ -83,7 +83,7 @@ const keepOrRefresh: Pin = async (context, spec, options) => {
     const container = spec.task.container;
     container.image = tag;
     const result = await resolveTag(context, spec, { ...options, resolve: "always" });
-    const why = container.image !== image && (await whyNotTaken(context, spec));
+    const why = container.image !== image && (await imageRejectionReason(context, spec));
     if (!why) return result;
     container.image = image;
     return {
@@ -105,7 +105,10 @@ const keepOrRefresh: Pin = async (context, spec, options) => {
  * Why the service does not run the spec's image, if it was deployed or attempted before, such as "was rolled
  * back".
  */
-async function whyNotTaken({ cluster }: ImageContext, spec: ServiceSpec): Promise<string | undefined> {
+async function imageRejectionReason(
+  { cluster }: ImageContext,
+  spec: ServiceSpec,
+): Promise<string | undefined> {
   const digest = digestOf(imageOf(spec));
   if (digest === digestOf(spec.rolledBackFrom ?? "")) return "was rolled back";
   const stack = spec.labels[STACK_LABEL];

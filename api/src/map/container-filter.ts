@@ -46,7 +46,7 @@ export function wantsAll(filters: Filters): boolean {
 }
 
 /** Returns a predicate for the filters; `before` and `since` refer to containers in `all`, and `ancestor` to `images`. */
-export function containerTest(
+export function containerPredicate(
   filters: Filters,
   all: Container[],
   images: Image[],

@@ -31,7 +31,7 @@ export function untilNanos(filters: Filters, now: number): bigint[] {
 }
 
 /** Returns a predicate for the objects that may be pruned; throws for an invalid time. */
-export function pruneTest(
+export function prunePredicate(
   filters: Filters,
   now: number,
 ): (labels: Record<string, string>, createdNanos: string) => boolean {

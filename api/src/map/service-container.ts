@@ -25,7 +25,7 @@ type NamesOf<T> = { [N in Name]-?: NonNullable<ServiceContainer[N]> extends T ? 
  * The context for converting a container spec to API form. `empty` lists the sections that its client sent
  * empty.
  */
-interface Showing {
+interface ConversionContext {
   container: ContainerSpec;
   defaults: boolean;
   empty: string[];
@@ -35,13 +35,13 @@ interface Showing {
 interface Row<N extends Name | undefined, Stored> {
   name: N;
   read(container: ServiceContainer): Stored;
-  show(value: Stored, showing: Showing): unknown;
+  show(value: Stored, context: ConversionContext): unknown;
 }
 
 function field<N extends Name, Stored>(
   name: N,
   read: (sent: ServiceContainer[N]) => Stored,
-  show: (value: Stored, showing: Showing) => Api.ContainerSpec[N],
+  show: (value: Stored, context: ConversionContext) => Api.ContainerSpec[N],
 ): Row<N, Stored> {
   return { name, read: (container) => read(container[name]), show };
 }
@@ -160,10 +160,10 @@ export function toServiceContainer(
   defaults: boolean,
   empty: string[],
 ): Api.ContainerSpec {
-  const showing = { container, defaults, empty };
+  const context = { container, defaults, empty };
   const shown = { Image: container.image };
   for (const [key, { name, show }] of ROWS) {
-    const value = show(container[key], showing);
+    const value = show(container[key], context);
     if (name && value !== undefined) (shown as Record<string, unknown>)[name] = value;
   }
   return shown;
@@ -197,7 +197,10 @@ function readSelinuxLabel(privileges: ServiceContainer["Privileges"]): Container
   return { user: User ?? "", role: Role ?? "", type: Type ?? "", level: Level ?? "" };
 }
 
-function showPrivileges(_: unknown, { container, empty }: Showing): Api.ContainerSpec["Privileges"] {
+function showPrivileges(
+  _: unknown,
+  { container, empty }: ConversionContext,
+): Api.ContainerSpec["Privileges"] {
   const { noNewPrivileges, seccomp, apparmorDisabled, selinuxLabel: label } = container;
   const Disable = empty.includes("SELinuxDisable");
   if (!noNewPrivileges && seccomp === "" && !apparmorDisabled && !label && !empty.includes("Privileges"))
@@ -220,7 +223,7 @@ function showSeccomp(seccomp: string): { Mode: string; Profile?: string } | unde
   return { Mode: "custom", Profile: Buffer.from(seccomp).toString("base64") };
 }
 
-function showGracePeriod(_: unknown, { container, defaults }: Showing): number | undefined {
+function showGracePeriod(_: unknown, { container, defaults }: ConversionContext): number | undefined {
   const { stopGracePeriod: millis, stopGracePeriodNanos: rest } = container;
   if (millis || rest === 0) return toNanos(millis, rest);
   return defaults ? toNanos(10_000) : undefined;
@@ -234,7 +237,10 @@ function readDns(dns: ServiceContainer["DNSConfig"]): ContainerSpec["dns"] {
   });
 }
 
-function showDns(dns: ContainerSpec["dns"], { defaults, empty }: Showing): Api.ContainerSpec["DNSConfig"] {
+function showDns(
+  dns: ContainerSpec["dns"],
+  { defaults, empty }: ConversionContext,
+): Api.ContainerSpec["DNSConfig"] {
   if (!dns && !defaults && !empty.includes("DNSConfig")) return undefined;
   return {
     Nameservers: nonEmpty((dns?.servers ?? []).filter(isAddress)),

@@ -5,7 +5,7 @@ import type { ClusterView } from "../backend/backend.ts";
 import { createdGrants, isBelow } from "./created-paths.ts";
 
 /** A deployer's current grants. Changes take effect without reconnecting. */
-export class Granted {
+export class DeployerGrants {
   readonly #user: string;
   readonly #grants: Grants;
   readonly #inherited: () => string[];

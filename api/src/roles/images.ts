@@ -50,7 +50,7 @@ export function checkImageUse(scope: Scope, ref: string): void {
  * Rejects tagging, pushing or removing a name that the user does not own. An unclaimed name that is derived
  * from their stack's name is claimed for that stack.
  */
-export async function takeImageName(scope: Scope, context: NamesContext, ref: string): Promise<void> {
+export async function claimImageName(scope: Scope, context: NamesContext, ref: string): Promise<void> {
   const repository = repositoryOf(ref);
   if (scope.granted.image(repository)) return;
   const refuse = (cause: string) =>
@@ -98,8 +98,8 @@ async function whyTaken(
       matchesImage(grants?.images ?? [], repository) && !stacks.some((given) => matchesStack(given, stack)),
   );
   if (grantee && !isDeployed) return `it is granted to ${grantee.name}`;
-  const holder = await whoHas(context, ref, isDeployed);
-  return holder && !(await hasMadeEarlier(scope, context, repository)) ? holder : undefined;
+  const conflict = await findImageNameConflict(context, ref, isDeployed);
+  return conflict && !(await hasMadeEarlier(scope, context, repository)) ? conflict : undefined;
 }
 
 /** Whether the user built or pushed it under a release that recorded no owners. */
@@ -122,7 +122,7 @@ async function hasMadeEarlier(
 }
 
 /** Reports where an image of this name already exists. */
-async function whoHas(
+async function findImageNameConflict(
   { cluster, engine, registry }: ImageContext,
   ref: string,
   isDeployed: boolean,

@@ -2,7 +2,7 @@
 import type { Why, WhyCause } from "@creel/shared";
 import type { Job } from "@creel/shared/api/jobs";
 import type { Scope } from "./scope.ts";
-import { HIDDEN, shownError, withoutCommands } from "./task-errors.ts";
+import { HIDDEN, redactedError, withoutCommands } from "./task-errors.ts";
 
 /** The causes of a node's state that quote output of tasks or their backups. */
 const QUOTING: Partial<Record<WhyCause["code"], string>> = {
@@ -32,6 +32,6 @@ export function limitedJob(scope: Scope, job: Job): Job {
   const isOwn = scope.owns(scope.view.service(job.ID)?.spec);
   return {
     ...job,
-    Runs: job.Runs.map((run) => ({ ...run, Message: shownError(scope, isOwn, run.Message) })),
+    Runs: job.Runs.map((run) => ({ ...run, Message: redactedError(scope, isOwn, run.Message) })),
   };
 }

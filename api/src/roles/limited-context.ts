@@ -14,7 +14,7 @@ import type { EventHub } from "../backend/events.ts";
 import { onlyMethods, override } from "../backend/override.ts";
 import type { ApiContext } from "../context.ts";
 import { findService, findTask } from "../map/find.ts";
-import { takeImageName } from "./images.ts";
+import { claimImageName } from "./images.ts";
 import { limitedJob, limitedWhy } from "./limited-causes.ts";
 import { limitedControl } from "./limited-control.ts";
 import { limitedEngine } from "./limited-engine.ts";
@@ -26,7 +26,7 @@ import { changeableServices } from "./objects.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
-import { shownError } from "./task-errors.ts";
+import { redactedError } from "./task-errors.ts";
 import { checkVolume } from "./volumes.ts";
 
 /**
@@ -91,7 +91,7 @@ function limitedCluster(
             },
           }),
           managerStatus: (id) => manager.managerStatus(id),
-          stuck: (id) => shownError(scope, scope.owns(scope.view.service(id)?.spec), manager.stuck(id)),
+          stuck: (id) => redactedError(scope, scope.owns(scope.view.service(id)?.spec), manager.stuck(id)),
           monitor: limitedMonitor(manager.monitor, () => scopeOf(cluster)),
           plan: (change, checksNodeLoss) =>
             manager.plan((planned) => change(limited(planned)), checksNodeLoss),
@@ -114,7 +114,7 @@ function limitedCluster(
         return onlyMethods(methods, refuse);
       },
       async *distributeImage(request, signal) {
-        await takeImageName(await scopeOf(cluster), context, request.image);
+        await claimImageName(await scopeOf(cluster), context, request.image);
         yield* cluster.distributeImage(request, signal);
       },
     },
@@ -225,7 +225,7 @@ function clusterEvents(events: EventHub, currentScope: () => Promise<Scope>): Ev
         const scope = await currentScope();
         const isOwn = scope.owns(scope.view.service(serviceID)?.spec);
         const shown = Object.entries({ error, cause }).flatMap(([name, text]) =>
-          text === undefined ? [] : [[name, shownError(scope, isOwn, text)]],
+          text === undefined ? [] : [[name, redactedError(scope, isOwn, text)]],
         );
         const attributes = { ...event.attributes, ...Object.fromEntries(shown) };
         yield { ...event, attributes };

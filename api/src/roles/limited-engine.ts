@@ -6,7 +6,7 @@ import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import type { EngineBackend } from "../backend/backend.ts";
 import { onlyMethods } from "../backend/override.ts";
 import { only, unlisted } from "./allow-list.ts";
-import { checkImageUse, type NamesContext, ownsImage, takeImageName } from "./images.ts";
+import { checkImageUse, claimImageName, type NamesContext, ownsImage } from "./images.ts";
 import { limitedLoad } from "./limited-load.ts";
 import { hideNetwork, hideValues, redactedContainer } from "./redact.ts";
 import { type LimitedUser, refusal, type Scope } from "./scope.ts";
@@ -27,7 +27,7 @@ export function limitedEngine(
   built = new Set<string>(),
 ): EngineBackend {
   const { engine } = context;
-  const take = async (name: string) => takeImageName(await scope(), context, name);
+  const take = async (name: string) => claimImageName(await scope(), context, name);
   const { containers, networks, volumes, images } = engine;
   const isDeployer = user.role === "deployer";
   const hide = <V extends { options: Record<string, string> }>(volume: V) => ({

@@ -23,7 +23,7 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { rowOf } from "@creel/shared/labels";
 import type { ClusterView } from "../backend/backend.ts";
 import type { Scope } from "./scope.ts";
-import { HIDDEN, shownError } from "./task-errors.ts";
+import { HIDDEN, redactedError } from "./task-errors.ts";
 
 const PLAIN_OPTION = /^(encrypted|com\.docker\.network\.driver\.mtu)$/;
 
@@ -68,9 +68,9 @@ export function redactedView(scope: Scope): ClusterView {
     const updateStatus = update && {
       ...update,
       message: /paused|rollback/.test(update.state)
-        ? shownError(scope, isOwn, update.message)
+        ? redactedError(scope, isOwn, update.message)
         : update.message,
-      failure: update.failure && shownError(scope, isOwn, update.failure),
+      failure: update.failure && redactedError(scope, isOwn, update.failure),
     };
     return {
       ...each,
@@ -86,9 +86,9 @@ export function redactedView(scope: Scope): ClusterView {
       ...each,
       serviceLabels: hideLabels(each.serviceLabels),
       spec: taskSpec(each.spec, isOwn),
-      status: status && { ...status, err: shownError(scope, isOwn, status.err) },
-      madeBy: madeBy && { ...madeBy, detail: shownError(scope, isOwn, madeBy.detail) },
-      stoppedBy: stoppedBy && { ...stoppedBy, detail: shownError(scope, isOwn, stoppedBy.detail) },
+      status: status && { ...status, err: redactedError(scope, isOwn, status.err) },
+      madeBy: madeBy && { ...madeBy, detail: redactedError(scope, isOwn, madeBy.detail) },
+      stoppedBy: stoppedBy && { ...stoppedBy, detail: redactedError(scope, isOwn, stoppedBy.detail) },
     };
   };
   const network = (each: Network): Network =>
@@ -136,7 +136,7 @@ export function hideNetwork<N extends { options: Record<string, string> }>(netwo
 }
 
 function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
-  const shown = (text: string) => shownError(scope, scope.hasStack(deployment.stack), text);
+  const shown = (text: string) => redactedError(scope, scope.hasStack(deployment.stack), text);
   return {
     ...deployment,
     error: shown(deployment.error),
@@ -150,7 +150,7 @@ function hideProcedure(scope: Scope, procedure: Procedure): Procedure {
   const isOwn = procedure.kind === "removal" && scope.hasStack(procedure.subject);
   return isOwn
     ? procedure
-    : { ...procedure, message: shownError(scope, false, procedure.message), notes: [] };
+    : { ...procedure, message: redactedError(scope, false, procedure.message), notes: [] };
 }
 
 function hideSecret(secret: Secret): Secret {

@@ -4,7 +4,7 @@ import { inheritedVolumes, matchesStack, Owners } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend/backend.ts";
-import { Granted } from "./grants.ts";
+import { DeployerGrants } from "./grants.ts";
 
 /** A user who is not an admin. A viewer has no stacks. */
 export interface LimitedUser {
@@ -15,7 +15,7 @@ export interface LimitedUser {
 }
 
 /** The fields that determine which stack an object belongs to. */
-export interface Named {
+export interface StackObject {
   name: string;
   labels: Record<string, string>;
 }
@@ -29,7 +29,7 @@ export function refusal({ name, role }: LimitedUser, what: string): CreelError {
 export class Scope {
   readonly user: LimitedUser;
   readonly view: ClusterView;
-  readonly granted: Granted;
+  readonly granted: DeployerGrants;
   /** The specs that have passed the check, and that the user is about to apply to services. */
   readonly checked: ServiceSpec[] = [];
   #owners: Owners | undefined;
@@ -37,7 +37,7 @@ export class Scope {
   constructor(user: LimitedUser, view: ClusterView) {
     this.user = user;
     this.view = view;
-    this.granted = new Granted(
+    this.granted = new DeployerGrants(
       user.name,
       view,
       () => inheritedVolumes(view, this.owners, user.stacks),
@@ -58,14 +58,14 @@ export class Scope {
    * Whether the object belongs to one of the user's stacks, according to its label or else its ownership
    * record.
    */
-  owns(object: Named | undefined): boolean {
+  owns(object: StackObject | undefined): boolean {
     if (!object || this.user.stacks.length === 0) return false;
     const label = object.labels[STACK_LABEL];
     return this.hasStack(label ?? (object.name.includes("_") ? this.owners.stackOf(object) : undefined));
   }
 
   /** Whether the user's services may use the network, secret or config. */
-  mayUse(object: Named | undefined): boolean {
+  mayUse(object: StackObject | undefined): boolean {
     return (
       this.owns(object) ||
       sharedWith(object).some((stack) => this.hasStack(stack) || this.user.stacks.includes(stack))
@@ -86,13 +86,13 @@ export class Scope {
   }
 
   /** Throws unless the user owns the existing object; `what` is a phrase such as `update the service`. */
-  checkOwns(what: string, object: Named | undefined): asserts object {
+  checkOwns(what: string, object: StackObject | undefined): asserts object {
     if (!this.owns(object))
       throw this.refuse(`${what} ${object?.name}: it does not belong to ${this.stacksText()}`);
   }
 
   /** Rejects a new object whose name or label does not belong to one of the user's stacks. */
-  checkNew(kind: string, { name, labels }: Named): void {
+  checkNew(kind: string, { name, labels }: StackObject): void {
     const label = labels[STACK_LABEL];
     const stack = this.stackOfName(name);
     if (this.hasStack(stack) && (label === undefined || label === stack)) return;

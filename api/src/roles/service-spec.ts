@@ -246,18 +246,18 @@ function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[]
   const readOnly = onlyReads(container, mount);
   const isGranted = granted.volume(mount.source, readOnly);
   const hint = granted.hint("volume", readOnly ? `${mount.source}:ro` : mount.source);
-  const isElsewhere = hasDriver(mount.volumeDriver, mount.volumeOptions);
+  const lacksStoredAddress = hasDriver(mount.volumeDriver, mount.volumeOptions);
   const found = unlisted(mount, {
     ...common,
     noCopy: true,
     subpath: (path) => (path.split("/").includes("..") ? [`the subpath ${path}`] : []),
     source: (name) =>
-      isElsewhere || isGranted || ownsVolume(scope, name) ? [] : [`the volume ${name}${hint}`],
+      lacksStoredAddress || isGranted || ownsVolume(scope, name) ? [] : [`the volume ${name}${hint}`],
     volumeLabels: (labels) => unlistedLabels(scope, labels),
     volumeDriver: true,
-    ...(isElsewhere && { volumeOptions: true as const }),
+    ...(lacksStoredAddress && { volumeOptions: true as const }),
   });
-  if (!isElsewhere) return found;
+  if (!lacksStoredAddress) return found;
   // A driver's options can name any directory on a node, so only options that an admin has chosen are
   // allowed. Templates would let the user choose.
   const options = Object.values(mount.volumeOptions);

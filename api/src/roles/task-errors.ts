@@ -12,7 +12,7 @@ const COMMAND = /\bexec: \\?".*/gs;
  * Redacts an error: unchanged if `isOwn`, without the command for a viewer, and hidden for another stack's
  * deployer.
  */
-export function shownError({ user }: Scope, isOwn: boolean, text: string): string {
+export function redactedError({ user }: Scope, isOwn: boolean, text: string): string {
   if (isOwn || text === "") return text;
   return user.role === "viewer" ? text.replace(COMMAND, `exec: ${HIDDEN}`) : HIDDEN;
 }

@@ -66,7 +66,7 @@ export function selectLogs(view: ClusterView, stack: string, names: string[]): L
 }
 
 /** Whether the task may still write lines. */
-export function writesLog(task: Task): boolean {
+export function mayStillLog(task: Task): boolean {
   return task.status.state <= TaskState.TASK_STATE_RUNNING;
 }
 
@@ -105,7 +105,7 @@ function ofServices(view: ClusterView, parts: Part[], stack: string | undefined)
     tasks,
     isOver: (latest) =>
       !parts.some(({ service }) => service && latest.service(service.id)) &&
-      !tasks(latest).some((task) => writesLog(task) && isReady(latest, task)),
+      !tasks(latest).some((task) => mayStillLog(task) && isReady(latest, task)),
   };
 }
 
@@ -115,7 +115,7 @@ function ofTask({ id, serviceId, nodeId }: Task): LogSelection {
     selectors: [{ serviceId, taskId: id }],
     missing: undefined,
     tasks,
-    isOver: (view) => !tasks(view).some(writesLog),
+    isOver: (view) => !tasks(view).some(mayStillLog),
     ...(nodeId !== "" && { nodeId }),
   };
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { CreelError, type ErrorCode } from "@creel/shared";
-import { type NamesContext, takeImageName } from "../../src/roles/images.ts";
+import { claimImageName, type NamesContext } from "../../src/roles/images.ts";
 import { TwoTeams } from "./cluster.ts";
 
 describe("a deployer's new image name", () => {
@@ -12,7 +12,7 @@ describe("a deployer's new image name", () => {
       registry: () => ({}),
       audit: { read: async () => ({ Entries: [] }) },
     };
-    return takeImageName(new TwoTeams().scope, context as unknown as NamesContext, name);
+    return claimImageName(new TwoTeams().scope, context as unknown as NamesContext, name);
   }
 
   it("is refused while a manager or its registry might have it", async () => {

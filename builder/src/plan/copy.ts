@@ -31,7 +31,7 @@ export function planCopy(state: StageState, instruction: CopyInstruction, trigge
   ]);
   const step: FilesStep = {
     kind: "files",
-    name: state.nextName(shownText(state, instruction), trigger),
+    name: state.nextName(displayText(state, instruction), trigger),
     lines,
     noCache: state.selected.noCache,
     actions,
@@ -154,7 +154,7 @@ function checkMode(state: StageState, mode: string, { lines }: CopyInstruction):
 }
 
 /** The instruction for the step's name, with its variables replaced. */
-export function shownText(state: StageState, { original }: { original: string }): string {
+export function displayText(state: StageState, { original }: { original: string }): string {
   try {
     return upperCaseName(state.scope.words.expand(original, state.lookup));
   } catch {

@@ -1,5 +1,5 @@
 import type { Instruction, TextInstruction } from "../parse/types.ts";
-import { planCopy, shownText } from "./copy.ts";
+import { displayText, planCopy } from "./copy.ts";
 import { DEFAULT_PATH, emptyImage, type Image } from "./image.ts";
 import { applyMetadata } from "./metadata.ts";
 import { absolute } from "./paths.ts";
@@ -91,7 +91,7 @@ function planWorkdir(
   }
   const step: FilesStep = {
     kind: "files",
-    name: state.nextName(shownText(state, instruction), trigger),
+    name: state.nextName(displayText(state, instruction), trigger),
     lines,
     noCache: state.selected.noCache,
     actions: [{ kind: "directory", path, owner: state.image.config.User }],

@@ -138,8 +138,8 @@ export class StageRunner {
       actions: [{ ...copy, unpack: "never" as const }],
       link: false,
     };
-    const below = { image: "", diffIds: [], platform: platformKey(stage) };
-    const { result } = await this.#steps.run(step, below, report);
+    const parent = { image: "", diffIds: [], platform: platformKey(stage) };
+    const { result } = await this.#steps.run(step, parent, report);
     return { ...nothing, image: result.image, diffIds: result.diffIds };
   }
 
@@ -147,27 +147,27 @@ export class StageRunner {
     stage: PlannedStage,
     index: number,
     { text, lines, step, image, trigger }: PlannedInstruction,
-    below: Layers,
+    parent: Layers,
   ): Promise<Layers> {
     const { selected } = stage;
     const number = trigger ? undefined : this.#numbers.of(selected.index, index - selected.triggers.length);
     const details = { ...(number && { instruction: number }), ...(!step && { metadata: true }) };
     const identity = `stage ${selected.index} instruction ${index}`;
-    const report = this.#context.progress.step(step?.name ?? text, details, identity).after(below.step);
+    const report = this.#context.progress.step(step?.name ?? text, details, identity).after(parent.step);
     if (!step) {
       await runTimeSliced(() =>
         report.complete({
-          cached: below.cached,
-          ...(image && { image: this.#imageId(image, below.diffIds) }),
+          cached: parent.cached,
+          ...(image && { image: this.#imageId(image, parent.diffIds) }),
         }),
       );
-      return below;
+      return parent;
     }
     try {
       const start = {
-        image: below.image,
-        diffIds: below.diffIds,
-        previous: below.made.at(-1),
+        image: parent.image,
+        diffIds: parent.diffIds,
+        previous: parent.made.at(-1),
         platform: platformKey(stage),
       };
       const { result, cached, entries } = await this.#steps.run(step, start, report);
@@ -177,8 +177,8 @@ export class StageRunner {
         image: result.image,
         diffIds: result.diffIds,
         step: report.digest,
-        cached: below.cached && cached,
-        made: [...below.made, ...entries.map((entry) => ({ ...entry, layer: below.diffIds.length }))],
+        cached: parent.cached && cached,
+        made: [...parent.made, ...entries.map((entry) => ({ ...entry, layer: parent.diffIds.length }))],
       };
     } catch (error) {
       report.fail(error);

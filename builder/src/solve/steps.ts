@@ -14,7 +14,7 @@ import type { RunningSteps } from "./running-steps.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /** The state of the file system that a step begins with. */
-export interface Below {
+export interface ParentState {
   /** The id of the engine's image; empty: no files. */
   image: string;
   /** The diff ids of its layers, which, unlike the image id, are the same on all nodes. */
@@ -70,23 +70,23 @@ export class StepRunner {
     return this.#useCache && !stage.noCache;
   }
 
-  run(step: Step, below: Below, report: StepReport): Promise<StepOutcome> {
+  run(step: Step, parent: ParentState, report: StepReport): Promise<StepOutcome> {
     return step.kind === "run"
-      ? this.#runCommand(step, below, report)
-      : this.#writeFiles(step, below, report);
+      ? this.#runCommand(step, parent, report)
+      : this.#writeFiles(step, parent, report);
   }
 
-  async #runCommand(step: RunStep, below: Below, report: StepReport): Promise<StepOutcome> {
+  async #runCommand(step: RunStep, parent: ParentState, report: StepReport): Promise<StepOutcome> {
     const { build, engine, request, signal } = this.#context;
     const spec = runSpec(this.#context, step);
-    const key = this.#key(below, await runKey(this.#context, step, this.#filesOf));
-    return this.#cached(key, step, below.image, report, async () => {
+    const key = this.#key(parent, await runKey(this.#context, step, this.#filesOf));
+    return this.#cached(key, step, parent.image, report, async () => {
       const mounts = await runMounts(step, await this.#writeScript(step), this.#filesOf);
       return engine.builds.run(
         {
           build,
           record: recordOf(key, step),
-          image: below.image,
+          image: parent.image,
           spec,
           mounts,
           session: request.session,
@@ -98,12 +98,12 @@ export class StepRunner {
     });
   }
 
-  async #writeFiles(step: FilesStep, below: Below, report: StepReport): Promise<StepOutcome> {
+  async #writeFiles(step: FilesStep, parent: ParentState, report: StepReport): Promise<StepOutcome> {
     const { build, engine, signal } = this.#context;
     const actions = await Promise.all(
       step.actions.map((action) => resolveAction(this.#context, action, this.#filesOf, report)),
     );
-    const start = step.link ? { image: "", diffIds: [], platform: below.platform } : below;
+    const start = step.link ? { image: "", diffIds: [], platform: parent.platform } : parent;
     const { image } = start;
     const key = this.#key(start, { kind: "files", actions: actions.map((action) => action.key) });
     const written = await this.#cached(key, step, image, report, async () => {
@@ -114,19 +114,24 @@ export class StepRunner {
         { signal },
       );
     });
-    return step.link && below.image !== "" ? this.#rebase(step, below, written, report) : written;
+    return step.link && parent.image !== "" ? this.#rebase(step, parent, written, report) : written;
   }
 
   /** Rebases the layer of `COPY --link` onto the previous layers. */
-  async #rebase(step: Step, below: Below, layer: StepOutcome, report: StepReport): Promise<StepOutcome> {
+  async #rebase(
+    step: Step,
+    parent: ParentState,
+    layer: StepOutcome,
+    report: StepReport,
+  ): Promise<StepOutcome> {
     const { build, engine, signal } = this.#context;
-    const key = this.#key(below, { kind: "link", layer: layer.entries });
-    const found = step.noCache || !this.#useCache ? undefined : await this.#find(key, step, below.image);
+    const key = this.#key(parent, { kind: "link", layer: layer.entries });
+    const found = step.noCache || !this.#useCache ? undefined : await this.#find(key, step, parent.image);
     if (found) return outcomeOf(key, found, layer.cached, layer);
     report.start();
     const record = recordOf(key, step);
     const result = await engine.builds.rebase(
-      { build, record, image: below.image, layer: layer.result.image },
+      { build, record, image: parent.image, layer: layer.result.image },
       { signal },
     );
     return outcomeOf(key, result, layer.cached, layer);
@@ -155,7 +160,7 @@ export class StepRunner {
   async #cached(
     key: string,
     step: Step,
-    below: string,
+    parent: string,
     report: StepReport,
     execute: () => Promise<Replies>,
   ): Promise<StepOutcome> {
@@ -172,7 +177,7 @@ export class StepRunner {
         if (error instanceof CommandFailedError) throw new CommandFailedError(error);
         shared = true;
       }
-      const result = await this.#find(key, step, below);
+      const result = await this.#find(key, step, parent);
       if (result) return outcomeOf(key, result, !shared);
       if (!this.#runningSteps.get(key)) break;
     }
@@ -201,14 +206,14 @@ export class StepRunner {
   }
 
   /** A step's result from the node's cache, or else from an image of `--cache-from`. */
-  async #find(key: string, step: Step, below: string): Promise<StepResult | undefined> {
+  async #find(key: string, step: Step, parent: string): Promise<StepResult | undefined> {
     const { build, engine, signal } = this.#context;
     const result = await engine.builds.findStep({ build, key }, { signal });
     if (result.image !== "") return result;
     const imported = this.#imported.get(key);
     if (!imported) return undefined;
     const { source, layer, createdNanos } = imported;
-    const request = { build, record: recordOf(key, step), image: below, source, layer, createdNanos };
+    const request = { build, record: recordOf(key, step), image: parent, source, layer, createdNanos };
     return engine.builds.importStep(request, { signal });
   }
 
@@ -229,7 +234,7 @@ export class StepRunner {
   }
 
   /** Includes SOURCE_DATE_EPOCH, which changes the timestamps of a layer's files. */
-  #key({ diffIds, previous, platform }: Below, description: unknown): string {
+  #key({ diffIds, previous, platform }: ParentState, description: unknown): string {
     return cacheKey({
       diffIds,
       previous,

@@ -74,7 +74,7 @@ export function lostAddress({ dataPath, own, held }: NodeAddresses): string | un
 }
 
 /** Whether the machine lacks an address that it had as this node. Unlike {@link lostAddress}, that includes one behind NAT. */
-export function isElsewhere(addresses: NodeAddresses): boolean {
+export function lacksStoredAddress(addresses: NodeAddresses): boolean {
   return lostAddress(addresses) !== undefined || (addresses.own !== undefined && !isLocal(addresses.own));
 }
 

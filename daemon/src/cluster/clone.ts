@@ -2,7 +2,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import { LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import { CloneGuard } from "@creel/worker";
-import { isElsewhere } from "./address-changes.ts";
+import { lacksStoredAddress } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import { stopTaskContainers } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -44,7 +44,7 @@ export class IdleClone {
   async start(): Promise<void> {
     const { engine, proxy, logger } = this.#dependencies;
     logger.error({ error: this.error.message }, "this machine stays out of its cluster");
-    const uplink = () => (isElsewhere(this.stored.state.addresses) && uplinkAddress()?.name) || "";
+    const uplink = () => (lacksStoredAddress(this.stored.state.addresses) && uplinkAddress()?.name) || "";
     void cloneGuard(this.#dependencies, this.stored).report(uplink, this.#stopping.signal);
     await Promise.all([proxy.leave(), stopTaskContainers(engine)]).catch((error: unknown) =>
       logger.warn({ error: messageOf(error) }, "could not stop the tasks of this clone"),

@@ -7,14 +7,14 @@ import { writeDurably, writeDurablySync } from "@creel/shared/durable-file";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Identity } from "@creel/shared/tls";
-import type { Standing } from "@creel/worker";
+import type { NodeIdentityState } from "@creel/worker";
 import type { NodeAddresses } from "./addresses.ts";
 import { seal, unseal } from "./sealing.ts";
 
 const FORMAT = 1;
 
 /** A node's settings in a cluster, as stored in state.json. */
-export interface MembershipState extends Standing {
+export interface MembershipState extends NodeIdentityState {
   addresses: NodeAddresses;
   dataPathPort: number;
   /** Managers' addresses, host:port. */

@@ -14,8 +14,8 @@ import type { Identity } from "@creel/shared/tls";
 import type { CloneGuard } from "@creel/worker";
 import {
   followedAddresses,
-  isElsewhere,
   isSameMachine,
+  lacksStoredAddress,
   managerMoved,
   withHeldAddresses,
   withNodeAddresses,
@@ -86,7 +86,8 @@ export class ClusterNode implements ClusterBackend {
     const stored = { ...found, state: { ...found.state, addresses } };
     if (addresses !== found.state.addresses) this.#saveState(stored.state);
     try {
-      const clone = stored.state.clone ?? (isElsewhere(addresses) && (await this.#guard(stored).detect()));
+      const clone =
+        stored.state.clone ?? (lacksStoredAddress(addresses) && (await this.#guard(stored).detect()));
       if (this.#stopped) return;
       if (clone) return await this.#becomeClone({ ...stored, state: { ...stored.state, clone } });
       await this.#startMember({ ...stored, state: this.#adoptNewAddress(stored) ?? stored.state }, mode);
@@ -182,7 +183,7 @@ export class ClusterNode implements ClusterBackend {
       // The node may have been off, or the network down, when the member started. A worker that has the session is the node.
       const mayBeClone =
         member?.startedAtItsAddress === false &&
-        isElsewhere(member.state.addresses) &&
+        lacksStoredAddress(member.state.addresses) &&
         (member.identity.current().role === NodeRole.NODE_ROLE_MANAGER || !member.connected);
       if (mayBeClone) await this.#lookForOriginal(member);
       await this.runTransition(check).catch((error: unknown) =>

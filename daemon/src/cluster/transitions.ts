@@ -3,7 +3,7 @@ import { type JoinOptions, joinCluster, newCluster, recertify, restoreCluster } 
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isPublic } from "@creel/shared/public-address";
-import { addressChangeRequest, isElsewhere, withNodeAddresses } from "./address-changes.ts";
+import { addressChangeRequest, lacksStoredAddress, withNodeAddresses } from "./address-changes.ts";
 import { hostOf, managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
 import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
@@ -103,7 +103,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
           ? before
           : await resolve({ ...addressChangeRequest(before, advertiseAddr, dataPathAddr), followAddress });
       const isManager = stored.identity.role === NodeRole.NODE_ROLE_MANAGER;
-      const mayBeClone = stored.state.clone || (isManager && isElsewhere(before));
+      const mayBeClone = stored.state.clone || (isManager && lacksStoredAddress(before));
       const standing = mayBeClone
         ? await cloneGuard(dependencies, { ...stored, state: { ...stored.state, managers } }).claim()
         : {};

@@ -29,7 +29,7 @@ export async function notifyReady(logger: Logger, status = ""): Promise<void> {
 }
 
 /** What precedes the command of a process, so that it runs outside creeld's unit. Empty without systemd. */
-export function launcherOf(engineBinary: string): string[] {
+export function launcherCommand(engineBinary: string): string[] {
   return isSystemService() ? [resolve(engineBinary), "unit-exec", CONTAINERS_UNIT] : [];
 }
 

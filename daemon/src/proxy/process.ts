@@ -262,7 +262,7 @@ export function removeFiles(base: string): void {
 }
 
 /** The {@link ProxyProcess.base} of the processes that may be running, the oldest first. */
-export function basesIn(runDir: string): string[] {
+export function processBasePaths(runDir: string): string[] {
   const names = existsSync(runDir) ? readdirSync(runDir).filter((name) => name.endsWith(".pid")) : [];
   return names
     .map((name) => Number.parseInt(name, 10))

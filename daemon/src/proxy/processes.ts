@@ -3,7 +3,14 @@ import { createServer } from "node:net";
 import { basename, join } from "node:path";
 import { Backoff, type Clock, elapsed, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
 import { NodeActivity } from "./activity.ts";
-import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFiles } from "./process.ts";
+import {
+  killProxy,
+  type Ports,
+  type ProxyPaths,
+  ProxyProcess,
+  processBasePaths,
+  removeFiles,
+} from "./process.ts";
 
 const MIN_RETRY_MS = 100;
 const MAX_RETRY_MS = 5_000;
@@ -53,7 +60,7 @@ export class ProxyProcesses {
   /** Finds the processes of an earlier creeld, and returns the entries that they serve. */
   async adopt(): Promise<Record<string, string>> {
     let entries: Record<string, string> = {};
-    for (const base of basesIn(this.#paths.runDir)) {
+    for (const base of processBasePaths(this.#paths.runDir)) {
       try {
         const adopted = await ProxyProcess.adopt(base, this.#clock);
         const own = await adopted.dump();
@@ -163,7 +170,7 @@ export class ProxyProcesses {
       if (this.#detached) return;
       const { runDir } = this.#paths;
       mkdirSync(runDir, { recursive: true, mode: 0o700 });
-      const base = join(runDir, String(Number(basename(basesIn(runDir).at(-1) ?? "0")) + 1));
+      const base = join(runDir, String(Number(basename(processBasePaths(runDir).at(-1) ?? "0")) + 1));
       removeFiles(base);
       const started = await ProxyProcess.start(this.#paths, base, ports, predecessor, clock);
       this.#add(started);

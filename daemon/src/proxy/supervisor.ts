@@ -18,7 +18,7 @@ import type { EngineClient, HttpProxy, ProbeFailure } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
 import type { NodeActivity } from "./activity.ts";
 import { findTask, type LocalTask, refusalText, unroutableReason } from "./local-tasks.ts";
-import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
+import { killProxy, type ProxyPaths, processBasePaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
 import { TaskChecks } from "./task-checks.ts";
 
@@ -61,7 +61,7 @@ function addVisits(a: Visits, b: Visits | undefined): Visits {
 
 /** Kills the proxies of a node whose creeld is not running. */
 export function killProxies(roots: Roots): void {
-  for (const base of basesIn(pathsOf(roots).runDir)) killProxy(base);
+  for (const base of processBasePaths(pathsOf(roots).runDir)) killProxy(base);
 }
 
 /**

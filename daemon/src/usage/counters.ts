@@ -65,7 +65,7 @@ function countersOf({ id, name, spec, state }: Container, stats: ContainerStats)
     readAt: Number(stats.timeNanos) / 1e6,
     cpuSeconds: stats.cpuTotal / 1e9,
     memory: cache < stats.memory ? stats.memory - cache : stats.memory,
-    unreclaimable: unreclaimableOf(stats.memoryDetails),
+    unreclaimable: unreclaimableBytes(stats.memoryDetails),
     memoryLimit: stats.memoryLimit,
     pids: stats.pids,
     traffic: {
@@ -78,7 +78,7 @@ function countersOf({ id, name, spec, state }: Container, stats: ContainerStats)
 }
 
 /** From `memory.stat` of either cgroup version. */
-export function unreclaimableOf(stat: Record<string, number>): number {
+export function unreclaimableBytes(stat: Record<string, number>): number {
   return (stat.total_rss ?? stat.anon ?? 0) + (stat.total_shmem ?? stat.shmem ?? 0);
 }
 

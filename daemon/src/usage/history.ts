@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type Logger, type Millis, messageOf, Semaphore } from "@creel/shared";
 import type { HistoryReply, HistoryRequest } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { RESOLUTIONS } from "@creel/shared/usage-series";
-import { Ring } from "./ring.ts";
+import { RingBuffer } from "./ring.ts";
 import { MAX_NAME_BYTES, type Row, StepFile } from "./step-file.ts";
 
 /** A series takes 24 KB of memory. At this limit, a new series can only replace a stale one. */
@@ -29,8 +29,8 @@ export interface HistoryOptions {
 }
 
 interface Series {
-  seconds: Ring;
-  minutes: Ring;
+  seconds: RingBuffer;
+  minutes: RingBuffer;
   writtenAt: Millis;
 }
 
@@ -40,7 +40,7 @@ export class UsageHistory {
   /** Ordered from least to most recently written. */
   readonly #series = new Map<string, Series>();
   /** The minutes in which any series was measured. */
-  readonly #measured = new Ring(MINUTES.step, MINUTES.count, 0);
+  readonly #measured = new RingBuffer(MINUTES.step, MINUTES.count, 0);
   readonly #files: Record<"minutes" | "week", StepFile>;
   readonly #unsaved = new Set<number>();
   readonly #reads = new Semaphore(1, MAX_WAITING_READS);
@@ -156,7 +156,7 @@ export class UsageHistory {
       this.#series.delete(oldest[0]);
     }
     const ring = ({ step, count }: (typeof RESOLUTIONS)[number]) =>
-      new Ring(step, count, this.#options.columns.length);
+      new RingBuffer(step, count, this.#options.columns.length);
     return { seconds: ring(SECONDS), minutes: ring(MINUTES), writtenAt: now };
   }
 

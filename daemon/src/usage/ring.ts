@@ -1,7 +1,7 @@
 import type { Millis } from "@creel/shared";
 
 /** A ring buffer of mean values for the last `count` time steps. */
-export class Ring {
+export class RingBuffer {
   readonly #stepMs: number;
   readonly #count: number;
   readonly #width: number;

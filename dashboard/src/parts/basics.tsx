@@ -179,7 +179,7 @@ export function Search({ label }: { label: string }) {
 }
 
 /** Filters items to those whose text contains all words in the search field. */
-export function searched<T>(items: Iterable<T>, textOf: (item: T) => string): T[] {
+export function filterBySearch<T>(items: Iterable<T>, textOf: (item: T) => string): T[] {
   const words = parameter("q").toLowerCase().split(" ").filter(Boolean);
   return [...items].filter((item) => words.every((word) => textOf(item).toLowerCase().includes(word)));
 }

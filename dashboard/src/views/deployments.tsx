@@ -4,7 +4,7 @@ import { href } from "../address.ts";
 import { cluster, isJob, mayChange } from "../cluster.ts";
 import { explained } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, filterBySearch, Note, Page, Search, Time } from "../parts/basics.tsx";
 import { NONE, stateColumn } from "../parts/columns.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
@@ -121,7 +121,7 @@ export function Deployments({ stack }: { stack?: string }) {
       Each run of this command creates a deployment.
     </Empty>
   );
-  const found = searched(
+  const found = filterBySearch(
     value ?? [],
     ({ Stack, State, Author, Commit }) =>
       `${Stack} ${State} ${Author} ${Commit?.ID ?? ""} ${Commit?.Subject ?? ""}`,

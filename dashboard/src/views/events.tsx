@@ -1,7 +1,7 @@
 import type { Activity } from "@creel/shared/api/overview";
 import { hrefOf } from "../address.ts";
 import { cluster } from "../cluster.ts";
-import { Card, Empty, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, filterBySearch, Page, Search, Time } from "../parts/basics.tsx";
 
 export function EventsView() {
   return (
@@ -11,7 +11,7 @@ export function EventsView() {
       tools={<Search label="Filter events" />}
     >
       <Card>
-        <EventList events={searched(cluster.activity, ({ Text }) => Text)} />
+        <EventList events={filterBySearch(cluster.activity, ({ Text }) => Text)} />
       </Card>
     </Page>
   );

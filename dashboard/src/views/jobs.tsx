@@ -3,7 +3,7 @@ import { href } from "../address.ts";
 import { cluster, mayChange } from "../cluster.ts";
 import { duration } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, filterBySearch, Note, Page, Search, Time } from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
@@ -44,7 +44,7 @@ const ACTION: Column<Job> = {
 
 export function JobsView() {
   const { value, error } = useRead("GET /creel/jobs", undefined);
-  const jobs = searched(value ?? [], (job) => `${job.Name} ${resultOf(job)}`);
+  const jobs = filterBySearch(value ?? [], (job) => `${job.Name} ${resultOf(job)}`);
   const columns = [
     ...COLUMNS,
     ...(jobs.some(({ Runs }) => Runs[0]?.Message) ? [CAUSE] : []),

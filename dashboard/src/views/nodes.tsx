@@ -9,13 +9,13 @@ import {
   Card,
   Empty,
   Facts,
+  filterBySearch,
   labelList,
   Meter,
   Note,
   Page,
   ReadOnly,
   Search,
-  searched,
 } from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
 import { NodeFailureCard } from "../parts/node-failure.tsx";
@@ -60,7 +60,7 @@ const DETAILS: Column<NodeSummary>[] = [
 ];
 
 export function NodesView() {
-  const nodes = searched(
+  const nodes = filterBySearch(
     cluster.nodes.values(),
     (node) => `${node.Name} ${stateOf(node)} ${node.Role} ${node.Addr}`,
   );

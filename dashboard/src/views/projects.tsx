@@ -1,7 +1,7 @@
 import type { ProjectStack } from "@creel/shared/api/previews";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { href } from "../address.ts";
-import { Card, Note, searched, Time } from "../parts/basics.tsx";
+import { Card, filterBySearch, Note, Time } from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
@@ -53,7 +53,7 @@ const COLUMNS: Column<Row>[] = [
  */
 export function Projects({ states }: { states: Map<string, string> }) {
   const { value = [], error } = useRead("GET /creel/projects", {});
-  const rows = searched(
+  const rows = filterBySearch(
     value.map((each) => ({ ...each, state: states.get(each.Stack) ?? "stopped" })),
     ({ Project, Name, Stack, state, Addresses }) => [Project, Name, Stack, state, ...Addresses].join(" "),
   );

@@ -1,6 +1,6 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import { cluster } from "../cluster.ts";
-import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, filterBySearch, Note, Page, Search, Time } from "../parts/basics.tsx";
 import { NONE, replicasColumn, ServiceLink, stateColumn } from "../parts/columns.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
@@ -55,7 +55,7 @@ const COLUMNS: Column<HttpRoute>[] = [
 
 export function RoutesView() {
   const { value, error } = useRead("GET /creel/routes", {});
-  const routes = searched(value ?? [], (route) => `${route.ID} ${route.ServiceName} ${stateOf(route)}`);
+  const routes = filterBySearch(value ?? [], (route) => `${route.ID} ${route.ServiceName} ${stateOf(route)}`);
   const empty = (
     <Empty title="No routes yet" command="creel.http.hosts=shop.example">
       With this label, the reverse proxy on every node serves your service on its domain, with HTTPS.

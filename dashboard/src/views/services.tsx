@@ -3,7 +3,17 @@ import { href } from "../address.ts";
 import { cluster, isJob, mayChange, serviceNamed } from "../cluster.ts";
 import { bytes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Facts, labelList, Page, ReadOnly, Search, searched, Time } from "../parts/basics.tsx";
+import {
+  Card,
+  Empty,
+  Facts,
+  filterBySearch,
+  labelList,
+  Page,
+  ReadOnly,
+  Search,
+  Time,
+} from "../parts/basics.tsx";
 import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Log } from "../parts/log.tsx";
 import { Plots } from "../parts/plots.tsx";
@@ -15,7 +25,7 @@ import { Runs } from "./jobs.tsx";
 import { TaskTable } from "./tasks.tsx";
 
 export function ServicesView() {
-  const services = searched(
+  const services = filterBySearch(
     cluster.services.values(),
     ({ Name, State, Image, Mode }) => `${Name} ${State} ${Image} ${Mode}`,
   );

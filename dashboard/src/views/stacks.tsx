@@ -4,7 +4,7 @@ import { addUsage } from "@creel/shared/overview";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { plural } from "../format.ts";
-import { Card, Empty, Note, Page, Search, searched } from "../parts/basics.tsx";
+import { Card, Empty, filterBySearch, Note, Page, Search } from "../parts/basics.tsx";
 import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
@@ -67,7 +67,7 @@ export function StacksView() {
       <Card>
         <Table
           label="stacks"
-          items={searched(stacks(), ({ Name, State }) => `${Name} ${State}`)}
+          items={filterBySearch(stacks(), ({ Name, State }) => `${Name} ${State}`)}
           columns={COLUMNS}
           keyOf={({ Name }) => Name}
           sortedBy="State"

@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { bytes, cpu, rate } from "../format.ts";
-import { Card, Empty, Facts, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, Facts, filterBySearch, Page, Search, Time } from "../parts/basics.tsx";
 import { NodeLink, nameColumn, ServiceLink, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Log } from "../parts/log.tsx";
 import { Why } from "../parts/problems.tsx";
@@ -38,7 +38,10 @@ const COLUMNS: Column<TaskSummary>[] = [
 const ERROR: Column<TaskSummary> = { title: "Error", class: "text minor", cell: (task) => task.Error };
 
 export function TasksView() {
-  const tasks = searched(cluster.tasks.values(), (task) => `${task.Name} ${stateOf(task)} ${nodeName(task)}`);
+  const tasks = filterBySearch(
+    cluster.tasks.values(),
+    (task) => `${task.Name} ${stateOf(task)} ${nodeName(task)}`,
+  );
   return (
     <Page title="Tasks" tools={<Search label="Filter tasks" />}>
       <Card>

@@ -3,7 +3,7 @@ import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-v
 import { mayChange } from "../cluster.ts";
 import { bytes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
-import { Card, Empty, Facts, Note, Page, Search, State, searched, Time } from "../parts/basics.tsx";
+import { Card, Empty, Facts, filterBySearch, Note, Page, Search, State, Time } from "../parts/basics.tsx";
 import { NONE, NodeLink, ServiceLink, stateColumn } from "../parts/columns.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -144,7 +144,7 @@ export function VolumesView() {
   const measured = useRead("GET /creel/volumes", { sizes: true }, SIZES_MS).value ?? [];
   const backups = useRead("GET /creel/backups", {}).value;
   const operations = useRead("GET /creel/operations", undefined).value ?? [];
-  const volumes = searched(
+  const volumes = filterBySearch(
     value ?? [],
     ({ Name, Node, State, Services }) => `${Name} ${Node} ${State} ${Services}`,
   );

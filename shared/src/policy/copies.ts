@@ -85,17 +85,17 @@ export function updateOrder(current: Version, next: Version): Order & { overlap:
   // Symlinks and volumes can hide that two places are the same, so any two writers count as sharing their data.
   const writers = [next.data.written, current.data.written];
   const contested = writers.every(({ length }) => length > 0) ? writers.flat() : [];
-  const obstacle = overlapObstacle(current, next, contested);
+  const conflict = overlapConflict(current, next, contested);
   const needsHttp = contested.length > 0 && next.servesVisitors;
-  const overlap = obstacle ? "OVERLAP_NEVER" : needsHttp ? "OVERLAP_IF_HTTP" : "OVERLAP_ALWAYS";
+  const overlap = conflict ? "OVERLAP_NEVER" : needsHttp ? "OVERLAP_IF_HTTP" : "OVERLAP_ALWAYS";
   if (next.copies.wantsStartFirst) return { ...startFirst("its update order says so"), overlap };
   const reason = needsHttp
     ? "its replicas already share their data; only if it responds to HTTP"
     : `serves visitors, and ${next.data.written.length > 0 ? "did not write to a" : "writes to no"} volume`;
-  return { ...(obstacle ? stopFirst(obstacle) : startFirst(reason)), overlap };
+  return { ...(conflict ? stopFirst(conflict) : startFirst(reason)), overlap };
 }
 
-function overlapObstacle(current: Version, next: Version, contested: Mount[]): string | undefined {
+function overlapConflict(current: Version, next: Version, contested: Mount[]): string | undefined {
   const { copies, role, stack } = next;
   if (copies.exclusive) return copies.exclusive;
   if (current.copies.exclusive) return `in the running version: ${current.copies.exclusive}`;

@@ -64,7 +64,7 @@ async function search(address: string, hosts: string[], roots: string[]): Promis
     if (wanted.size === 0) break;
     for await (const path of filesBelow(root, KEY_DEPTH)) {
       if (!/\.(key|pem|json)$|\/[^.]+$/.test(path)) continue;
-      for (const key of keysIn(String((await readSmallFile(path)) ?? "")))
+      for (const key of parsePrivateKeys(String((await readSmallFile(path)) ?? "")))
         for (const each of wanted) {
           if (!each.chain[0]?.checkPrivateKey(key)) continue;
           found[each.host] = each.chain.join("") + key.export({ type: "pkcs8", format: "pem" });
@@ -76,7 +76,7 @@ async function search(address: string, hosts: string[], roots: string[]): Promis
 }
 
 /** The private keys in a PEM file, or in Traefik's acme.json, which has them in base 64. */
-export function keysIn(text: string): KeyObject[] {
+export function parsePrivateKeys(text: string): KeyObject[] {
   const decoded = [...text.matchAll(/"key":\s*"([\w+/=]+)"/gi)].map(([, value = ""]) =>
     Buffer.from(value, "base64"),
   );

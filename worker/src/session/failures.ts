@@ -7,7 +7,7 @@ const MIN_REPORTED = 3;
 const MAX_REASON_LENGTH = 300;
 
 /** Counts the sessions that fail in a row although the leader stays the same. */
-export class FailureSeries {
+export class SessionFailureCounter {
   readonly #clock: Clock;
   #series: SessionFailures | undefined;
   #term: number | undefined;

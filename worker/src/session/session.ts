@@ -13,7 +13,7 @@ import {
 import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { DispatcherConnector } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
-import { FailureSeries } from "./failures.ts";
+import { SessionFailureCounter } from "./failures.ts";
 import { RemovalEvidence } from "./removal.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";
 
@@ -41,7 +41,7 @@ export interface SessionOptions {
 
 /** Keeps a stream to the leader open: finds the leader, and reconnects when a stream ends. */
 export class Session {
-  readonly failures: FailureSeries;
+  readonly failures: SessionFailureCounter;
   readonly #options: SessionOptions;
   readonly #stop = new AbortController();
   #managers: string[];
@@ -59,7 +59,7 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.failures = new FailureSeries(options.clock);
+    this.failures = new SessionFailureCounter(options.clock);
     this.#managers = [...options.managers];
   }
 

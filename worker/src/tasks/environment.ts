@@ -9,7 +9,7 @@ import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
 import type { ServiceThrottle } from "./throttle.ts";
-import type { Intent } from "./volumes.ts";
+import type { TaskIntent } from "./volumes.ts";
 
 /** Dependencies of the task runners. */
 export interface TaskEnvironment {
@@ -40,14 +40,14 @@ export interface TaskEnvironment {
 export interface RunnerEnvironment extends TaskEnvironment {
   calls: EngineCalls;
   throttle: ServiceThrottle;
-  intentOf(container: Container): Intent;
+  intentOf(container: Container): TaskIntent;
   /** The task other than `taskId` that has the container. */
   ownerOf(containerId: string, taskId: string): ContainerOwner | undefined;
 }
 
 /** A task whose container is reused by a later task. */
 export interface ContainerOwner {
-  readonly intent: Intent;
+  readonly intent: TaskIntent;
   /** Gives up control of the container during `create`, and permanently if `create` returns the same id. */
   handOver(create: () => Promise<string>): Promise<string>;
 }

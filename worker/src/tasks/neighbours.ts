@@ -3,7 +3,7 @@
 import type { ContainerSpec as TaskContainer } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
-import type { Intent } from "./volumes.ts";
+import type { TaskIntent } from "./volumes.ts";
 
 const SERVICE_NAME_LABEL = "com.docker.swarm.service.name";
 const JOINED = "container:";
@@ -12,7 +12,7 @@ const JOINED = "container:";
 export function neighboursOf(
   task: TaskContainer,
   containers: Container[],
-  intentOf: (container: Container) => Intent,
+  intentOf: (container: Container) => TaskIntent,
 ): Map<string, string> {
   const running = containers
     .filter((each) => each.state?.status === "running" && intentOf(each) === "wanted")

@@ -43,7 +43,7 @@ export function interrupted({ spec }: Task, cause = ""): TaskOutcome {
 }
 
 /** The outcome of a task that was stopped before this step. */
-export const shutdownBefore = (step: string): TaskOutcome => ({
+export const stoppedBeforeStep = (step: string): TaskOutcome => ({
   state: TaskState.TASK_STATE_SHUTDOWN,
   message: `shutdown before it was ${step}`,
 });

@@ -10,7 +10,7 @@ import type { TaskEnvironment } from "./environment.ts";
 const INVALID_PATH = ["ENAMETOOLONG", "ELOOP", "ERR_INVALID_ARG_VALUE"];
 
 /** Records and checks the disk behind each mount. Returns why one of them cannot be used, if any. */
-export async function placeProblem(
+export async function checkMountDisks(
   { places, context }: TaskEnvironment,
   mounts: Mount[],
   task?: Task,

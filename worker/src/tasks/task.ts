@@ -19,16 +19,16 @@ import {
   CONTAINER_GONE,
   failed,
   interrupted,
-  shutdownBefore,
+  stoppedBeforeStep,
   type TaskFailure,
   type TaskOutcome,
 } from "./outcomes.ts";
-import { placeProblem } from "./places.ts";
+import { checkMountDisks } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
 import { Supervision } from "./supervision.ts";
-import { hasEnded, type Intent, volumeWaitReason } from "./volumes.ts";
+import { hasEnded, type TaskIntent, volumeWaitReason } from "./volumes.ts";
 
 /** Initial poll interval while waiting for the previous user of a volume to exit. */
 const VOLUME_POLL_MS = 100;
@@ -104,7 +104,7 @@ export class TaskRunner {
     return this.#containerId;
   }
 
-  get intent(): Intent {
+  get intent(): TaskIntent {
     if (this.#ended) return "ended";
     return this.#ending || this.#isUnwanted ? "stopping" : "wanted";
   }
@@ -212,7 +212,7 @@ export class TaskRunner {
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
     // an earlier release has not recorded the disks of a running task
-    if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#placeProblem();
+    if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#checkMountDisks();
     const prepare = async (): Promise<TaskOutcome | undefined> => {
       const outcome = await this.#prepare();
       if (outcome || this.#awaitsManagers || this.#writesData) return outcome;
@@ -285,14 +285,14 @@ export class TaskRunner {
   /** Brings the task to READY, unless it ends. */
   async #prepare(): Promise<TaskOutcome | undefined> {
     const { calls } = this.#env;
-    if (this.#isUnwanted) return shutdownBefore("prepared");
+    if (this.#isUnwanted) return stoppedBeforeStep("prepared");
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
     this.#report(TaskState.TASK_STATE_PREPARING, "preparing");
     try {
       // creating the container creates a missing directory
-      if (this.#hasPlaces && !(await this.#waitForDisks())) return shutdownBefore("prepared");
+      if (this.#hasPlaces && !(await this.#waitForDisks())) return stoppedBeforeStep("prepared");
       const id = await this.#preparation.container(this.#isReused ? this.#containerId : undefined);
-      if (id === undefined) return shutdownBefore("prepared");
+      if (id === undefined) return stoppedBeforeStep("prepared");
       this.#containerId = id;
       // so that a conflict shows while the previous task still runs
       if (this.#task.spec.container.sent)
@@ -312,15 +312,15 @@ export class TaskRunner {
   /** Starts the container, unless the task ends. */
   async #start(): Promise<TaskOutcome | undefined> {
     const { engine, calls } = this.#env;
-    if (this.#isUnwanted) return shutdownBefore("started");
+    if (this.#isUnwanted) return stoppedBeforeStep("started");
     const { sent, runOptions } = this.#task.spec?.container ?? {};
     const needsAdmission = this.#env.admit && this.#task.spec.container.mounts.length > 0;
     let attempts = 0;
     try {
-      if (this.#hasPlaces && !(await this.#waitForDisks())) return shutdownBefore("started");
+      if (this.#hasPlaces && !(await this.#waitForDisks())) return stoppedBeforeStep("started");
       if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
       if (needsAdmission) await this.#waitForLease();
-      if (this.#isUnwanted) return shutdownBefore("started");
+      if (this.#isUnwanted) return stoppedBeforeStep("started");
       this.#startedAt = this.#env.clock.now();
       this.#report(TaskState.TASK_STATE_STARTING, "starting");
       if (runOptions?.startedByClient) {
@@ -329,7 +329,7 @@ export class TaskRunner {
           "the client that starts the task",
           async () => !neverStarted(await inspect()) || undefined,
         );
-        return isStarted ? undefined : shutdownBefore("started");
+        return isStarted ? undefined : stoppedBeforeStep("started");
       }
       await calls.retry(async () => {
         // An attempt whose response was lost may already have run the process to completion.
@@ -350,14 +350,14 @@ export class TaskRunner {
     return this.#env.places !== undefined && Boolean(this.#task.spec?.container?.mounts.length);
   }
 
-  #placeProblem(): Promise<string | undefined> {
-    return placeProblem(this.#env, this.#task.spec.container.mounts, this.#task);
+  #checkMountDisks(): Promise<string | undefined> {
+    return checkMountDisks(this.#env, this.#task.spec.container.mounts, this.#task);
   }
 
   /** False if the task was stopped in the meantime. */
   async #waitForDisks(): Promise<boolean> {
     for (; !this.#isUnwanted; await sleep(this.#env.clock, DISK_POLL_MS)) {
-      const text = await this.#env.calls.retry(() => this.#placeProblem());
+      const text = await this.#env.calls.retry(() => this.#checkMountDisks());
       if (text === undefined) return true;
       if (text !== this.#status?.err)
         this.#report(this.#state, "waiting for a disk", { code: TaskError.TASK_ERROR_VOLUME_IN_USE, text });

@@ -7,7 +7,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
 import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
-import { placeProblem } from "./places.ts";
+import { checkMountDisks } from "./places.ts";
 import { TaskRunner } from "./task.ts";
 import { ServiceThrottle } from "./throttle.ts";
 
@@ -55,7 +55,7 @@ export class Tasks {
   async resume(taskId: string): Promise<void> {
     const container = this.#adopted.get(taskId);
     if (!container?.state?.interrupted || container.state.status !== "exited") return;
-    if (await placeProblem(this.#env, container.spec.mounts)) return;
+    if (await checkMountDisks(this.#env, container.spec.mounts)) return;
     try {
       await this.#engine.startContainer(container.id);
       this.#adopted.set(taskId, await this.#engine.inspectContainer(container.id));

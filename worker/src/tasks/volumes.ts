@@ -9,7 +9,7 @@ import { isUsersLabel } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 
 /** Whether a container's task should keep running, is being stopped, or has ended. */
-export type Intent = "wanted" | "stopping" | "ended";
+export type TaskIntent = "wanted" | "stopping" | "ended";
 
 /** Throws unless this node has the volumes with the task's data: the engine would create empty ones. */
 export async function checkVolumes(engine: Pick<Engine, "volumeCreatedAt">, task: Task): Promise<void> {
@@ -42,7 +42,7 @@ export async function updateVolumeLabels(
 export function volumeWaitReason(
   id: string,
   containers: Container[],
-  intentOf: (container: Container) => Intent,
+  intentOf: (container: Container) => TaskIntent,
 ): string {
   const own = containers.find((container) => container.id === id);
   const siblings = containers.filter(

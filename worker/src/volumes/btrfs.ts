@@ -7,7 +7,7 @@ import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, mountPointsIn } from "./mount-points.ts";
-import { hasSeenAll, isInstalled, lastLines, runProgram } from "./programs.ts";
+import { isInstalled, isScanComplete, lastLines, runProgram } from "./programs.ts";
 
 const BTRFS = 0x9123683e;
 /** The inode number of the root of every subvolume. */
@@ -42,7 +42,9 @@ export async function planSnapshots(
   // a snapshot lacks the subvolumes below its root
   const nested = `-mindepth 1 -type d -inum ${ROOT_INODE} -print -quit`.split(" ");
   const scan = await runProgram(context, ["find", ...sources, ...nested], { lowPriority: true });
-  return hasSeenAll(scan) && scan.output?.length === 0 ? { subvolumes: [...subvolumes], paths } : undefined;
+  return isScanComplete(scan) && scan.output?.length === 0
+    ? { subvolumes: [...subvolumes], paths }
+    : undefined;
 }
 
 /** Returns false if a snapshot fails, as it does outside the data root's file system. Clean up with {@link removeSnapshots}. */

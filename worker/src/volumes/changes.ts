@@ -12,7 +12,7 @@ import {
   changedAfter,
   FILE_TIME_LAG_MS,
   flush,
-  hasSeenAll,
+  isScanComplete,
   lastLines,
   runProgram,
   splitAtNul,
@@ -36,7 +36,7 @@ export interface Changes {
 }
 
 /** A pass of a copy to another folder or node. */
-export interface Pass {
+export interface CopyPass {
   /** The `at` of the last pass that has arrived; 0: this is the first. */
   changedSince: number;
   last: boolean;
@@ -93,7 +93,7 @@ function possiblyMovedFolders({ folders, touched }: Changes, isRootsParentTouche
 }
 
 /** Returns the total size for the first pass. For later ones it lists the changed files, and the moved folders with a final slash. */
-export async function changesOf(context: StepContext, path: string, pass: Pass): Promise<Offered> {
+export async function changesOf(context: StepContext, path: string, pass: CopyPass): Promise<Offered> {
   const { changedSince, last, at = context.clock.now(), marginMs = 0, isMirror } = pass;
   if (!last) await flush(context, path);
   const since = changedSince === 0 ? undefined : changedSince - marginMs - FILE_TIME_LAG_MS;
@@ -121,7 +121,7 @@ export async function changesOf(context: StepContext, path: string, pass: Pass):
 export async function trackFolders(
   { runDir }: Pick<StepContext, "runDir">,
   source: string,
-  { changedSince, at, purpose = "" }: Pick<Pass, "changedSince" | "purpose"> & { at: number },
+  { changedSince, at, purpose = "" }: Pick<CopyPass, "changedSince" | "purpose"> & { at: number },
   folders: Folders,
 ): Promise<Folders | undefined> {
   const file = join(runDir, "folders", hash("sha256", purpose + source));
@@ -139,7 +139,7 @@ export async function trackFolders(
 /** Runs find, and returns its NUL-separated output as Latin-1. Tolerates files that vanish meanwhile. */
 export async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
   const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
-  if (!hasSeenAll({ code, output, errors }))
+  if (!isScanComplete({ code, output, errors }))
     throw permanentError(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
   if (!output) throw permanentError(`${root} has too many folders and changed files`);
   return splitAtNul(output);

@@ -14,7 +14,7 @@ import { DATA } from "./mirror.ts";
 import { patchFile } from "./patch.ts";
 import { flush, outputOf, requireProgram, splitAtNul } from "./programs.ts";
 import { rsync, rsyncLocally } from "./rsync.ts";
-import { requireExchangeable, scratchFor } from "./scratch.ts";
+import { ensureScratchVolume, requireExchangeable } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
 import { dataVolume, findVolume, requireUnused } from "./volume.ts";
 
@@ -23,7 +23,10 @@ export function copy(outer: StepContext, request: Copy): Promise<void> {
   return withDiskReserve(outer, async (context) => {
     const { bytes, labels } = request.offered;
     requireProgram("rsync");
-    const { mountpoint } = await scratchFor(context, request.volume, { labels, empty: request.first });
+    const { mountpoint } = await ensureScratchVolume(context, request.volume, {
+      labels,
+      empty: request.first,
+    });
     if (request.first) {
       if (await findVolume(context, request.volume))
         await requireUnused(context, await dataVolume(context, request.volume, 0));
@@ -44,7 +47,7 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
   const source = await resolveDataPlace(outer, from, 0);
   if (last) await requireUnused(outer, source);
   if (first) await requireExchangeable(outer, to);
-  const scratch = await scratchFor(outer, to, { labels, empty: first });
+  const scratch = await ensureScratchVolume(outer, to, { labels, empty: first });
   const target = isFolder(to) ? join(stagingDirOf(outer, to), DATA) : scratch.mountpoint;
   if (first && isFolder(to)) await removeTree(target);
   mkdirSync(target, { recursive: true, mode: 0o700 });

@@ -39,7 +39,7 @@ export function stagingDirOf({ operationId }: StepContext, name: string): string
 }
 
 /** Whether the swap's plan file exists. From then on the swap is always completed, even after a crash. */
-export function hasBegunExchange(context: StepContext, name: string): boolean {
+export function hasStartedSwap(context: StepContext, name: string): boolean {
   return pathExists(join(stagingDirOf(context, name), "plan"));
 }
 
@@ -52,7 +52,7 @@ export async function installFolder(
 ): Promise<string> {
   const [path, stage] = [resolved(name), stagingDirOf(context, name)];
   const [from, kept] = [taken ?? join(stage, DATA), siblingPath(path, suffix)];
-  if (!hasBegunExchange(context, name)) {
+  if (!hasStartedSwap(context, name)) {
     if (!pathExists(from)) throw permanentError(`${from} was removed from ${hostname()}`);
     await requireUnused(context, { name, mountpoint: path });
     context.signal.throwIfAborted();
@@ -66,7 +66,7 @@ export async function installFolder(
 /** Completes an interrupted swap, and removes the staging directory. */
 export async function cleanUpStaging(context: StepContext, name: string): Promise<void> {
   const stage = stagingDirOf(context, name);
-  if (hasBegunExchange(context, name)) exchange(resolved(name), stage);
+  if (hasStartedSwap(context, name)) exchange(resolved(name), stage);
   await removeTree(stage);
 }
 

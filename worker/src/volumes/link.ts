@@ -8,7 +8,7 @@ import type { VolumeEnvironment } from "./environment.ts";
 import { type ProgramOptions, startProgram } from "./programs.ts";
 
 /** How the receiving rsync connects to the sending one. */
-export interface Link {
+export interface RsyncConnection {
   /** rsync's "remote shell". */
   shell: string;
   options: ProgramOptions;
@@ -20,7 +20,7 @@ export async function openLink(
   { identity, engineBinary }: Pick<VolumeEnvironment, "identity" | "engineBinary">,
   { fromAddr, fromNodeId, offered }: Pick<Copy, "fromAddr" | "fromNodeId" | "offered">,
   onReceived: (bytes: number) => void,
-): Promise<Link> {
+): Promise<RsyncConnection> {
   if (offered.relayTicket !== undefined) {
     const connection = await connectForHandOver(fromAddr, identity, fromNodeId, offered.relayTicket);
     return {

@@ -47,7 +47,7 @@ interface OpenOffer extends Tickets {
 }
 
 /** The volumes that other nodes may read now. */
-export class Offers {
+export class VolumeOffers {
   readonly #environment: VolumeEnvironment;
   readonly #open = new Set<OpenOffer>();
   readonly #streams = new Set<Duplex>();

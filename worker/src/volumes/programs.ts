@@ -173,7 +173,7 @@ export function lastLines(text: string, count = 3): string {
 }
 
 /** Whether find has seen all entries but those that vanished meanwhile. */
-export function hasSeenAll({ code, errors }: ProgramResult): boolean {
+export function isScanComplete({ code, errors }: ProgramResult): boolean {
   return code === 0 || (errors !== "" && errors.replace(/^.*No such file or directory\n/gm, "") === "");
 }
 

@@ -19,7 +19,7 @@ import { withDiskReserve } from "./disk-space.ts";
 import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
 import { throwIfOomKilled } from "./out-of-memory.ts";
-import { scratchFor } from "./scratch.ts";
+import { ensureScratchVolume } from "./scratch.ts";
 
 const POLL_MS = 250;
 /** Time allowed for a database to recover its restored files, and for a program to start on empty volumes. */
@@ -87,7 +87,7 @@ async function isolatedMount(
     const isHarmless = mount.type === "tmpfs" || (mount.type === "bind" && readOnly);
     return isHarmless ? mount : Mount.fromPartial({ type: "volume", target });
   }
-  const scratch = await scratchFor(context, name, {});
+  const scratch = await ensureScratchVolume(context, name, {});
   return Mount.fromPartial(
     path
       ? { type: "bind", source: join(scratch.mountpoint, path.slice(name.length)), target, readOnly }

@@ -13,7 +13,7 @@ import { removeRestoreContainer } from "./dump.ts";
 import { permanentError, type StepContext, type VolumeEnvironment } from "./environment.ts";
 import {
   cleanUpStaging,
-  hasBegunExchange,
+  hasStartedSwap,
   installFolder,
   resolveDataPlace,
   resolved,
@@ -38,7 +38,7 @@ import {
 const SCRATCH_FOR_LABEL = "creel.scratch-for";
 
 /** Gets or creates the operation's scratch volume for `name`. With `empty`, an existing one is recreated. */
-export async function scratchFor(
+export async function ensureScratchVolume(
   context: StepContext,
   name: string,
   options: { labels?: Record<string, string>; empty?: boolean },
@@ -83,7 +83,7 @@ export async function install(context: StepContext, request: Install): Promise<P
   for (const name of request.volumes) {
     const undoSource = undoSourceOf(name);
     // an empty scratch volume lets the cleanup find the staging directory
-    if (isFolder(name)) await scratchFor(context, name, {});
+    if (isFolder(name)) await ensureScratchVolume(context, name, {});
     // the lineage of a file or mount point does not move with its content
     const source = isFolder(name) && (undoSource ?? join(stagingDirOf(context, name), DATA));
     const lineage = source && pathExists(source) ? await readLineage(context, source) : undefined;
@@ -111,7 +111,7 @@ async function requireUndoSource(
 ): Promise<void> {
   if (undoSource === undefined) return;
   const isThere = isFolder(name)
-    ? pathExists(undoSource) || hasBegunExchange(context, name)
+    ? pathExists(undoSource) || hasStartedSwap(context, name)
     : (await findVolume(context, undoSource)) || (await findVolume(context, keptNameOf(name, suffix)));
   if (!isThere)
     throw permanentError(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);

@@ -25,7 +25,7 @@ import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { doKeptCopyStep } from "./kept-copies.ts";
 import { doLineageStep } from "./lineage.ts";
 import { MirrorKeeper } from "./mirror-keeper.ts";
-import { Offers } from "./offers.ts";
+import { VolumeOffers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
 import { listSnapshots, openRepository } from "./repository.ts";
 import { tryService } from "./restore-test.ts";
@@ -108,7 +108,7 @@ type Result = Partial<StepResult> | undefined;
  * Runs each operation's steps one at a time. A new step aborts the previous one; a deposed leader's older version is rejected.
  */
 class StepRunner {
-  readonly offers: Offers;
+  readonly offers: VolumeOffers;
   readonly sources: WalSources;
   readonly #receivers: WalReceivers;
   readonly #environment: VolumeEnvironment;
@@ -125,7 +125,7 @@ class StepRunner {
   constructor(environment: VolumeEnvironment, recovered: Promise<void>) {
     this.#environment = environment;
     this.#recovered = recovered;
-    this.offers = new Offers(environment);
+    this.offers = new VolumeOffers(environment);
     this.sources = new WalSources(environment);
     this.#receivers = new WalReceivers(environment);
     this.#mirrors = new MirrorKeeper(environment);

@@ -14,7 +14,7 @@ import { stagingDirOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
 import { flush } from "./programs.ts";
 import { isResticAtLeast, restic } from "./restic.ts";
-import { requireExchangeable, scratchFor } from "./scratch.ts";
+import { ensureScratchVolume, requireExchangeable } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
@@ -26,7 +26,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     // restore the data even if a registry is unavailable
     await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
-    const scratch = await scratchFor(context, request.volume, { empty: true });
+    const scratch = await ensureScratchVolume(context, request.volume, { empty: true });
     const isFiles = method !== "dump" && method !== "state";
     // a volume is unpacked next to its scratch directory, so that removing the scratch volume always cleans it up
     const isStaged = isFolder(request.volume) && !trial;

@@ -2,7 +2,7 @@ import type { Dockerfile, DockerfileWarning } from "@creel/builder";
 import { maxOf, messageOf, minOf } from "@creel/shared";
 import { sourceOf } from "../errors.ts";
 import { toRange } from "../status.ts";
-import type { Answer } from "./answer.ts";
+import type { SubrequestResult } from "./answer.ts";
 
 type Lines = DockerfileWarning["lines"];
 interface Source {
@@ -15,7 +15,7 @@ const AROUND = 2;
 const RULER = "-".repeat(20);
 
 /** `docker build --check`: warnings, and the error that would fail the build. */
-export async function lint(inspect: () => Promise<Dockerfile>): Promise<Answer> {
+export async function lint(inspect: () => Promise<Dockerfile>): Promise<SubrequestResult> {
   try {
     const dockerfile = await inspect();
     return report(dockerfile.warnings, dockerfile);

@@ -1,6 +1,6 @@
 import type { BuildRequest, Dockerfile } from "@creel/builder";
 import { unsupportedRequest } from "../errors.ts";
-import type { Answer } from "./answer.ts";
+import type { SubrequestResult } from "./answer.ts";
 import { lint } from "./lint.ts";
 import { outline } from "./outline.ts";
 import { table } from "./table.ts";
@@ -54,7 +54,7 @@ async function answer(
   name: string,
   request: BuildRequest,
   inspect: () => Promise<Dockerfile>,
-): Promise<Answer> {
+): Promise<SubrequestResult> {
   switch (name) {
     case "frontend.outline":
       return outline(await inspect(), request);

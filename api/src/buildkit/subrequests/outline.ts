@@ -1,6 +1,6 @@
 import type { BuildRequest, Dockerfile, DockerfileWarning } from "@creel/builder";
 import { toRange } from "../status.ts";
-import type { Answer } from "./answer.ts";
+import type { SubrequestResult } from "./answer.ts";
 import { table } from "./table.ts";
 
 type Stage = Dockerfile["stages"][number];
@@ -20,7 +20,7 @@ interface Mounted extends Parameter {
 }
 
 /** `docker build --call=outline`: the arguments, secrets and ssh agents that a target uses. */
-export function outline(dockerfile: Dockerfile, { target, buildArgs }: BuildRequest): Answer {
+export function outline(dockerfile: Dockerfile, { target, buildArgs }: BuildRequest): SubrequestResult {
   const stage = findStage(dockerfile.stages, target) ?? dockerfile.stages.at(-1);
   const stages = stage ? withDependencies(dockerfile.stages, stage) : [];
   const args = argumentsOf(dockerfile, stages, buildArgs);

@@ -1,10 +1,10 @@
 import type { Dockerfile } from "@creel/builder";
 import { toRange } from "../status.ts";
-import type { Answer } from "./answer.ts";
+import type { SubrequestResult } from "./answer.ts";
 import { table } from "./table.ts";
 
 /** `docker build --call=targets`: the stages that can be built. */
-export function targets({ stages, text }: Dockerfile): Answer {
+export function targets({ stages, text }: Dockerfile): SubrequestResult {
   const found = stages.map((stage, i) => ({
     ...(stage.name !== "" && { name: stage.name }),
     ...(i === stages.length - 1 && { default: true }),

@@ -13,7 +13,7 @@ import { permanentError, type StepContext } from "../environment.ts";
 import { resolveDataPlace } from "../folders.ts";
 import { DATA, Mirror, STANDBY } from "../mirror.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
-import type { Offers } from "../offers.ts";
+import type { VolumeOffers } from "../offers.ts";
 import { whilePaused } from "../pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram, splitAtNul } from "../programs.ts";
 import { isActive, type Place, usersOf } from "../volume.ts";
@@ -34,7 +34,7 @@ const placesOf = (context: StepContext, { sources }: StandbyCopy): Promise<Place
 export async function capture(
   context: StepContext,
   keeper: MirrorKeeper,
-  offers: Offers,
+  offers: VolumeOffers,
   { copy, capacity: standbyCapacity }: StandbyStep,
 ): Promise<Captured> {
   const places = await placesOf(context, copy);
@@ -108,7 +108,7 @@ async function finish(context: StepContext, places: Place[], mirrors: Mirror[]):
 /** Offers the data of stopped writers without a mirror, since their disk may be full or read-only. */
 export async function captureLast(
   context: StepContext,
-  offers: Offers,
+  offers: VolumeOffers,
   copy: StandbyCopy,
 ): Promise<Captured> {
   const captured = Captured.fromPartial({ version: await versionOfLast(context, copy) });

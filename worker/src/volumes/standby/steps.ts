@@ -1,7 +1,7 @@
 import type { StandbyStep, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { StepContext } from "../environment.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
-import type { Offers } from "../offers.ts";
+import type { VolumeOffers } from "../offers.ts";
 import { prefetch } from "../unpack.ts";
 import { capture, captureLast, versionOf, versionOfLast } from "./source.ts";
 import { listCopies, measure, prune, receive } from "./store.ts";
@@ -11,7 +11,7 @@ import { setAside, unpackStandby } from "./unpack.ts";
 export async function doStandbyStep(
   context: StepContext,
   keeper: MirrorKeeper,
-  offers: Offers,
+  offers: VolumeOffers,
   step: StandbyStep,
 ): Promise<Partial<StepResult> | undefined> {
   switch (step.action) {

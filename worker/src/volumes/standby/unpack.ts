@@ -15,7 +15,7 @@ import { markAsCopyOf } from "../lineage.ts";
 import { DATA } from "../mirror.ts";
 import { flush, outputOf, runProgram } from "../programs.ts";
 import { rsyncLocally } from "../rsync.ts";
-import { requireExchangeable, scratchFor } from "../scratch.ts";
+import { ensureScratchVolume, requireExchangeable } from "../scratch.ts";
 import { move } from "../volume.ts";
 import { completeGeneration } from "./store.ts";
 
@@ -30,7 +30,7 @@ export async function unpackStandby(context: StepContext, step: StandbyStep): Pr
   const isFile = !statSync(from).isDirectory();
   if (isFile && !isFolder(volume)) throw permanentError(`${step.volume} is a file: restore it to a path`);
   await requireExchangeable(context, volume);
-  const scratch = await scratchFor(context, volume, { empty: true });
+  const scratch = await ensureScratchVolume(context, volume, { empty: true });
   const to = isFolder(volume) ? join(stagingDirOf(context, volume), DATA) : scratch.mountpoint;
   if (isFolder(volume)) {
     await removeTree(dirname(to));
