@@ -9,7 +9,7 @@ import { NOTICES, noticesOf } from "./notices.ts";
 import { packNpm } from "./npm.ts";
 import { version } from "./tree.ts";
 
-/** What the language has gained since Node 20. */
+/** Polyfills for the JavaScript features that Node 20 lacks. */
 const POLYFILLS = [
   "iterator",
   "set",
@@ -32,7 +32,7 @@ const BUILD_OPTIONS: BuildOptions = {
   logLevel: "error",
 };
 
-/** Makes the npm package of `creel` alone, which runs on the user's own Node on any system. Returns its path. */
+/** Builds the client-only npm package, which runs on the user's Node on any platform. Returns its path. */
 export function packClient(directory: string, publisher?: Publisher): string {
   const { license, engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const description = "The command line of Creel, a container orchestrator for small teams.";
@@ -55,7 +55,7 @@ export function packClient(directory: string, publisher?: Publisher): string {
       ...BUILD_OPTIONS,
       entryPoints: [join(root, manifest.bin.creel)],
       outfile: join(tree, manifest.bin.creel),
-      // npm reads this line to make the command, also on Windows.
+      // npm needs the shebang to create the command, even on Windows.
       banner: { js: "#!/usr/bin/env node" },
     });
     cpSync(join(root, "LICENSE"), join(tree, "LICENSE"));

@@ -1,4 +1,4 @@
-// The software of others that is in Creel's packages.
+// Lists the third-party software in Creel's packages.
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
@@ -7,18 +7,18 @@ import { type Architecture, targetOf } from "./native-build.ts";
 import { NODE_VERSION, nodePackage } from "./node.ts";
 
 export interface Component {
-  /** Where it comes from, as a type of package URLs. */
+  /** The type in its package URL (purl). */
   origin: "npm" | "cargo" | "generic";
   name: string;
   version: string;
-  /** An expression of SPDX. */
+  /** An SPDX license expression. */
   license: string;
   authors: string[];
   /** The files with its licences and notices. Some authors publish none. */
   licenseFiles: string[];
 }
 
-/** The crates that become a package's programs. */
+/** The crates that are compiled into a package's binaries. */
 const CRATES = ["creel-engine", "creel-oci", "creel-shim", "creel-proxy", "creel-lab", "node-raft-server"];
 const LICENSE_FILE =
   /^(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.(rs|[cm]?js|ts|json|py|sh|go)$)/i;
@@ -27,7 +27,7 @@ const NOT_BUNDLED = /^(node_modules|tests?|test_?data|examples?|benches|fuzz|doc
 const output = (cwd: string, program: string, ...args: string[]): string =>
   execFileSync(program, args, { cwd, encoding: "utf8", maxBuffer: 1 << 26, stdio: "pipe" });
 
-/** Also those of folders below, where a package has a copy of another project. */
+/** Finds licence files, also in subfolders, where a package may vendor another project. */
 export function licenseFilesIn(dir: string): string[] {
   return readdirSync(dir, { withFileTypes: true }).flatMap((entry) => {
     const path = join(dir, entry.name);
@@ -43,7 +43,7 @@ interface Locked {
   dependencies?: Record<string, string>;
 }
 
-/** The packages of npm that these need at run time. Each is named as the folder `from` would import it. */
+/** The npm packages that `wanted` needs at run time. Each name is resolved from the folder `from`. */
 function npmPackages(wanted: [from: string, name: string][]): Component[] {
   const locked: Record<string, Locked> = JSON.parse(
     readFileSync(join(root, "package-lock.json"), "utf8"),
@@ -83,12 +83,12 @@ interface Crate {
   version: string;
   license: string;
   authors: string[];
-  /** Null for Creel's own, and for patched copies. */
+  /** Null for Creel's own crates, and for patched copies. */
   source: string | null;
   manifest_path: string;
 }
 
-/** The crates that are linked: not those that only tests, build scripts and macros use. */
+/** The linked crates. Excludes those that only tests, build scripts and macros use. */
 function crates(target: string): Component[] {
   const cargo = (...args: string[]): string => output(root, "cargo", ...args, "--locked");
   const selection = [
@@ -107,13 +107,13 @@ function crates(target: string): Component[] {
     .filter(({ name, version }) => linked.has(`${name} v${version}`))
     .map(({ name, version, license, authors, manifest_path }) => ({
       ...{ origin: "cargo", name, version, authors },
-      // The older way to write a choice.
+      // Older crates write "MIT/Apache-2.0" for "MIT OR Apache-2.0".
       license: license.replace(/ *\/ */g, " OR "),
       licenseFiles: licenseFilesIn(dirname(manifest_path)),
     }));
 }
 
-/** Node, and what the compilers add to the programs. */
+/** Node, and the runtime libraries that the compilers link in. */
 function runtimes(architecture: Architecture): Component[] {
   const runtime = (
     name: string,
@@ -142,13 +142,13 @@ function runtimes(architecture: Architecture): Component[] {
   ];
 }
 
-/** Each once, in the order of their names. */
+/** Removes duplicates, and sorts by name. */
 export function distinct(components: Component[]): Component[] {
   const byKey = new Map(components.map((each) => [`${each.name} ${each.version} ${each.origin}`, each]));
   return [...byKey].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each);
 }
 
-/** What is in the client's own package. */
+/** The components of the client-only package. */
 export function clientComponents(): Component[] {
   return distinct(
     npmPackages([
@@ -158,10 +158,10 @@ export function clientComponents(): Component[] {
   );
 }
 
-/** What is in a package for nodes. */
+/** The components of a package for nodes. */
 export function nodeComponents(architecture: Architecture): Component[] {
   return distinct([
-    // The last two are the lab's.
+    // The lab needs commander and tar-stream.
     ...npmPackages([
       [".", "@creel/cli"],
       [".", "@creel/daemon"],

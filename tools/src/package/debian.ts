@@ -16,7 +16,7 @@ import { architectureOf } from "./native-build.ts";
 import { NOTICES } from "./notices.ts";
 import { version } from "./tree.ts";
 
-/** The oldest glibc that has all that the programs use of it. */
+/** The minimum glibc version that the binaries require. */
 function oldestGlibc(programs: string): string {
   const minor = readdirSync(programs).flatMap((name) =>
     [...readFileSync(join(programs, name), "latin1").matchAll(/\0GLIBC_2\.(\d+)\0/g)].map((match) =>
@@ -51,7 +51,7 @@ Description: container orchestrator for Docker's clients
  */
 export function packDebian(tree: string, directory: string, level: number): string {
   const architecture = architectureOf(join(tree, "build/native/creel-engine"));
-  // Links need the file system of the tree.
+  // Stage beside the tree, since links cannot cross file systems.
   const stage = `${tree}.debian`;
   const move = (from: string, to: string) => {
     mkdirSync(dirname(join(stage, to)), { recursive: true });
@@ -80,7 +80,7 @@ export function packDebian(tree: string, directory: string, level: number): stri
     cpSync(join(tree, "LICENSE"), join(stage, "usr/share/doc/creel/copyright"));
     symlinkSync(`../../../lib/creel/${NOTICES}`, join(stage, "usr/share/doc/creel", NOTICES));
     cpSync(join(tree, "systemd/creel.needrestart"), join(stage, "etc/needrestart/conf.d/creel.conf"));
-    // For daemon.json.
+    // The folder for daemon.json.
     mkdirSync(join(stage, "etc/creel"), { recursive: true });
     mkdirSync(join(stage, "usr/bin"));
     for (const name of ["creel", "creeld"])

@@ -1,10 +1,10 @@
-/** A page of the manual: its file's name, such as `creel-run.1`, and its text. */
+/** A man page: its file name, such as `creel-run.1`, and its text. */
 export interface ManPage {
   name: string;
   text: string;
 }
 
-/** Text as roff prints it, whatever characters it begins with or contains. */
+/** Escapes text so that roff prints it literally. */
 const escaped = (text: string) =>
   text
     .replaceAll("\\", "\\e")
@@ -22,7 +22,7 @@ function entries(lines: string[]): string[] {
   return found.flatMap(([term, text]) => [".TP", `.B ${escaped(term)}`, escaped(text.trim())]);
 }
 
-/** Makes a man page of what `--help` prints: usage, description, and lists below headings. */
+/** Converts the output of `--help` to a man page: usage, description, and lists below headings. */
 export function manPage(help: string, section: number, version: string): ManPage {
   const [usage = "", ...rest] = help.trimEnd().split("\n");
   const synopsis = usage.replace(/^Usage: /, "");

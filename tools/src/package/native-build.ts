@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { join } from "node:path";
 import { native, root } from "../root.ts";
 
-/** The architectures of nodes by Debian's names, with those of npm and of compilers, and their numbers in ELF files. */
+/** The supported architectures by Debian name, each with its npm name, compiler name and ELF machine number. */
 export const ARCHITECTURES = {
   amd64: { npm: "x64", machine: "x86_64", elf: 62 },
   arm64: { npm: "arm64", machine: "aarch64", elf: 183 },
@@ -21,7 +21,7 @@ export interface NativeBuild {
   node: string;
 }
 
-/** Rust's name for the architecture. */
+/** The Rust target triple of the architecture. */
 export const targetOf = (architecture: Architecture): string =>
   `${ARCHITECTURES[architecture].machine}-unknown-linux-gnu`;
 
@@ -29,7 +29,7 @@ export const targetOf = (architecture: Architecture): string =>
 export const isOwn = (architecture: Architecture): boolean =>
   ARCHITECTURES[architecture].npm === process.arch;
 
-/** The name on this machine of a tool such as `gcc` or `strip` for the architecture. */
+/** The command for a tool such as `gcc` or `strip`, with a prefix when cross-compiling. */
 export const toolFor = (architecture: Architecture, tool: string): string =>
   isOwn(architecture) ? tool : `${ARCHITECTURES[architecture].machine}-linux-gnu-${tool}`;
 
@@ -46,7 +46,7 @@ export function architectureOf(file: string): Architecture {
   return found;
 }
 
-/** What `npm run build` or `npm test` has built last. */
+/** The latest output of `npm run build` or `npm test`. */
 export function ownBuild(): NativeBuild {
   return {
     architecture: architectureOf(native("creel-engine")),

@@ -9,7 +9,7 @@ import { ARCHITECTURES, type Architecture } from "./native-build.ts";
 /** The version that this checkout runs on, and that packages contain. */
 export const NODE_VERSION: string = pinnedNode().version;
 
-/** A folder with Node's `bin/node` and `LICENSE`. That of another architecture is downloaded. */
+/** A folder with Node's `bin/node` and `LICENSE`. For another architecture, it is downloaded. */
 export function nodePackage(architecture: Architecture): string {
   const { name } = pinnedNode("linux", ARCHITECTURES[architecture].npm);
   const fetched = join(root, "build/node", `${name}-${NODE_VERSION}`);

@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { root } from "../root.ts";
 import type { Component } from "./components.ts";
 
-/** The name of the notices in packages and in a release. */
+/** The file name of the third-party notices in packages and in a release. */
 export const NOTICES = "THIRD-PARTY-NOTICES.txt";
 
-/** For components that name a licence and do not bring its text. */
+/** Fallback texts for components that name a licence but do not include it. */
 const STANDARD_TEXTS = {
   "Apache-2.0": "LICENSE",
   "BSD-3-Clause": "deploy/licenses/BSD-3-Clause.txt",
@@ -26,7 +26,7 @@ function textsOf({ name, license, licenseFiles }: Component): string[] {
   return files.map((file) => readFileSync(file, "utf8").replaceAll("\r", "").trim());
 }
 
-/** The licences of the components. A text that several have stands once. */
+/** The licence texts of the components. Identical texts are printed once. */
 export function noticesOf(components: Component[]): string {
   const users = new Map<string, Set<string>>();
   for (const component of components) {

@@ -6,7 +6,7 @@ import type { Architecture } from "./native-build.ts";
 
 /** The checksum also covers the module's go.sum, which pins its dependencies. */
 export const RESTIC = { version: "0.19.1", sum: "h1:LQKkar5/gYxay1OCokAWPBNiLr1lTpt4fhdM4GWqSlY=" };
-/** Those of restic's own releases, without self-update. */
+/** The build tags of restic's official releases, without self-update. */
 const TAGS = "-tags=disable_grpc_modules";
 /** From this minor version on, Go fetches the toolchain that a module asks for. */
 const OLDEST_GO = 21;
@@ -44,7 +44,7 @@ export function compileRestic(architecture: Architecture, file: string): void {
   );
 }
 
-/** With the licences of all modules that are linked into it. */
+/** Describes restic, with the licences of all Go modules that are linked into it. */
 export function resticComponent(architecture: Architecture): Component {
   const format = "-f={{with .Module}}{{.Dir}}{{end}}";
   const folders = go(sourceFolder(architecture), architecture, "list", "-deps", TAGS, format, "./cmd/restic");

@@ -25,12 +25,12 @@ export const version: string = JSON.parse(readFileSync(join(root, "package.json"
 const output = (program: string, ...args: string[]) =>
   execFileSync(program, args, { cwd: root, encoding: "utf8", maxBuffer: 1 << 26 });
 
-/** Without the information for debuggers; names of functions stay, for stack traces. */
+/** Copies the binaries without debug information. Symbol names are kept for stack traces. */
 function copyNative({ architecture, programs, addon, node }: NativeBuild, tree: string): void {
   const copy = (from: string, to: string): void =>
     void execFileSync(toolFor(architecture, "strip"), ["--strip-debug", "-o", join(tree, "build", to), from]);
   mkdirSync(join(tree, "build/native"));
-  // A link to the checkout's.
+  // Replace the symlink to the checkout's addon with a copy.
   rmSync(join(tree, "build/creeld/raft.node"));
   copy(addon, "creeld/raft.node");
   copy(node, "native/node");
@@ -61,7 +61,7 @@ function writeManual(share: string): string[] {
 }
 
 /**
- * Writes what an installed Creel consists of to `tree`: Node, the programs, and `share/` with completions and man pages. It is
+ * Writes the files of an installation to `tree`: Node, the programs, and `share/` with completions and man pages. It is
  * arranged like a checkout, where creeld and creel find their parts. Without `restic`, nodes use the system's.
  */
 export function writeTree(tree: string, build: NativeBuild = ownBuild(), { restic = false } = {}): void {
