@@ -48,7 +48,7 @@ import { writePidfile } from "./host/pidfile.ts";
 import { adoptLeftovers, isSystemService, launcherCommand, mountOrder, notifyReady } from "./host/systemd.ts";
 import { creelCommit, creelVersion, engineId, storedEngineId } from "./installation.ts";
 import { renewerPidfile } from "./lifecycle/lease-renewer.ts";
-import { releaseMemoryWhenIdle } from "./lifecycle/memory.ts";
+import { releaseUnusedMemory } from "./lifecycle/memory.ts";
 import { hangLimitMs, runWatchdog } from "./lifecycle/watchdog.ts";
 import { checkHosts, listenAll } from "./listen/listen.ts";
 import { Metrics } from "./metrics/metrics.ts";
@@ -259,7 +259,7 @@ export async function startDaemon(
     cleanups.push(() => stopImageGc());
     const stopping = new AbortController();
     cleanups.push(() => stopping.abort());
-    void releaseMemoryWhenIdle(clock, logger, stopping.signal);
+    void releaseUnusedMemory(clock, logger, stopping.signal);
     void rotateLogs(dataRoot, clock, logger, stopping.signal);
     cluster.resume();
     logger.info(

@@ -7,12 +7,12 @@ import { promisify } from "node:util";
  * its machine is overloaded for the first three polls.
  */
 const PROGRAM = `
-  const { releaseMemoryWhenIdle } = await import(${JSON.stringify(import.meta.resolve("../src/lifecycle/memory.ts"))});
+  const { releaseUnusedMemory } = await import(${JSON.stringify(import.meta.resolve("../src/lifecycle/memory.ts"))});
   const kept = Array.from({ length: 50_000 }, (_, i) => ({ i, bytes: Buffer.allocUnsafeSlow(2_000).fill(1) })).filter((_, i) => i % 10 === 0);
   const clock = { after: (ms, fn) => { const timer = setTimeout(fn, ms / 20); return { cancel: () => clearTimeout(timer) }; } };
   let looks = 0;
   const debug = (fields) => { console.log(JSON.stringify({ ...fields, looks, kept: kept.length })); process.exit(); };
-  await releaseMemoryWhenIdle(clock, { debug }, new AbortController().signal, () => (++looks > 3 ? 0 : 10));
+  await releaseUnusedMemory(clock, { debug }, new AbortController().signal, () => (++looks > 3 ? 0 : 10));
 `;
 
 describe("an idle creeld", () => {
@@ -26,10 +26,10 @@ describe("an idle creeld", () => {
 
 /** Fragments its heaps only after its start, on a machine that stays overloaded. */
 const BUSY_PROGRAM = `
-  const { releaseMemoryWhenIdle } = await import(${JSON.stringify(import.meta.resolve("../src/lifecycle/memory.ts"))});
+  const { releaseUnusedMemory } = await import(${JSON.stringify(import.meta.resolve("../src/lifecycle/memory.ts"))});
   const clock = { after: (ms, fn) => { const timer = setTimeout(fn, Math.min(ms, 500)); return { cancel: () => clearTimeout(timer) }; } };
   const debug = (fields) => { console.log(JSON.stringify({ ...fields, kept: kept.length })); process.exit(); };
-  releaseMemoryWhenIdle(clock, { debug }, new AbortController().signal, () => 10);
+  releaseUnusedMemory(clock, { debug }, new AbortController().signal, () => 10);
   const kept = Array.from({ length: 2_000 }, () => Buffer.allocUnsafeSlow(50_000).fill(1)).filter((_, i) => i % 10 === 0);
 `;
 

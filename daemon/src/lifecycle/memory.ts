@@ -21,7 +21,7 @@ const V8_POOL_MS = 18_000;
 const SWEEP_MS = 200;
 
 /** Watches this process's resident memory until `signal` aborts. `load` returns the load average per core. */
-export async function releaseMemoryWhenIdle(
+export async function releaseUnusedMemory(
   clock: Clock,
   logger: Logger,
   signal: AbortSignal,
