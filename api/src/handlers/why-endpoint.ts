@@ -4,6 +4,7 @@ import { type Network, type Service, type Task, TaskState } from "@creel/shared/
 import { hostPortName } from "@creel/shared/host-ports";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf } from "@creel/shared/overlay-addresses";
+import { acceptsTraffic } from "@creel/shared/readiness";
 import { taskName } from "@creel/shared/task-template";
 import type { ClusterBackend, ClusterView } from "../backend/backend.ts";
 import { MAX_TASKS, type TaskInterface, taskInterface } from "../backend/task-interfaces.ts";
@@ -92,10 +93,7 @@ async function describe(
 ): Promise<Cause> {
   const node = hostnameOf(view.node(task.nodeId) ?? { id: task.nodeId });
   const addresses = addressesOn(network, task.attachments);
-  const serves =
-    task.status?.state === TaskState.TASK_STATE_RUNNING &&
-    task.status.err === "" &&
-    task.desiredState === TaskState.TASK_STATE_RUNNING;
+  const serves = task.status && acceptsTraffic({ ...task.status, desiredState: task.desiredState });
   const stopped = task.status?.listeners?.stopped ?? [];
   const lost = stopped.length > 0 ? `, has stopped listening on port ${stopped.join(", ")}` : "";
   const state = serves ? lost : ", gets no new connections: it is starting, stopping or unhealthy";

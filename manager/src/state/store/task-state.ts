@@ -2,6 +2,8 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { dataMounts } from "@creel/shared/mount-kinds";
 import type { TaskRecord } from "./task-row.ts";
 
+export { acceptsTraffic } from "@creel/shared/readiness";
+
 /** Whether the task has ended, or will never start. */
 export function isFinished(task: TaskRecord): boolean {
   return task.state > TaskState.TASK_STATE_RUNNING;
@@ -15,15 +17,6 @@ export function isWanted(task: TaskRecord): boolean {
 /** Whether the task is wanted and has not ended. */
 export function isLive(task: TaskRecord): boolean {
   return isWanted(task) && !isFinished(task);
-}
-
-/** The one meaning of "ready": the task has finished starting, is not unhealthy and is not being stopped. */
-export function acceptsTraffic(task: TaskRecord): boolean {
-  return (
-    task.state === TaskState.TASK_STATE_RUNNING &&
-    task.err === "" &&
-    task.desiredState === TaskState.TASK_STATE_RUNNING
-  );
 }
 
 /** Whether the task uses resources, addresses and ports of its node. */
