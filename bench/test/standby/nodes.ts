@@ -13,7 +13,7 @@ import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import { type FileSystem, NodeDisk } from "../../../tools/src/lab/node-disk.ts";
 import type { StepContext } from "../../../worker/src/volumes/environment.ts";
 import { MirrorKeeper } from "../../../worker/src/volumes/mirror-keeper.ts";
-import { Offers } from "../../../worker/src/volumes/offers.ts";
+import { VolumeOffers } from "../../../worker/src/volumes/offers.ts";
 import { doStandbyStep } from "../../../worker/src/volumes/standby/steps.ts";
 
 const NODES = ["source", "standby"] as const;
@@ -61,7 +61,7 @@ export class Nodes {
   beforePause = () => {};
   afterPause = () => {};
   #generations = 0;
-  readonly #offers: Offers;
+  readonly #offers: VolumeOffers;
   readonly #keeper: MirrorKeeper;
   readonly #server: ClusterServer;
   readonly #port: Promise<number>;
@@ -73,7 +73,7 @@ export class Nodes {
       execFileSync("openssl", request.split(" "), { cwd: this.root, stdio: "ignore" });
     }
     const context = contextOf(this.root, "source");
-    this.#offers = new Offers(context);
+    this.#offers = new VolumeOffers(context);
     this.#keeper = new MirrorKeeper(context);
     this.#server = new ClusterServer(context);
     this.#server.onTransfer((socket, nodeId) => this.#offers.serve(socket, nodeId, () => false));
