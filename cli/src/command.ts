@@ -38,6 +38,6 @@ export function fullName(command: Command): string {
 /** Adds examples below the options in the command's help. Commands below `creel plan` show `creel plan …`. */
 export function examples(command: Command, ...lines: string[]): Command {
   const planned = [command.parent, command.parent?.parent].some((parent) => parent?.name() === "plan");
-  const shown = lines.map((line) => `  ${planned ? line.replace(/^creel /, "creel plan ") : line}`);
+  const shown = lines.map((line) => `  ${planned ? line.replace(/^creel (plan )?/, "creel plan ") : line}`);
   return command.addHelpText("after", `\nExamples:\n${shown.join("\n")}`);
 }

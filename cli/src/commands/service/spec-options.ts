@@ -184,8 +184,8 @@ export function changeOptions(command: Command): Command {
     .option("--publish-add <port>", "publish an additional port", collectPorts)
     .option("--publish-rm <port>", "stop publishing a target port", collectPorts);
   const pairs: [string, string, string][] = [
-    ["env", "name=value", "set an environment variable"],
-    ["label", "key=value", "set a service label"],
+    ["env", "name=value", "environment variable"],
+    ["label", "key=value", "service label"],
     ["container-label", "key=value", "container label"],
     ["constraint", "expression", "constraint"],
     ["network", "network", "network"],
