@@ -7,6 +7,7 @@ import { treatmentOf } from "../src/generate/reference/compose.ts";
 import { composeKeys, withChildren } from "../src/generate/reference/compose-keys.ts";
 import { errorsPage } from "../src/generate/reference/errors.ts";
 import { LOG_OPTIONS } from "../src/generate/reference/log-options.ts";
+import type { OptionRow } from "../src/generate/reference/shared-options.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "../src/generate/reference/variables.ts";
 import { sources } from "../src/tidy/files.ts";
 
@@ -16,11 +17,27 @@ function wordsIn(paths: RegExp, word: RegExp): Set<string> {
 }
 
 describe("the reference", () => {
-  it("names each option of a command in its section, and explains it there or behind a link", async function () {
+  it("explains each option of a command in its section or behind a link, or lists it as Docker's", async function () {
     this.timeout(120_000);
     const sections = (await commandsPage()).split(/^#+ /m);
     const headed = (anchor: string): string =>
       sections.find((text) => text.split("\n")[0]?.toLowerCase().replaceAll(" ", "-") === anchor) ?? "";
+    const explains = (section: string, option: OptionRow): boolean =>
+      section.split("\n").some((line) => {
+        const text = line.replaceAll("\\", "");
+        const meaning = option.meaning.replaceAll("\n", " ").replaceAll("\\", "");
+        if (line.startsWith("|"))
+          return text.includes(`\`${option.flags}\``) && text.endsWith(` | ${meaning} |`);
+        const isNamed = (part: string): boolean => part.includes(`${option.name}\``);
+        if (line.startsWith("As in `docker ")) return isNamed(line);
+        return [...line.matchAll(/\[(.*?)\]\(#(.*?)\)/g)].some(([, label = "", anchor = ""]) => {
+          const isLinked =
+            (line.startsWith("Takes the options of ") && !isNamed(line)) ||
+            (line.startsWith("Options as in ") && isNamed(line)) ||
+            (line.startsWith("Shared options: ") && (isNamed(label) || !label.startsWith("`")));
+          return isLinked && explains(headed(anchor), option);
+        });
+      });
     const commands = await optionsByCommand();
     assert.ok(commands.size > 300);
     const unexplained = [...commands].flatMap(([name, options]) => {
@@ -28,17 +45,7 @@ describe("the reference", () => {
         headed(name.replaceAll(" ", "-")) ||
         sections.find((text) => /Also called .*/.exec(text)?.[0].includes(`\`${name}\``));
       if (!section) return name;
-      return options.flatMap((option) => {
-        // the link of a shared option surrounds its name, and that to another command precedes it
-        const flag = `\`${option.name}\``;
-        const anchor =
-          new RegExp(`^Shared options:.*?${flag}.*?\\(#(.*?)\\)`, "m").exec(section)?.[1] ??
-          new RegExp(`^Options as in .*?\\(#(.*?)\\).*${flag}`, "m").exec(section)?.[1];
-        const source = anchor ? headed(anchor) : section;
-        const row = `| \`${option.flags}\` | ${option.meaning.replaceAll("\n", " ")} |`;
-        const isExplained = source.replaceAll("\\", "").includes(row.replaceAll("\\", ""));
-        return isExplained ? [] : `${name} ${option.flags}`;
-      });
+      return options.flatMap((option) => (explains(section, option) ? [] : `${name} ${option.flags}`));
     });
     assert.deepEqual(unexplained, []);
   });

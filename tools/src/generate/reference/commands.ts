@@ -1,8 +1,15 @@
 import { fullName, loadCommand } from "../../../../cli/src/command.ts";
 import { makeProgram } from "../../../../cli/src/program.ts";
 import { anchorOf } from "../../anchor.mjs";
+import { dockerOptionsOf } from "./docker-options.ts";
 import { code, page, plain, table } from "./markdown.ts";
-import { type OptionRow, type OptionSource, SHARED_OPTIONS, splitOptions } from "./shared-options.ts";
+import {
+  type CommandSource,
+  type OptionRow,
+  type OptionSource,
+  SHARED_OPTIONS,
+  splitOptions,
+} from "./shared-options.ts";
 
 type Command = ReturnType<typeof makeProgram>;
 
@@ -30,14 +37,31 @@ function afterword(command: Command): string {
   return text.slice(command.helpInformation().length).trim();
 }
 
-/** Blocks of the help whose lines are indented become code. An example that is only the command's name is left out. */
-function afterwordBlocks(command: Command): string[] {
+/**
+ * Whether an example says no more than the command's arguments and options: it has only plain names, and one option without a
+ * value. Without an option, only the first counts, since the others show another kind of argument.
+ */
+function isObvious(command: Command, line: string, isFirst: boolean): boolean {
+  const match = new RegExp(`^ +${fullName(command)}(?: (-[\\w-]+))?( (?!self)[a-z][\\w-]*)*$`).exec(line);
+  if (!match) return false;
+  const [, flag, name] = match;
+  if (!flag) return isFirst || !name;
+  return command.options.some((each) => [each.long, each.short].includes(flag) && !each.required);
+}
+
+/** Blocks of the help whose lines are indented become code. Obvious examples are left out, and so are those already `seen`. */
+function afterwordBlocks(command: Command, seen: Set<string>): string[] {
+  const isNew = (line: string): boolean => {
+    const example = line.replace("creel plan ", "creel ");
+    return !line.startsWith("  ") || (!seen.has(example) && Boolean(seen.add(example)));
+  };
   return afterword(command)
     .split(/\n\n+/)
     .flatMap((block) => {
       const lines = block
         .split("\n")
-        .filter((line) => line !== "Examples:" && line.trim() !== fullName(command));
+        .filter((line) => line !== "Examples:" && isNew(line))
+        .filter((line, i) => !isObvious(command, line, i === 0));
       const indented = lines.filter((line) => line.startsWith("  "));
       return [
         plain(lines.filter((line) => !indented.includes(line)).join(" ")),
@@ -67,9 +91,29 @@ function argumentsOf(command: Command): OptionRow[] {
     .filter(({ meaning }) => meaning !== "");
 }
 
+/** Options that are ignored or unsupported for the same reason share a row. */
 function optionTable(options: OptionRow[]): string {
-  const rows = options.map(({ flags, meaning }) => [code(flags), plain(meaning)]);
+  const alike = Map.groupBy(options, (each) =>
+    /^(ignored|not supported)/.test(each.meaning) ? each.meaning : each,
+  );
+  const rows = [...alike.values()].map((same) => [
+    same.map(({ flags }) => code(flags)).join(", "),
+    plain(same[0]?.meaning),
+  ]);
   return rows.length === 0 ? "" : table(["option", "meaning"], rows);
+}
+
+/** The command's options that are as in Docker. */
+function asInDocker(command: Command): OptionRow[] {
+  const [names, options] = [dockerOptionsOf(fullName(command)), optionsOf(command)];
+  const stray = names.find((name) => !options.some((option) => option.name === name));
+  if (stray) throw new Error(`${fullName(command)} has no option ${stray}: correct docker-options.ts`);
+  return options.filter(({ name }) => names.includes(name));
+}
+
+function dockerList(command: Command, options: OptionRow[]): string {
+  const flags = options.map((option) => code(option.flags.replace(/ [<[].*/, ""))).join(", ");
+  return flags && `As in ${code(fullName(command).replace("creel", "docker"))}: ${flags}.`;
 }
 
 /** These repeat other commands, so they refer to those and not the other way round. */
@@ -100,10 +144,6 @@ function sharedSections(commands: Command[]): OptionSource[] {
   });
 }
 
-/** With its aliases: `creel image ls`, `creel image list`. */
-const fullNames = (command: Command): string[] =>
-  [command.name(), ...command.aliases()].map((name) => fullName(command).replace(/\S+$/, name));
-
 const summaryOf = (command: Command): string => plain(command.summary() || command.description());
 
 /** Links to a group's commands, and a table of those without a section. */
@@ -120,10 +160,42 @@ function subcommandBlocks(group: Command, originals: Map<Command, Command>): str
   ];
 }
 
+/** These commands are Docker's, so the index lists them without descriptions. */
+const DOCKER_GROUPS = ["Image commands:", "Single container commands:"];
+
+function indexBlocks(program: Command, originals: Map<Command, Command>): string[] {
+  const linkTo = (child: Command): string => link(originals.get(child) ?? child, child.name());
+  const children = shown(program);
+  const described = children.filter((child) => !DOCKER_GROUPS.includes(child.helpGroup()));
+  return [
+    table(
+      ["command", "description"],
+      described.map((child) => [linkTo(child), summaryOf(child)]),
+    ),
+    ...DOCKER_GROUPS.map((group) => {
+      const members = children.filter((child) => child.helpGroup() === group);
+      return `${group} ${members.map(linkTo).join(", ")}.`;
+    }),
+  ];
+}
+
+/** The introduction explains these once. */
+const USUAL_ALIASES: Record<string, string> = { ls: "list", rm: "remove" };
+
+/** With the aliases that the introduction does not explain. */
+function namesOf(command: Command): string[] {
+  const usual = USUAL_ALIASES[command.name()];
+  if (usual && command.parent?.parent && !isDerived(command) && !command.aliases().includes(usual))
+    throw new Error(`${fullName(command)} has no alias ${usual}: add it, or correct INTRODUCTION`);
+  return [command.name(), ...command.aliases().filter((alias) => alias !== usual)];
+}
+
 const INTRODUCTION = `This page has the help of every command. [The command line](cli.md) explains what all commands share.
 
-A command's section names all of its options. Those that it shares with other commands follow its table, and link to their
-explanation. \`creel COMMAND --help\` prints them all in full.`;
+Options that a command shares with others follow its table, and link to their explanation. Long lists of options that work as in
+Docker are only named. \`creel COMMAND --help\` explains them all.
+
+In every group except \`compose\` and \`plan\`, you can write \`list\` for \`ls\` and \`remove\` for \`rm\`.`;
 
 /** The page of all commands and their options. */
 export async function commandsPage(): Promise<string> {
@@ -133,35 +205,46 @@ export async function commandsPage(): Promise<string> {
   const originals = originalsOf(all);
   const shared = sharedSections(all);
   const isOriginal = (command: Command): boolean => originals.get(command) === command;
-  const sources: OptionSource[] = [];
-  const optionBlocks = new Map<Command, string[]>();
+  const sources: CommandSource[] = [];
+  const examples = new Set<string>();
+  const details = new Map<Command, string[]>();
   for (const command of all.filter(isOriginal)) {
-    const { own, references } = splitOptions(optionsOf(command), shared, sources);
-    sources.push({ title: fullName(command), options: own });
-    optionBlocks.set(command, [optionTable([...argumentsOf(command), ...own]), ...references]);
+    const listed = asInDocker(command);
+    const others = optionsOf(command).filter(({ name }) => !listed.some((each) => each.name === name));
+    const { own, references } = splitOptions(others, shared, sources);
+    sources.push({ title: fullName(command), options: [...own, ...listed], all: optionsOf(command) });
+    details.set(command, [
+      optionTable([...argumentsOf(command), ...own]),
+      dockerList(command, listed),
+      ...references,
+      ...afterwordBlocks(command, examples),
+    ]);
   }
   const section = (command: Command): string[] => {
     const aliases = all
       .filter((each) => originals.get(each) === command)
-      .flatMap((each) => (each === command ? each.aliases() : fullNames(each)))
+      .flatMap((each) =>
+        each === command
+          ? namesOf(each).slice(1)
+          : namesOf(each).map((name) => fullName(each).replace(/\S+$/, name)),
+      )
       .map(code)
       .join(", ");
-    const hasArguments = !/^(\[options\])? ?(COMMAND)?$/.test(command.usage());
+    const args = command
+      .usage()
+      .replace(/^\[options\] ?/, "")
+      .replace(/^COMMAND$/, "");
     return [
       `${command.parent === program ? "##" : "###"} ${fullName(command)}`,
       `${sentence(command.description())}${aliases && ` Also called ${aliases}.`}`,
-      hasArguments ? `Usage: ${code(`${fullName(command)} ${command.usage()}`)}` : "",
+      args && `Arguments: ${code(args)}`,
       ...subcommandBlocks(command, originals),
-      ...(optionBlocks.get(command) ?? []),
-      ...afterwordBlocks(command),
+      ...(details.get(command) ?? []),
     ];
   };
   return page("Commands", "cli/src/command-tree.ts", [
     INTRODUCTION,
-    table(
-      ["command", "description"],
-      shown(program).map((child) => [link(originals.get(child) ?? child, child.name()), summaryOf(child)]),
-    ),
+    ...indexBlocks(program, originals),
     "## Options before the command",
     optionTable(optionsOf(program)),
     "## Shared options",

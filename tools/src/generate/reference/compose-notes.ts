@@ -48,11 +48,13 @@ export const SERVICE_NOTES: Record<string, Note> = {
   develop: "Only for local development.",
   device_cgroup_rules: HOST_ACCESS,
   devices: HOST_ACCESS,
-  expose: ["ignored", "All ports of a task are open on its networks. Only `creel init` looks at it."],
+  expose:
+    "Opens nothing, since all ports of a task are open on its networks. It is a hint for the service's [role](service-policy.md#role), its [update order](deployments.md#internal-services) and `creel init`.",
   external_links: LINKS,
   gpus: DEVICES,
   "gpus.options": DEVICE_OPTIONS,
-  healthcheck: "A task gets requests only once it is healthy, and is replaced when it becomes unhealthy.",
+  healthcheck:
+    "A task gets requests only once it is healthy, and is [restarted](service-policy.md#restarts) when it becomes unhealthy.",
   ipc: SHARES,
   labels: "The labels of the containers. Most of [Creel's labels](labels.md) work here too.",
   links: LINKS,
@@ -92,7 +94,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   userns_mode: HOST_ACCESS,
   uts: HOST_ACCESS,
   volumes:
-    "Short and long syntax, with the types `volume`, `bind`, `tmpfs` and `image`. A bind mount from your project is [uploaded or becomes a volume](../data/bind-mounts.md).",
+    "Short and long syntax, with the types `volume`, `bind`, `tmpfs` and `image`. A bind mount from your project is [uploaded, becomes a volume, or is mounted from the node that has it](../data/bind-mounts.md).",
   "volumes.bind.recursive": ["honoured", ""],
   "volumes.volume.labels": "Label the volume under the top-level `volumes`.",
   volumes_from: "The services share their volumes, so they run on the same node.",

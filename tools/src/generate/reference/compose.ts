@@ -10,12 +10,13 @@ const NOTES: Record<string, Note> = {
   ...Object.fromEntries(Object.entries(SERVICE_NOTES).map(([path, note]) => [SERVICE + path, note])),
 };
 
+const capitalized = (text: string): string => text.replace(/^./, (first) => first.toUpperCase());
+
 /** What Creel does with the key, and the note on it. */
 export function treatmentOf({ path, refusal, isUnchecked }: ComposeKey): readonly [Treatment, string] {
   const note = NOTES[path] ?? "";
   if (typeof note !== "string") return note;
-  if (refusal !== undefined)
-    return ["refused", `${plain(refusal.replace(/^./, (first) => first.toUpperCase()))}.`];
+  if (refusal !== undefined) return ["refused", `${plain(capitalized(refusal))}.`];
   if (IGNORED.some((name) => path === SERVICE + name))
     return ["ignored, with a warning", "Creel does not support it."];
   return [isUnchecked ? "ignored" : "honoured", note];
@@ -50,8 +51,13 @@ function keyBlocks(keys: ComposeKey[], prefix: string): string[] {
   return [
     ...rows.flatMap(([names, treatment, notes]) => (notes ? [] : `These keys are ${treatment}: ${names}.`)),
     table(
-      ["key", "is", "notes"],
-      rows.filter(([, , notes]) => notes),
+      ["key", "notes"],
+      rows
+        .filter(([, , notes]) => notes)
+        .map(([names = "", treatment = "", notes = ""]) => [
+          names,
+          treatment === "honoured" ? notes : `**${capitalized(treatment)}.** ${notes}`,
+        ]),
     ),
   ];
 }
@@ -64,7 +70,7 @@ export function composePage(): string {
   if (stray) throw new Error(`compose-notes.ts has a note on ${stray}, which the client does not read`);
   const isServices = ({ name }: ComposeKey): boolean => name === "services";
   return page("Compose keys", "cli/src/compose/read and tools/src/generate/reference/compose-notes.ts", [
-    `This page lists which keys of a [Docker Compose file](../deploy/stacks.md) \`creel up\` supports. A key that is *honoured* works as it does in
+    `This page lists which keys of a [Docker Compose file](../deploy/stacks.md) \`creel up\` supports. A key is *honoured*, and works as it does in
 \`docker compose\`, unless a note says otherwise. Extension keys that begin with \`x-\` are allowed. Any other key is an error.`,
     `An invalid value is an error too, except in \`depends_on\`, hooks, links, addresses, modes and some limits. For those, \`creel up\` prints a warning
 with the file and line, and ignores the key. It rejects the file if a running service would lose its startup order, hooks or namespaces as a result.`,

@@ -109,7 +109,10 @@ the *engine*. Containers keep running in all three cases. The settings of the wh
       "creeld also reads dockerd's file. It accepts these keys, and logs why they have no effect:",
       table(
         ["key", "why"],
-        Object.entries(IGNORED_DOCKERD_KEYS).map(([key, why]) => [code(key), plain(why)]),
+        [...Map.groupBy(Object.entries(IGNORED_DOCKERD_KEYS), ([, why]) => why)].map(([why, same]) => [
+          same.map(([key]) => code(key)).join(", "),
+          plain(why),
+        ]),
       ),
       "It rejects these keys unless they have a supported value, because containers would behave differently:",
       table(

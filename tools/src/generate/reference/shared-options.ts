@@ -35,45 +35,100 @@ export const SHARED_OPTIONS = [
   },
   { title: "Inspect options", command: "creel service inspect", names: ["--format", "--json", "--pretty"] },
   { title: "Report options", command: "creel backup status", names: ["--format", "--json"] },
+  { title: "Plan options", command: "creel plan service rm", names: ["--format", "--json"] },
+  { title: "Drain options", command: "creel node drain", names: ["--balancer-wait", "--dns-wait"] },
+  { title: "Task list options", command: "creel service ps", names: ["--filter", "--no-resolve"] },
+  { title: "Operation options", command: "creel backup run", names: ["--detach", "--json"] },
 ];
 
-const explains = (source: OptionSource, { flags, meaning }: OptionRow): boolean =>
-  source.options.some((other) => other.flags === flags && other.meaning === meaning);
-
-/** Assigns options to the sources that explain at least `minimum` of them, beginning with the one that explains most. */
-function assign(options: OptionRow[], sources: OptionSource[], minimum: number): OptionSource[] {
-  const [best] = sources
-    .map((source) => ({ ...source, options: options.filter((option) => explains(source, option)) }))
-    .sort((a, b) => b.options.length - a.options.length);
-  if (!best || best.options.length < minimum) return [];
-  return [best, ...assign(without(options, [best]), sources, minimum)];
+/** An earlier command's section. `options` are those that it explains itself. */
+export interface CommandSource extends OptionSource {
+  all: OptionRow[];
 }
 
-const without = (options: OptionRow[], sources: OptionSource[]): OptionRow[] =>
-  options.filter((option) => !sources.some((source) => explains(source, option)));
-
-const namesOf = ({ options }: OptionSource): string => options.map(({ name }) => code(name)).join(", ");
-
 /**
- * Splits a command's options into those that it explains itself, and paragraphs that link to the others. It refers to another
- * command only for three or more options that are a third of its own, so that they are not scattered over the page.
+ * A command links to another for this many options that are this share of its own, or for one explanation of this many words.
+ * Less is repeated, so that its options are not scattered over the page.
  */
+const WORTH_A_LINK = { options: 3, share: 1 / 3, words: 16 };
+
+const isSame = (a: OptionRow, b: OptionRow): boolean => a.flags === b.flags && a.meaning === b.meaning;
+const within = (options: OptionRow[], others: OptionRow[]): OptionRow[] =>
+  options.filter((option) => others.some((other) => isSame(option, other)));
+const without = (options: OptionRow[], others: OptionRow[]): OptionRow[] =>
+  options.filter((option) => !others.some((other) => isSame(option, other)));
+const optionsIn = (sources: OptionSource[]): OptionRow[] => sources.flatMap(({ options }) => options);
+const namesOf = (options: OptionRow[]): string => options.map(({ name }) => code(name)).join(", ");
+const linkTo = ({ title }: OptionSource, text = code(title)): string => `[${text}](#${anchorOf(title)})`;
+
+/** Assigns options to the sources that explain enough of them, beginning with the one that explains most. */
+function assign(
+  options: OptionRow[],
+  sources: OptionSource[],
+  isEnough: (explained: OptionRow[]) => boolean,
+): OptionSource[] {
+  const [best] = sources
+    .map(({ title, options: explained }) => ({ title, options: within(options, explained) }))
+    .filter((source) => source.options.length > 0 && isEnough(source.options))
+    .sort((a, b) => b.options.length - a.options.length);
+  return best ? [best, ...assign(without(options, best.options), sources, isEnough)] : [];
+}
+
+/** The command that has two thirds of these options, and those of its options that are missing here. */
+function baseOf(
+  options: OptionRow[],
+  shared: OptionSource[],
+  commands: CommandSource[],
+): { base: CommandSource; missing: OptionRow[] } | undefined {
+  const unshared = without(options, optionsIn(shared));
+  const [best] = commands
+    .filter((base) => 3 * within(unshared, base.all).length >= 2 * unshared.length)
+    .map((base) => {
+      const missing = base.all.filter(({ name }) => !options.some((option) => option.name === name));
+      return { base, missing, saved: within(unshared, base.all).length - missing.length };
+    })
+    .sort((a, b) => b.saved - a.saved);
+  return best && best.saved >= WORTH_A_LINK.options ? best : undefined;
+}
+
+/** A group that the command takes in full is linked by its title, and any other by the names of the options. */
+function sharedParagraph(groups: OptionSource[], shared: OptionSource[]): string {
+  const links = groups.map((group) => {
+    const isComplete = shared.some(
+      ({ title, options }) => title === group.title && options.length === group.options.length,
+    );
+    return linkTo(
+      group,
+      isComplete ? group.title.replace(" options", "").toLowerCase() : namesOf(group.options),
+    );
+  });
+  return links.length === 0 ? "" : `Shared options: ${links.join(", ")}.`;
+}
+
+/** Splits a command's options into those that it explains itself, and paragraphs that link to the others. */
 export function splitOptions(
   options: OptionRow[],
   shared: OptionSource[],
-  commands: OptionSource[],
+  commands: CommandSource[],
 ): { own: OptionRow[]; references: string[] } {
-  const groups = assign(options, shared, 1);
-  const rest = without(options, groups);
-  const others = assign(rest, commands, Math.max(3, rest.length / 3));
-  const links = groups.map((group) => `[${namesOf(group)}](#${anchorOf(group.title)})`);
+  const { base, missing = [] } = baseOf(options, shared, commands) ?? {};
+  const added = without(options, base?.all ?? []);
+  const groups = assign(added, shared, () => true);
+  const rest = without(added, optionsIn(groups));
+  const others = assign(
+    rest,
+    commands,
+    (explained) =>
+      explained.length >= Math.max(WORTH_A_LINK.options, rest.length * WORTH_A_LINK.share) ||
+      explained.some(({ meaning }) => meaning.split(" ").length >= WORTH_A_LINK.words),
+  );
+  const except = missing.length === 0 ? "" : `, except ${namesOf(missing)}`;
   return {
-    own: without(rest, others),
+    own: without(rest, optionsIn(others)),
     references: [
-      ...others.map(
-        (other) => `Options as in [${code(other.title)}](#${anchorOf(other.title)}): ${namesOf(other)}.`,
-      ),
-      links.length === 0 ? "" : `Shared options: ${links.join(", ")}.`,
+      base ? `Takes the options of ${linkTo(base)}${except}.` : "",
+      ...others.map((other) => `Options as in ${linkTo(other)}: ${namesOf(other.options)}.`),
+      sharedParagraph(groups, shared),
     ],
   };
 }
