@@ -50,23 +50,3 @@ pub fn remove_leftover(path: impl AsRef<Path>) {
         removed => removed.or_warn(format_args!("remove {}", path.as_ref().display())),
     }
 }
-
-/// Repeats an `openat2` that fails with `EAGAIN`, for up to about ten seconds.
-///
-/// With `RESOLVE_IN_ROOT` or `RESOLVE_BENEATH`, the kernel gives up on a `..`, also one in a link, if anything on the whole machine
-/// was renamed or mounted meanwhile.
-pub fn retry_path_lookup<T, E>(
-    mut open: impl FnMut() -> Result<T, E>,
-    is_eagain: fn(&E) -> bool,
-) -> Result<T, E> {
-    for attempt in 1..100_000 {
-        match open() {
-            Err(error) if is_eagain(&error) => {}
-            result => return result,
-        }
-        if attempt % 10 == 0 {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    }
-    open()
-}

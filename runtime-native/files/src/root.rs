@@ -4,7 +4,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{FileType, Mode, OFlags, ResolveFlags, Stat};
+use creel_confine::Confinement;
+use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use crate::error::{FilesError, Result};
@@ -75,9 +76,12 @@ impl Root {
         } else {
             path
         };
-        let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
-        rustix::fs::openat2(&self.directory, path, flags, Mode::empty(), resolve)
+        creel_confine::open(
+            &self.directory,
+            path,
+            flags | OFlags::NOFOLLOW,
+            Confinement::Beneath,
+        )
     }
 
     /// Follows all links in `path`, the last part included. The result, relative to the root, has no links; its last parts

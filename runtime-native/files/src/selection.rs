@@ -4,8 +4,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use creel_confine::Confinement;
 use creel_storage::files::{check_depth, entries};
-use rustix::fs::{AtFlags, FileType, Mode, OFlags};
+use rustix::fs::{AtFlags, FileType, OFlags};
 use rustix::io::Errno;
 
 use crate::error::{FilesError, Result};
@@ -107,10 +108,9 @@ fn find_with_parents(
         if must_exist {
             let full = directory.join(&pattern);
             let top = location.open_directory()?;
-            let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-            let resolve = rustix::fs::ResolveFlags::BENEATH | rustix::fs::ResolveFlags::NO_SYMLINKS;
+            let flags = OFlags::PATH | OFlags::NOFOLLOW;
             let at = if pattern.is_empty() { "." } else { &pattern };
-            match rustix::fs::openat2(&top, at, flags, Mode::empty(), resolve) {
+            match creel_confine::open(&top, Path::new(at), flags, Confinement::Beneath) {
                 Ok(_) => {}
                 Err(Errno::LOOP) => {
                     let text = "a directory in it is a symbolic link, which `--parents` does not follow";

@@ -2,9 +2,11 @@
 
 use std::ffi::{CStr, CString};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+
+use creel_confine::{Confinement, OFlags};
 
 use crate::RuntimeError;
 
@@ -15,21 +17,8 @@ pub(super) use libc::{
     MOUNT_ATTR_STRICTATIME as ATTR_STRICTATIME,
 };
 
-pub(super) const RESOLVE_NO_XDEV: u64 = 0x01;
-pub(super) const RESOLVE_NO_MAGICLINKS: u64 = 0x02;
-pub(super) const RESOLVE_NO_SYMLINKS: u64 = 0x04;
-pub(super) const RESOLVE_BENEATH: u64 = 0x08;
-pub(super) const RESOLVE_IN_ROOT: u64 = 0x10;
-
 const AT_RECURSIVE: libc::c_uint = 0x8000;
 const CLONE_INTO_CGROUP: u64 = 0x2_0000_0000;
-
-#[repr(C)]
-struct OpenHow {
-    flags: u64,
-    mode: u64,
-    resolve: u64,
-}
 
 #[repr(C, align(8))]
 #[derive(Default)]
@@ -89,28 +78,15 @@ pub fn check_kernel() -> Result<(), RuntimeError> {
     Err(RuntimeError::Invalid(text))
 }
 
-/// Opens a path relative to `at`, with the given `RESOLVE_` flags.
-pub(crate) fn open_at(at: &impl AsRawFd, path: &Path, flags: i32, resolve: u64) -> io::Result<OwnedFd> {
-    let path = c_path(path)?;
-    let how = OpenHow {
-        flags: (flags | libc::O_CLOEXEC) as u64,
-        mode: 0,
-        resolve,
-    };
-    // SAFETY: path and structure outlive the call, and the size is the structure's.
-    let open = || unsafe {
-        libc::syscall(
-            libc::SYS_openat2,
-            at.as_raw_fd(),
-            path.as_ptr(),
-            &how,
-            size_of::<OpenHow>(),
-        )
-    };
-    creel_failure::retry_path_lookup(
-        || owned(open()),
-        |error| error.raw_os_error() == Some(libc::EAGAIN),
-    )
+/// [`creel_confine::open`] with the C library's flags and errors.
+pub(crate) fn open_at(
+    at: &impl AsFd,
+    path: &Path,
+    flags: i32,
+    confinement: Confinement,
+) -> io::Result<OwnedFd> {
+    let flags = OFlags::from_bits_retain(flags as u32);
+    Ok(creel_confine::open(at, path, flags, confinement)?)
 }
 
 /// A detached copy of the mount at a path.

@@ -9,7 +9,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
+use creel_confine::Confinement;
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 
@@ -153,8 +154,8 @@ fn empty_dir(root: &OwnedFd, dir: &OwnedFd, depth: usize) -> rustix::io::Result<
 /// Opens a subdirectory for reading, without following a link or entering another mount.
 pub fn open_child_dir(dir: &OwnedFd, name: &CString) -> rustix::io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
-    rustix::fs::openat2(dir, name, flags, Mode::empty(), resolve)
+    let name = Path::new(OsStr::from_bytes(name.as_bytes()));
+    creel_confine::open(dir, name, flags, Confinement::BeneathSameMount)
 }
 
 /// Whether something is mounted on this directory.
@@ -214,14 +215,13 @@ pub struct Usage {
 /// Bytes and inodes below `path`. Hard links count once. Paths that are too long are left out.
 pub fn usage(path: &Path) -> Result<Usage> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
     let mut total = Usage::default();
     let mut seen = HashSet::new();
     let mut pending = vec![PathBuf::from(".")];
     let mut walk = || -> rustix::io::Result<()> {
         let root = rustix::fs::open(path, flags, Mode::empty())?;
         while let Some(at) = pending.pop() {
-            let dir = match rustix::fs::openat2(&root, &at, flags, Mode::empty(), resolve) {
+            let dir = match creel_confine::open(&root, &at, flags, Confinement::BeneathSameMount) {
                 Ok(dir) => dir,
                 Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG | Errno::XDEV) => {
                     continue;
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_are_spread_where_the_file_system_knows_how() {
+    fn sets_the_top_directory_attribute_where_supported() {
         const EXT4: u64 = 0xef53;
         let base = tempfile::tempdir().unwrap();
         spread_directories(base.path());

@@ -8,11 +8,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use creel_confine::Confinement::Beneath;
+
 use crate::sys;
 
 /// Deeper than any path that a program can use.
 const DEEPEST: usize = 512;
-const BENEATH: u64 = sys::RESOLVE_BENEATH | sys::RESOLVE_NO_SYMLINKS | sys::RESOLVE_NO_MAGICLINKS;
 
 /// Copies a directory's entries recursively, with owners and modes. Does not follow links.
 pub(super) fn copy_up(from: &OwnedFd, to: &OwnedFd) -> io::Result<()> {
@@ -30,7 +31,7 @@ fn copy(from: &OwnedFd, to: &OwnedFd, depth: usize) -> io::Result<()> {
             from,
             path,
             libc::O_PATH | libc::O_NOFOLLOW,
-            BENEATH,
+            Beneath,
         )?);
         let found = here.metadata()?;
         let kind = found.mode() & libc::S_IFMT;
@@ -39,12 +40,12 @@ fn copy(from: &OwnedFd, to: &OwnedFd, depth: usize) -> io::Result<()> {
             libc::S_IFDIR => {
                 // SAFETY: a C string of one component, here and below.
                 sys::check(unsafe { libc::mkdirat(to.as_raw_fd(), target.as_ptr(), 0o700) }.into())?;
-                let source = sys::open_at(from, path, libc::O_RDONLY | libc::O_DIRECTORY, BENEATH)?;
-                let made = sys::open_at(to, path, libc::O_RDONLY | libc::O_DIRECTORY, BENEATH)?;
+                let source = sys::open_at(from, path, libc::O_RDONLY | libc::O_DIRECTORY, Beneath)?;
+                let made = sys::open_at(to, path, libc::O_RDONLY | libc::O_DIRECTORY, Beneath)?;
                 copy(&source, &made, depth)?;
             }
             libc::S_IFREG => {
-                let mut source = File::from(sys::open_at(from, path, libc::O_RDONLY, BENEATH)?);
+                let mut source = File::from(sys::open_at(from, path, libc::O_RDONLY, Beneath)?);
                 let flags = libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL | libc::O_CLOEXEC;
                 // SAFETY: as above; the descriptor is new and ours.
                 let made = unsafe { libc::openat(to.as_raw_fd(), target.as_ptr(), flags, 0o600) };

@@ -15,7 +15,9 @@ static EMPTY: OnceLock<OwnedFd> = OnceLock::new();
 /// Without it, containers start with a copy of the host's mounts.
 pub fn prepare_mounts() -> io::Result<()> {
     let proc = File::open("/proc")?;
-    let own = || sys::open_at(&proc, Path::new("self/ns/mnt"), libc::O_RDONLY, 0);
+    let flags = libc::O_RDONLY | libc::O_CLOEXEC;
+    // SAFETY: the directory is open, and the path is a constant.
+    let own = || sys::owned(unsafe { libc::openat(proc.as_raw_fd(), c"self/ns/mnt".as_ptr(), flags) }.into());
     let host = own()?;
     unshare()?;
     let made = empty().and_then(|()| own());

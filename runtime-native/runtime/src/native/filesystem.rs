@@ -6,6 +6,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use creel_confine::Confinement::{Beneath, BeneathSameMount, InRoot, InRootNoSymlinks};
 use oci_spec::runtime::{LinuxDevice, LinuxDeviceType};
 
 use super::copy_up::copy_up;
@@ -13,8 +14,6 @@ use super::plan::{MountPlan, MountSource, Plan};
 use crate::sys::{self, Outcome, context};
 use crate::user_namespace::IdMap;
 use crate::{proc_mounts, rootfs};
-
-const IN_ROOT: u64 = sys::RESOLVE_IN_ROOT | sys::RESOLVE_NO_MAGICLINKS;
 
 /// The devices in every container's /dev.
 const DEVICES: [(&str, u32, u32); 6] = [
@@ -169,8 +168,8 @@ fn place(
     if matches!(plan.what, MountSource::Filesystem { copied_up: true, .. }) {
         let copy = || {
             let flags = libc::O_RDONLY | libc::O_DIRECTORY;
-            let from = sys::open_at(&target, Path::new("."), flags, sys::RESOLVE_BENEATH)?;
-            let to = sys::open_at(&mount, Path::new("."), flags, sys::RESOLVE_BENEATH)?;
+            let from = sys::open_at(&target, Path::new("."), flags, Beneath)?;
+            let to = sys::open_at(&mount, Path::new("."), flags, Beneath)?;
             copy_up(&from, &to)
         };
         context(copy(), || format!("copy what the image has at {name}"))?;
@@ -186,13 +185,9 @@ fn place(
 /// Opens the mount point, and creates it if it is missing. A strict one must not be reached through links: it is part of
 /// /proc, or a file system whose content matters for confinement.
 fn target(root: &OwnedFd, path: &Path, is_dir: bool, strict: bool) -> io::Result<OwnedFd> {
-    let resolve = if strict {
-        IN_ROOT | sys::RESOLVE_NO_SYMLINKS
-    } else {
-        IN_ROOT
-    };
+    let confinement = if strict { InRootNoSymlinks } else { InRoot };
     let flags = libc::O_PATH | if strict && is_dir { libc::O_DIRECTORY } else { 0 };
-    match sys::open_at(root, path, flags, resolve) {
+    match sys::open_at(root, path, flags, confinement) {
         Err(err) if err.kind() == ErrorKind::NotFound => {}
         found => return found,
     }
@@ -206,12 +201,12 @@ fn target(root: &OwnedFd, path: &Path, is_dir: bool, strict: bool) -> io::Result
         }
     };
     unless_there(sys::check(made.into()).map(drop))?;
-    sys::open_at(root, path, flags, resolve)
+    sys::open_at(root, path, flags, confinement)
 }
 
 /// Opens a directory of the container, and creates it if it is missing.
 fn made_directory(root: &OwnedFd, path: &Path) -> io::Result<OwnedFd> {
-    let open = || sys::open_at(root, path, libc::O_PATH | libc::O_DIRECTORY, IN_ROOT);
+    let open = || sys::open_at(root, path, libc::O_PATH | libc::O_DIRECTORY, InRoot);
     match open() {
         Err(err) if err.kind() == ErrorKind::NotFound => {
             rootfs::create_dir_all_at(&File::from(root.try_clone()?), path, 0o755)?;
@@ -240,7 +235,7 @@ fn status(fd: &OwnedFd) -> io::Result<libc::stat> {
 }
 
 fn devices(root: &OwnedFd, asked: &[LinuxDevice], ids: Option<&IdMap>) -> Outcome<()> {
-    let dev = sys::open_at(root, Path::new("/dev"), libc::O_PATH | libc::O_DIRECTORY, IN_ROOT);
+    let dev = sys::open_at(root, Path::new("/dev"), libc::O_PATH | libc::O_DIRECTORY, InRoot);
     let dev = context(dev, || "open /dev".into())?;
     for (to, name) in LINKS.into_iter().chain(std::iter::once(("/proc/kcore", "core"))) {
         context(link(&dev, to, name), || format!("make /dev/{name}"))?;
@@ -318,14 +313,10 @@ fn node(
 impl Filesystem {
     /// Writes sysctls through the /proc that was mounted here, so that the image cannot redirect them.
     fn set_sysctls<'s>(&self, parameters: impl Iterator<Item = (&'s String, &'s String)>) -> Outcome<()> {
-        let resolve = sys::RESOLVE_BENEATH
-            | sys::RESOLVE_NO_SYMLINKS
-            | sys::RESOLVE_NO_MAGICLINKS
-            | sys::RESOLVE_NO_XDEV;
         for (name, value) in parameters {
             let path = format!("sys/{}", name.replace('.', "/"));
             let write = || {
-                let file = sys::open_at(&self.proc, Path::new(&path), libc::O_WRONLY, resolve)?;
+                let file = sys::open_at(&self.proc, Path::new(&path), libc::O_WRONLY, BeneathSameMount)?;
                 File::from(file).write_all(value.as_bytes())
             };
             context(write(), || {
@@ -371,7 +362,7 @@ impl Filesystem {
     }
 
     fn find(&self, path: &str) -> Outcome<Option<OwnedFd>> {
-        match sys::open_at(&self.root, Path::new(path), libc::O_PATH, IN_ROOT) {
+        match sys::open_at(&self.root, Path::new(path), libc::O_PATH, InRoot) {
             Ok(found) => Ok(Some(found)),
             Err(err) if matches!(err.raw_os_error(), Some(libc::ENOENT | libc::ENOTDIR)) => Ok(None),
             Err(err) => Err(format!("open {path}: {err}")),
@@ -379,8 +370,7 @@ impl Filesystem {
     }
 
     fn null(&self) -> io::Result<OwnedFd> {
-        let resolve = IN_ROOT | sys::RESOLVE_NO_SYMLINKS;
-        let null = sys::open_at(&self.root, Path::new("/dev/null"), libc::O_PATH, resolve)?;
+        let null = sys::open_at(&self.root, Path::new("/dev/null"), libc::O_PATH, InRootNoSymlinks)?;
         if is_null(&status(&null)?) {
             return Ok(null);
         }
@@ -397,8 +387,7 @@ impl Filesystem {
             let mut found: libc::stat = unsafe { std::mem::zeroed() };
             sys::check(unsafe { libc::fstat(stream, &mut found) }.into())?;
             if is_null(&found) {
-                let resolve = IN_ROOT | sys::RESOLVE_NO_SYMLINKS;
-                let null = sys::open_at(&self.root, Path::new("/dev/null"), libc::O_RDWR, resolve)?;
+                let null = sys::open_at(&self.root, Path::new("/dev/null"), libc::O_RDWR, InRootNoSymlinks)?;
                 if !is_null(&status(&null)?) {
                     return Err(io::Error::new(
                         ErrorKind::InvalidData,

@@ -5,13 +5,13 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use creel_confine::Confinement::{Beneath, InRoot, InRootNoSymlinks};
 use oci_spec::runtime::Process;
 
 use crate::sys::{self, Outcome, check, context};
 use crate::user_namespace::IdMap;
 
 const TIOCGPTPEER: libc::c_ulong = 0x5441;
-const IN_ROOT: u64 = sys::RESOLVE_IN_ROOT | sys::RESOLVE_NO_MAGICLINKS;
 
 /// Creates a terminal, sends its controlling end over `socket`, and makes the other end this process's controlling
 /// terminal and standard streams. `root` is the container's root; with `console` the terminal is also mounted at
@@ -63,7 +63,7 @@ pub(super) fn take(
 fn pair(root: &OwnedFd) -> io::Result<(OwnedFd, OwnedFd)> {
     let flags = libc::O_RDWR | libc::O_NOCTTY;
     let path = Path::new("/dev/pts/ptmx");
-    let control = sys::open_at(root, path, flags, IN_ROOT | sys::RESOLVE_NO_SYMLINKS)?;
+    let control = sys::open_at(root, path, flags, InRootNoSymlinks)?;
     let fd = control.as_raw_fd();
     let unlocked: libc::c_int = 0;
     // SAFETY: the number outlives the call; the new descriptor is ours. The kernel gives the peer itself: no name that
@@ -76,19 +76,14 @@ fn pair(root: &OwnedFd) -> io::Result<(OwnedFd, OwnedFd)> {
 }
 
 fn place(root: &OwnedFd, terminal: &OwnedFd) -> io::Result<()> {
-    let dev = sys::open_at(root, Path::new("/dev"), libc::O_PATH | libc::O_DIRECTORY, IN_ROOT)?;
+    let dev = sys::open_at(root, Path::new("/dev"), libc::O_PATH | libc::O_DIRECTORY, InRoot)?;
     // SAFETY: a constant name of one component.
     let made = unsafe { libc::mknodat(dev.as_raw_fd(), c"console".as_ptr(), libc::S_IFREG | 0o600, 0) };
     match check(made.into()) {
         Err(err) if err.kind() != io::ErrorKind::AlreadyExists => return Err(err),
         _ => {}
     }
-    let target = sys::open_at(
-        &dev,
-        Path::new("console"),
-        libc::O_PATH,
-        sys::RESOLVE_BENEATH | sys::RESOLVE_NO_SYMLINKS,
-    )?;
+    let target = sys::open_at(&dev, Path::new("console"), libc::O_PATH, Beneath)?;
     sys::attach(&sys::clone_fd(terminal, false)?, &target)
 }
 

@@ -4,7 +4,8 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
+use creel_confine::Confinement;
+use rustix::fs::{CWD, Mode, OFlags};
 
 use super::entry::{as_path, split};
 use crate::error::{Result, SessionError};
@@ -40,22 +41,20 @@ impl Root {
         }
     }
 
-    fn open_below(&self, path: &[u8], flags: OFlags, mode: u32) -> rustix::io::Result<OwnedFd> {
+    fn open_below(&self, path: &[u8], flags: OFlags) -> rustix::io::Result<OwnedFd> {
         let path = if path.is_empty() { b"." } else { path };
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
-        let mode = Mode::from_raw_mode(mode);
-        rustix::fs::openat2(&self.fd, as_path(path), flags | OFlags::CLOEXEC, mode, resolve)
+        creel_confine::open(&self.fd, as_path(path), flags, Confinement::Beneath)
     }
 
     /// Opens the root or a directory below it, to list it.
     pub fn list(&self, path: &[u8]) -> rustix::io::Result<OwnedFd> {
-        self.open_below(path, creel_storage::READ_DIR, 0)
+        self.open_below(path, creel_storage::READ_DIR)
     }
 
     /// Creates a file, which must not exist. The process's umask applies.
     pub fn create(&self, path: &[u8], mode: u32) -> rustix::io::Result<File> {
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
-        self.open_below(path, flags, mode & 0o777).map(File::from)
+        let mode = Mode::from_raw_mode(mode & 0o777);
+        creel_confine::create(&self.fd, as_path(path), mode, Confinement::Beneath).map(File::from)
     }
 }
 
@@ -74,7 +73,7 @@ impl<'a> Directories<'a> {
     pub fn of<'p>(&mut self, path: &'p [u8]) -> rustix::io::Result<(&OwnedFd, &'p OsStr)> {
         let (above, name) = split(path);
         if self.last.as_ref().is_none_or(|(last, _)| last != above) {
-            let directory = self.root.open_below(above, DIRECTORY, 0)?;
+            let directory = self.root.open_below(above, DIRECTORY)?;
             self.last = Some((above.to_vec(), directory));
         }
         let (_, directory) = self.last.as_ref().expect("set above");

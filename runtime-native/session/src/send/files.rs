@@ -5,7 +5,8 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use rustix::fs::{Mode, OFlags, ResolveFlags};
+use creel_confine::Confinement;
+use rustix::fs::{Mode, OFlags};
 use tokio::sync::mpsc;
 
 use super::CHUNK;
@@ -63,14 +64,12 @@ impl Files {
 
     /// Returns false if the call has ended.
     fn send_one(&self, id: u32, path: &Path, packets: &mpsc::Sender<Packet>) -> std::io::Result<bool> {
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
-        let file = File::from(rustix::fs::openat2(
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW;
+        let file = File::from(creel_confine::open(
             &self.root,
             path,
             flags,
-            Mode::empty(),
-            resolve,
+            Confinement::Beneath,
         )?);
         let mut left = file.metadata()?.len();
         loop {

@@ -7,9 +7,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use creel_confine::Confinement;
 use rustix::fs::{
-    AtFlags, FileType, Gid, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags, Timespec, Timestamps,
-    Uid, XattrFlags,
+    AtFlags, FileType, Gid, Mode, OFlags, StatxAttributes, StatxFlags, Timespec, Timestamps, Uid, XattrFlags,
 };
 use rustix::io::Errno;
 
@@ -76,7 +76,7 @@ impl Root {
         } else {
             path
         };
-        open_in_root(&self.fd, path, DIRECTORY)
+        creel_confine::open(&self.fd, path, DIRECTORY, Confinement::InRoot)
     }
 
     /// Clears the cached directories, because one of them may be deleted next.
@@ -143,7 +143,7 @@ impl Root {
     fn lower(&self, path: &Path, flags: OFlags) -> Option<OwnedFd> {
         let flags = flags | OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         for parent in &self.parents {
-            match open_in_root(parent, path, flags) {
+            match creel_confine::open(parent, path, flags, Confinement::InRoot) {
                 Ok(fd) => {
                     return Some(fd).filter(|fd| rustix::fs::fstat(fd).is_ok_and(|stat| !is_whiteout(&stat)));
                 }
@@ -444,13 +444,4 @@ pub(super) fn times(time: Timespec) -> Timestamps {
         last_access: time,
         last_modification: time,
     }
-}
-
-/// Follows links as a process in `root` would.
-fn open_in_root(root: impl std::os::fd::AsFd, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    creel_failure::retry_path_lookup(
-        || rustix::fs::openat2(&root, path, flags, Mode::empty(), resolve),
-        |error| *error == Errno::AGAIN,
-    )
 }
