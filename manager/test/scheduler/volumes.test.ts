@@ -131,6 +131,20 @@ describe("the record of a volume", () => {
     assert.deepEqual(sim.refusals, []);
   });
 
+  it("advises restoring a missing volume, also if another node has a later one of its name", () => {
+    const { sim, home, other } = withDatabase();
+    sim.service("db", withVolume(0));
+    sim.run(5_000);
+    sim.setVolumes(other, ["data"]);
+    sim.setVolumes(home, []);
+    sim.service("db", withVolume(1));
+    sim.run(10_000);
+    assert.match(
+      errors(sim)[0]!,
+      new RegExp(`restore it, .* adopt data host-${home}; .*if the data had moved .* adopt data host-${other}$`),
+    );
+  });
+
   it("follows a machine that leaves, is removed and joins again", () => {
     const { sim, home } = withDatabase();
     const { description } = sim.view.node(home)!;

@@ -337,8 +337,9 @@ function missingText(view: StoreView, name: string, copy: VolumeCopy): string {
     case "replaced":
       return `${was}, where the volume has since been recreated; to use the new one: ${adopt(copy.hostname)}`;
     default: {
-      const otherwise = `restore it, or accept an empty one, and run ${adopt(copy.hostname)}`;
-      return `${was}, which has no such volume now: ${forgottenMoveAdvice(view, name, copy) || otherwise}`;
+      // A later volume elsewhere may be an unrelated or empty one, so it never replaces the advice to restore.
+      const moved = forgottenMoveAdvice(view, name, copy);
+      return `${was}, which has no such volume now: restore it, or accept an empty one, and run ${adopt(copy.hostname)}${moved && `; ${moved}`}`;
     }
   }
 }
