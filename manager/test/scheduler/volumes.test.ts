@@ -141,7 +141,9 @@ describe("the record of a volume", () => {
     sim.run(10_000);
     assert.match(
       errors(sim)[0]!,
-      new RegExp(`restore it, .* adopt data host-${home}; .*if the data had moved .* adopt data host-${other}$`),
+      new RegExp(
+        `restore it, .* adopt data host-${home}; .*if the data had moved .* adopt data host-${other}$`,
+      ),
     );
   });
 

@@ -373,12 +373,12 @@ export const ERRORS = {
   preview_limit: {
     ...PRECONDITION,
     text: "{message}",
-    hint: "an admin can raise the limit with creel preview update {option}",
+    hint: "an admin can raise the limit with creel preview settings {option}",
   },
   preview_copy_denied: {
     ...DENIED,
     text: "the previews {prefix}-* may not start from the backups of stack {stack}",
-    hint: "an admin can allow it with creel preview update --allow-copy {prefix}={stack}",
+    hint: "an admin can allow it with creel preview settings --allow-copy {prefix}={stack}",
   },
   no_such_deployment: {
     ...NOT_FOUND,

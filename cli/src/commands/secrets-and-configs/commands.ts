@@ -13,6 +13,8 @@ interface CreateOptions {
   driver?: string;
 }
 
+const EXAMPLE_NAME: Record<SecretOrConfigKind, string> = { secret: "db-password", config: "nginx.conf" };
+
 export const create = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
   if (kind === "secret")
     command.option("-d, --driver <plugin>", "secret driver plugin to use instead of a file");
@@ -41,8 +43,12 @@ export const create = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
     );
   examples(
     command,
-    `creel ${kind} create db-password password.txt`,
-    `head -c 24 /dev/urandom | base64 | creel ${kind} create db-password -`,
+    ...(kind === "secret"
+      ? [
+          "creel secret create db-password password.txt",
+          "head -c 24 /dev/urandom | base64 | creel secret create db-password -",
+        ]
+      : ["creel config create nginx.conf ./nginx.conf"]),
     `creel ${kind} create --template-driver golang app.conf app.conf.tmpl`,
   );
 };
@@ -67,7 +73,7 @@ export const update = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
         },
       ),
     );
-  examples(command, `creel ${kind} update --label-add team=shop db-password`);
+  examples(command, `creel ${kind} update --label-add team=shop ${EXAMPLE_NAME[kind]}`);
 };
 
 export const inspect = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
@@ -76,8 +82,8 @@ export const inspect = (kind: SecretOrConfigKind) => (command: Command, bind: Bi
   );
   examples(
     command,
-    `creel ${kind} inspect db-password`,
-    `creel ${kind} inspect -f '{{json .Spec.Labels}}' db-password`,
+    `creel ${kind} inspect ${EXAMPLE_NAME[kind]}`,
+    `creel ${kind} inspect -f '{{json .Spec.Labels}}' ${EXAMPLE_NAME[kind]}`,
   );
 };
 
@@ -90,5 +96,5 @@ export const rm = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) =
       }),
     ),
   );
-  examples(command, `creel ${kind} rm db-password`);
+  examples(command, `creel ${kind} rm ${EXAMPLE_NAME[kind]}`);
 };

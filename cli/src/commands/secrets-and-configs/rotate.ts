@@ -41,8 +41,12 @@ export const rotate = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
     );
   examples(
     command,
-    `creel ${kind} rotate db-password --from new-password.txt`,
-    `pwgen 32 1 | creel ${kind} rotate db-password --from -`,
+    ...(kind === "secret"
+      ? [
+          "creel secret rotate db-password --from new-password.txt",
+          "pwgen 32 1 | creel secret rotate db-password --from -",
+        ]
+      : ["creel config rotate nginx.conf --from ./nginx.conf"]),
   );
 };
 
