@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readdirSync, renameSync } from "node:fs";
+import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
@@ -79,6 +79,8 @@ describe("a synchronous backup does not keep its database down", function () {
     await update("--label-add=creel.backup.continuous=postgres", "--label-add=creel.backup.synchronous=true");
     await shop.streams(({ Synchronous }) => Synchronous);
     renameSync(repository.path, `${repository.path}.away`);
+    // Otherwise a restic that is uploading right now would create the folder again.
+    writeFileSync(repository.path, "");
     try {
       for (let i = 0; i < SPOOL_DISK_MB / 2; i++)
         await shop.sql(
@@ -90,6 +92,7 @@ describe("a synchronous backup does not keep its database down", function () {
       const used = Number.parseInt(sh(`du -sm ${spool}`), 10);
       assert.ok(used < 0.75 * SPOOL_DISK_MB, `${used} MB`);
     } finally {
+      rmSync(repository.path);
       renameSync(`${repository.path}.away`, repository.path);
     }
     await shop.streams(({ Synchronous }) => Synchronous);
