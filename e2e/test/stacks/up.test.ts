@@ -232,10 +232,14 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     // a tag is resolved during the builds, unless one of them creates it
     assert.deepEqual(unbuilt.match(/(?<=\/distribution\/)\w+/g), ["busybox"]);
     const sick = 'healthcheck: {test: "echo no disk; false", interval: 100ms, retries: 1}';
-    bad.write(file(`  db: {${IDLE}, ${sick}}`, `${changed}, depends_on: {db: {condition: service_healthy}}`));
+    // a program that does not listen yet may still be starting, and would get five minutes
+    const listening = IDLE.replace("sleep 1000", "busybox httpd -f");
+    bad.write(
+      file(`  db: {${listening}, ${sick}}`, `${changed}, depends_on: {db: {condition: service_healthy}}`),
+    );
     assert.match(
       await bad.fails("up", "-q"),
-      /compose\.yaml:3: service bad_db did not become healthy: .*no disk\nNot deployed: bad_web/,
+      /compose\.yaml:3: service bad_db cannot converge: .*unhealthy container: no disk\nNot deployed: bad_web/,
     );
     assert.equal(await task(), before);
     const typo = project("typo", file(`  db: {${IDLE}}`, ", links: [db], depends_on: db"));
