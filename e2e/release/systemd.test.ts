@@ -5,7 +5,7 @@ import { root } from "../../tools/src/root.ts";
 import { creel } from "../src/clients/cli.ts";
 import { steadyTraffic } from "../src/clients/steady-traffic.ts";
 import { createWriter, failoverReady } from "../src/database/failover-writer.ts";
-import { nodeState, processIds } from "../src/faults/faults.ts";
+import { nodeState, note, processIds } from "../src/faults/faults.ts";
 import { loadTestImages } from "../src/images/images.ts";
 import { assertRulesAreReadable, killUnit, programsIn } from "../src/inspect/systemd.ts";
 import { useServers } from "../src/lab/servers.ts";
@@ -46,7 +46,10 @@ describe("an upgrade of the package from 0.6.0 under systemd", function () {
       steadyTraffic({ ...load, targets: [`${vip}:8080`] }, inClient),
     ];
     const install = async (node: string, checkout: string): Promise<void> => {
-      assert.doesNotMatch(await lab.installPackage(node, debianPackage(checkout)), /cannot start/);
+      const file = debianPackage(checkout);
+      // Failed requests have the same kind of timestamp.
+      note(`${Date.now()}: installing ${checkout === root ? "this version" : "0.6.0"} on ${node}`);
+      assert.doesNotMatch(await lab.installPackage(node, file), /cannot start/);
       await nodeState(lab, node, node, "ready");
       await failoverReady(lab, node);
     };
@@ -57,6 +60,7 @@ describe("an upgrade of the package from 0.6.0 under systemd", function () {
         assert.deepEqual(programsIn(lab, node, "creeld"), []);
         assert.ok(programsIn(lab, node, "creel-containers").includes("creel-shim"));
         assertRulesAreReadable(lab, node);
+        note(`${Date.now()}: killing creeld's unit on ${node}`);
         await killUnit(lab, node, "KILL");
       }
       await install("node1", previous);
