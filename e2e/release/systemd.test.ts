@@ -41,10 +41,18 @@ describe("an upgrade of the package from 0.6.0 under systemd", function () {
       "nsenter",
       `--net=/proc/${lab.node("node1").pid}/root/proc/${before[0]!.get("/client")}/ns/net`,
     ];
-    const clients = [
-      steadyTraffic({ ...load, targets: lab.nodes.map(({ address }) => `${address}:8080`) }),
-      steadyTraffic({ ...load, targets: [`${vip}:8080`] }, inClient),
-    ];
+    const withoutFailedRequests = async (action: () => Promise<void>): Promise<void> => {
+      const clients = [
+        steadyTraffic({ ...load, targets: lab.nodes.map(({ address }) => `${address}:8080`) }),
+        steadyTraffic({ ...load, targets: [`${vip}:8080`] }, inClient),
+      ];
+      try {
+        await action();
+      } finally {
+        const reports = await Promise.all(clients.map((stop) => stop()));
+        for (const { total, failures } of reports) assert.deepEqual([total > 0, failures], [true, []]);
+      }
+    };
     const install = async (node: string, checkout: string): Promise<void> => {
       const file = debianPackage(checkout);
       // Failed requests have the same kind of timestamp.
@@ -54,7 +62,7 @@ describe("an upgrade of the package from 0.6.0 under systemd", function () {
       await failoverReady(lab, node);
     };
 
-    try {
+    await withoutFailedRequests(async () => {
       for (const node of names) {
         await install(node, root);
         assert.deepEqual(programsIn(lab, node, "creeld"), []);
@@ -63,13 +71,13 @@ describe("an upgrade of the package from 0.6.0 under systemd", function () {
         note(`${Date.now()}: killing creeld's unit on ${node}`);
         await killUnit(lab, node, "KILL");
       }
-      await install("node1", previous);
+    });
+    // A downgrade may reset open connections: 0.6.0 starts without the set of addresses whose replies it must translate.
+    await install("node1", previous);
+    await withoutFailedRequests(async () => {
       await install("node1", root);
       assertRulesAreReadable(lab, "node1");
-    } finally {
-      const reports = await Promise.all(clients.map((stop) => stop()));
-      for (const { total, failures } of reports) assert.deepEqual([total > 0, failures], [true, []]);
-    }
+    });
     assert.deepEqual(await pids(), before);
 
     // The database still has the shim of 0.6.0.
