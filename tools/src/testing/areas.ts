@@ -59,7 +59,7 @@ export const AREAS: Record<string, Area> = {
   routes: {
     paths: ["routes"],
     needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd", "python3"],
-    longNeeds: ["chromium", "caddy"],
+    longNeeds: ["chromium", "caddy", "rsync"],
   },
   stacks: {
     paths: ["stacks"],
