@@ -51,8 +51,11 @@ function ownProxy(dir: string, host: string, upstream: string) {
 /** Kills the command after each of its milestones, and repeats it. */
 async function interrupted(world: World, args: string[], milestones: RegExp[]): Promise<void> {
   for (const killAt of milestones) {
-    const { code, stdout, stderr } = await world.creel(args, { killAt });
-    assert.notEqual(code, 1, stdout + stderr);
+    let result = await world.creel(args, { killAt });
+    // The killed command's request may start the migration while this one is still planning it.
+    if (/is being migrated from or to Docker/.test(result.stderr))
+      result = await world.creel(args, { killAt });
+    assert.notEqual(result.code, 1, result.stdout + result.stderr);
   }
   note(await world.ok(args));
 }
