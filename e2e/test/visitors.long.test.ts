@@ -98,7 +98,12 @@ networks: {default: {enable_ipv6: ${hasIpv6}}}`,
     await serves("node2");
     assert.equal(await tasksOf("proxy"), proxy);
 
-    const plan = await shop.write({ "compose.yaml": compose("node2", "8083:8080") }).ok("up", "--dry-run");
+    // A published port would make start-first the default, which changes the address.
+    const published = compose("node2", "8083:8080");
+    assert.doesNotMatch(await shop.write({ "compose.yaml": published }).ok("up"), /whose address changes/);
+    await serves("node2");
+    const startFirst = published.replace("deploy: {", "deploy: {update_config: {order: start-first}, ");
+    const plan = await shop.write({ "compose.yaml": startFirst }).ok("up", "--dry-run");
     assert.match(
       plan,
       /service proxy calls app, whose address changes with each update of web.*call web instead/,
