@@ -113,13 +113,14 @@ describe("the usage of a cluster", () => {
         "whoami",
       );
     await create();
+    // A minute is shown as soon as it ends, but saved only with the next sample.
     const [first] = await until(
-      "a minute is complete",
+      "two minutes are complete",
       async () => {
         const times = await measured("brief");
-        return times && times.length > 0 && times;
+        return times && times.length > 1 && times;
       },
-      150_000,
+      210_000,
       2_000,
     );
     await killProgram(lab, "node2", "creeld");
