@@ -55,8 +55,9 @@ function must(command: string, ...args: string[]): void {
   if (code !== 0) throw new Error(`${command} ${args.join(" ")}: ${stdout}${stderr}`);
 }
 
+// pyenv rewrites its shims after `-m pip`, which fails where a stage sees them read-only. It does not after `-mpip`.
 const pip = (folder: string, ...packages: string[]) =>
-  must("python3", "-m", "pip", "install", "--quiet", "--target", folder, ...packages);
+  must("python3", "-mpip", "install", "--quiet", "--target", folder, ...packages);
 
 /** Installs the libraries for Node and Python, once for each version. Returns the folder with `node_modules` and `python`. */
 export function sdks(): string {
