@@ -31,6 +31,8 @@ fi
 
 # This is still the machine's /proc.
 read -r pid _ </proc/self/stat
+# A new network namespace copies the machine's setting, but a new server has forwarding disabled.
+echo 0 >/proc/sys/net/ipv4/ip_forward
 ip link add eth0 address "$MAC" type veth peer "$PORT" netns "$NETWORK"
 nsenter "--net=$NETWORK" ip link set "$PORT" master "$BRIDGE" up
 
