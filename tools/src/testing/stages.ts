@@ -145,7 +145,7 @@ function simulations(tier: Tier): Stage[] {
 export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const isLong = tier === "long";
   const linters: PackageName[] = isLong ? ["actionlint"] : [];
-  const unit = workspaceTests(tier, "unit", linters);
+  const unit = workspaceTests(tier, "unit", isLong ? [...linters, "chromium"] : []);
   if (tier === "unit") return [...unit, ...checks()];
   // CPU-bound stages come last: they keep the cores busy while the last labs wait.
   const stages: Stage[] = [
