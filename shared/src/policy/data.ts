@@ -7,8 +7,11 @@ import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 
-/** These templates yield a different volume for each node or task, so a slot is not tied to the volume. */
-const PER_NODE_OR_TASK = /\{\{.*\.(Node|Task\.(ID|Name))\b/;
+/**
+ * These templates yield a different volume for each node or task, so a slot is not tied to the volume. Only a line's first `{{`
+ * is tried, so that matching takes linear time.
+ */
+const PER_NODE_OR_TASK = /^(?:(?!\{\{).)*\{\{.*\.(Node|Task\.(ID|Name))\b/m;
 /** Time for one standby refresh, and for detecting the missed heartbeats. */
 const FAILOVER_SLACK_MS = 40_000;
 

@@ -67,7 +67,7 @@ export function greetingName(host: string, from: string): string {
 function replyText(response: string, target: SmtpTarget | undefined): string {
   const { user = "", pass = "" } = target?.login ?? {};
   const encoded = [pass, `\0${user}\0${pass}`].map((text) =>
-    Buffer.from(text).toString("base64").replace(/=+$/, ""),
+    Buffer.from(text).toString("base64").replaceAll("=", ""),
   );
   const hasPassword = pass !== "" && [pass, ...encoded].some((each) => response.includes(each));
   return hasPassword || !/^\d{3}/.test(response)
