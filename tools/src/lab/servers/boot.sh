@@ -22,8 +22,8 @@ if [ "${1-}" != inside ]; then
       exec unshare --cgroup --ipc --mount --net --pid --uts --fork "$0" inside
     ) || status=$?
     rm -f "$SERVER/pid"
-    while grep -q "populated 1" "$CGROUP/system/cgroup.events"; do sleep 0.1; done
-    find "$CGROUP/system" -depth -type d -delete
+    # An empty cgroup can become busy again: a command that was meant for the last boot joins it before it fails.
+    while [ -d "$CGROUP/system" ] && ! find "$CGROUP/system" -depth -type d -delete 2>/dev/null; do sleep 0.1; done
     # In a pid namespace, reboot(2) ends init with SIGHUP.
     [ $status = 129 ] || exit 0
   done
