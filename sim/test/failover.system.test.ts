@@ -156,6 +156,17 @@ describe("automatic failover", () => {
       assert.ok(failover && failover.stoppedAt >= failedAt, "the reported loss ends with the last write");
     });
 
+    it("mentions the extended term if the container exits after a graceful stop", async () => {
+      await relabel({ "creel.standby": "20s", "creel.failover": "1h" });
+      await done(home.stopDaemon());
+      await loseCreeld(60_000);
+      for (const id of home.engine.containers.keys()) home.engine.exit(id, 1);
+      await world.advance(120_000);
+      assert.match(JSON.stringify(await state()), /waiting.*check creeld.*10 minutes.*promote --accept-loss/);
+      await world.advance(600_000, hasMoved);
+      assert.ok(hasMoved());
+    });
+
     const failures: Record<string, () => void> = {
       "loses power": () => home.powerOff(),
       "is cut off": () => link("block"),

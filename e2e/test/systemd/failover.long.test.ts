@@ -42,6 +42,8 @@ describe("PostgreSQL with automatic failover under systemd", function () {
     const before = postmaster(home);
     await killUnit(lab, home, "TERM");
     await failoverReady(lab, home);
+    // The graceful stop has extended the lease to 10 minutes. It takes two renewals of the new creeld to end that.
+    await delay(20_000);
     await until("the renewer", async () =>
       programsIn(lab, home, "creel-containers").includes("creel-leases"),
     );

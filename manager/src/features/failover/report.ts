@@ -26,6 +26,9 @@ import { blockerOf } from "./readiness.ts";
 import { lastFailoverRestore } from "./records.ts";
 import { servesWithoutCreeld } from "./revocation.ts";
 
+const EXTENDED_WAIT =
+  "its node has 10 minutes to come back; creel failover promote --accept-loss ends the wait";
+
 /** For `creel failover ls`. */
 export function statusOf(view: StoreView, group: FailoverGroup, now: Millis): FailoverStatus {
   const [State, Message] = stateOf(view, group, now);
@@ -48,17 +51,12 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   const running = replacementOf(view, group.instances[0].name);
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
-  if (isDown(node) && lease?.state === "held" && servesWithoutCreeld(view, lease))
-    return [
-      "waiting",
-      `its tasks still get traffic, and fail over only if they stop; check creeld on ${nodeName(view, group.nodeId)}`,
-    ];
+  if (isDown(node) && lease?.state === "held" && servesWithoutCreeld(view, lease)) {
+    const serving = `its tasks still get traffic, and fail over only if they stop; check creeld on ${nodeName(view, group.nodeId)}`;
+    return ["waiting", lease.extended ? `${serving}. If they have stopped, ${EXTENDED_WAIT}` : serving];
+  }
   const hasLongTerm = lease?.state === "held" && (lease.extended || isShuttingDown(node));
-  if (isRebooting(node, now) || hasLongTerm)
-    return [
-      "waiting",
-      "its node has 10 minutes to come back; creel failover promote --accept-loss ends the wait",
-    ];
+  if (isRebooting(node, now) || hasLongTerm) return ["waiting", EXTENDED_WAIT];
   if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
   if (!lease || lease.state === "pending")
     return [
