@@ -1,6 +1,6 @@
 // Gets the packages for the stages that the arguments of tools/test.ts select. Setup runs this during the build. It starts and enables
 // no service. A server that only one test needs is unpacked by that test. What it cannot get, tools/test.ts reports with the reason.
-import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
 import { root } from "./src/root.ts";
@@ -57,8 +57,12 @@ function unpackServers(servers: Entry[]): void {
 /** Copies only the wrappers of unpacked servers: any other would shadow the machine's own program. */
 function copyWrappers(): void {
   const folder = join(root, "tools/servers");
-  for (const name of readdirSync(folder))
-    if (existsSync(join(UNPACKED, "usr/sbin", name))) cpSync(join(folder, name), join(WRAPPERS, name));
+  for (const name of readdirSync(folder)) {
+    const [source, copy] = [join(folder, name), join(WRAPPERS, name)];
+    // Within a stage the copies are read-only, and a stage runs this script too.
+    const isCurrent = existsSync(copy) && readFileSync(copy).equals(readFileSync(source));
+    if (!isCurrent && existsSync(join(UNPACKED, "usr/sbin", name))) cpSync(source, copy);
+  }
 }
 
 const needs = new Set<string>(stagesFor(process.argv.slice(2)).flatMap(needsOf));

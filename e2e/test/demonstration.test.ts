@@ -107,13 +107,13 @@ describe("the README's commands without privileges", () => {
   });
 
   it("npm test runs what it can, and reports the rest as skipped [main]", () => {
-    // The same tier, so that setup keeps the programs that the other tests are using.
+    // The same tier and area, so that setup keeps the programs that the other tests are using, and installs nothing.
     const tier = process.env.CREEL_TEST_LONG ? ["--long"] : [];
-    const { code, stdout, stderr } = asInDocker("test", ...tier, "rustfmt", "test/swarm.test");
+    const { code, stdout, stderr } = asInDocker("test", ...tier, "rustfmt", "test/wait.test");
     assert.equal(code, 0, stdout + stderr);
     assert.match(
       stdout,
-      /Skipped, because root cannot create namespaces.*\n {2}e2e: swarm\n1 passed, 0 failed, 1 skipped\n$/,
+      /Skipped, because root cannot create namespaces.*\n {2}e2e: wait\n1 passed, 0 failed, 1 skipped\n$/,
     );
   });
 
