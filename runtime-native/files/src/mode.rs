@@ -18,7 +18,7 @@ pub(crate) struct Clause {
     who: u32,
     operator: char,
     bits: u32,
-    /// `X`: only for directories, and files that somebody may execute.
+    /// `X`: set only for directories, and files that somebody may execute. It is always removed.
     execute_if_any: bool,
     /// `g` in `u=g`: how far the bits of this class are from the lowest.
     copied_from: Option<u32>,
@@ -63,7 +63,7 @@ impl ModeChange {
         let executable = is_directory || old & 0o111 != 0;
         clauses.iter().fold(old & ALL, |mode, clause| {
             let mut bits = clause.bits;
-            if clause.execute_if_any && executable {
+            if clause.execute_if_any && (executable || clause.operator == '-') {
                 bits |= 0o111;
             }
             if let Some(shift) = clause.copied_from {
@@ -157,6 +157,7 @@ mod tests {
             "=r",
             "g-u",
             "a-X",
+            "go+x,a-X",
         ];
         for old in [0o666, 0o124, 0o755, 0o600, 0o4755] {
             for change in changes {
