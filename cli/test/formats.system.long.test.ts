@@ -137,6 +137,8 @@ describe("formats, compared with the libraries of Docker and Compose:", () => {
     );
     // in Creel, such a mount stays read-only
     const overriddenReadOnly = /(:\/[ab]):ro.*---.*\1/s;
+    // in Creel the later value always wins, but not in Compose if the first file has it too
+    const repeatedVariable = /---.*"A=1?", "A=1?"/s;
     compareWithReference(
       "compose",
       sequence(file, "---\n", file),
@@ -155,7 +157,7 @@ describe("formats, compared with the libraries of Docker and Compose:", () => {
           ),
         ].sort();
       },
-      overriddenReadOnly,
+      new RegExp(`${overriddenReadOnly.source}|${repeatedVariable.source}`, "s"),
     );
   });
 
