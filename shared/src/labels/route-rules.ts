@@ -21,7 +21,7 @@ export interface RedirectRule {
 export interface ServiceUrl {
   /** As written in the label. A service in the route's own stack takes precedence. */
   service: string;
-  /** 0 means the image's only exposed port. */
+  /** 0 means the image's only exposed port, or else that of the scheme. */
   port: number;
   tls: boolean;
   /** With the query. */

@@ -48,6 +48,9 @@ pub struct Route {
     pub path: String,
     pub service_id: String,
     pub port: u16,
+    /// Used if `port` is 0 and the task's image does not expose exactly one. 0: such a task gets no requests.
+    #[serde(skip)]
+    pub default_port: u16,
     pub strip_path: bool,
     pub redirect: String,
     pub https: Https,

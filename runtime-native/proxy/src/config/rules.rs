@@ -88,6 +88,7 @@ impl Call {
         config::Route {
             service_id: self.service_id.clone(),
             port: self.port,
+            default_port: if self.tls { 443 } else { 80 },
             tls: self.tls,
             timeout_seconds: ANSWER_SECONDS,
             ..config::Route::default()

@@ -202,7 +202,9 @@ impl Parts<'_> {
         }
         let task = self.tasks.get(backend.id.as_str())?;
         let port = *backend.ports.get(route_id).unwrap_or(&route.port);
-        let port = [port, task.port].into_iter().find(|port| *port != 0)?;
+        let port = [port, task.port, route.default_port]
+            .into_iter()
+            .find(|port| *port != 0)?;
         Some(Place::Task {
             id: task.id.clone(),
             address: SocketAddr::new(task.address, port),
