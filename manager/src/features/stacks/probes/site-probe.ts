@@ -24,6 +24,7 @@ import {
 } from "../../../state/store/mod.ts";
 import { dependenciesOf } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
+import { type AuthFailure, authBaseline, authFailure, isAuthPage } from "./forward-auth.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { isBroken, type LoadedPage, mayBeStarting, pageRegression, pageWarnings } from "./page-comparison.ts";
 import { GRACE_MS, isSettled, isUnusedPort, type ProbeContext, report, TICK_MS } from "./probe.ts";
@@ -36,14 +37,15 @@ const RECOVERY_MS = { site: 20_000, tasks: 30 * 60_000 };
 
 export const pageKey = ({ name, path }: Check): string => `${name} ${path}`;
 
-/** Whether another service's change may break the page. Changes to the page's own service are probed per task. */
+/** Whether another service may break the page. Changes to the page's own service are probed per task. */
 export function isAffectedByOthers({ steps }: Deployment, page: WatchedPage): boolean {
-  return steps.some(({ changes, service }) => changes && service !== page.service);
+  return isAuthPage(page) || steps.some(({ changes, service }) => changes && service !== page.service);
 }
 
 /** The services whose sites failed before the deployment. */
 export function brokenBefore(watch: SiteWatch | undefined): string[] {
   return (watch?.pages ?? [])
+    .filter((page) => !isAuthPage(page))
     .filter(({ before }) => before && (before.loops || before.status === 0 || before.status >= 500))
     .map(({ service }) => service);
 }
@@ -58,6 +60,8 @@ interface Loaded extends LoadedPage {
   before: Page;
   regression: string | undefined;
 }
+
+type Failure = Omit<AuthFailure, "regression"> & Pick<Loaded, "regression">;
 
 /** Watches the sites of a stack before a deployment, during its probation, and after its rollback. */
 export class SiteProbe {
@@ -108,6 +112,7 @@ export class SiteProbe {
 
   async #takeBaseline(watch: SiteWatch): Promise<Partial<SiteWatch>> {
     const pages = watch.pages.map(async (page): Promise<WatchedPage> => {
+      if (isAuthPage(page)) return { ...page, before: await authBaseline(this.#context, page) };
       const { site, check } = this.#targetOf(page) ?? {};
       const before = site && (await this.#context.pages.baseline(site));
       // a published port need not speak HTTP
@@ -148,14 +153,16 @@ export class SiteProbe {
       notListening !== this.#notListening || (restarted.length > 0 && this.#failingSince !== undefined);
     this.#notListening = notListening;
     const pages = watch.pages.filter((page) => isAffectedByOthers(deployment, page));
-    const [visits, loaded] = await Promise.all([
+    const [visits, loaded, auth] = await Promise.all([
       this.#countVisits(watch, deployment, isDisturbed || wasStarting ? "changing" : "after"),
       this.#load(pages, deployment, isLast || !this.#hasWorked || this.#failingSince !== undefined),
+      Promise.all(pages.filter(isAuthPage).map((page) => authFailure(this.#context, deployment, page))),
     ]);
-    const broken = loaded.find(({ regression }) => regression);
+    const broken: Failure | undefined = loaded.find(({ regression }) => regression) ?? auth.find(Boolean);
     if (broken) {
       if (this.#failingSince === undefined || isDisturbed) this.#failingSince = now;
-      const cause = mayBeStarting(broken.page) ? movedPort(view, deployment, broken.service) : "";
+      const cause =
+        broken.cause ?? (mayBeStarting(broken.page) ? movedPort(view, deployment, broken.service) : "");
       const isImmediate = !this.#hasWorked && restarted.every((each) => isOwnWorker(view, deployment, each));
       let graceMs = isImmediate ? GRACE_MS.immediate : GRACE_MS.usual;
       if (mayBeStarting(broken.page) && !cause) graceMs = GRACE_MS.startup;
@@ -241,7 +248,7 @@ export class SiteProbe {
 }
 
 function errorOf(
-  { service: { spec }, regression = "fails as before" }: Loaded,
+  { service: { spec }, regression = "fails as before" }: Failure,
   isFinal: boolean,
   cause = "",
 ): SiteError {

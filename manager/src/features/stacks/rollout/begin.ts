@@ -10,6 +10,7 @@ import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
 import { baselineTasks } from "../probes/baseline.ts";
+import { authUrls } from "../probes/forward-auth.ts";
 import type { Round } from "../round.ts";
 import { wasUnproven } from "../unrelated-failures.ts";
 import { stopKeptTask } from "./keep-old.ts";
@@ -24,8 +25,10 @@ export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout
 
 /** Whether the probe requests differ between two specs, ignoring hostnames. */
 export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
-  const probeKeys = (spec: ServiceSpec | undefined) =>
-    policyOf(spec).checks.map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
+  const probeKeys = (spec: ServiceSpec | undefined) => [
+    ...policyOf(spec).checks.map(({ port, path, h2c }) => `${port} ${path} ${h2c}`),
+    ...authUrls(spec).keys(),
+  ];
   return probeKeys(after).some((key) => !probeKeys(before).includes(key));
 }
 

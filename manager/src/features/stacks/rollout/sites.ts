@@ -10,6 +10,7 @@ import { policyOf } from "@creel/shared/policy";
 import { servingTasks } from "../../../state/feature-state/mod.ts";
 import { canProbeTasks, isJob } from "../../../state/store/mod.ts";
 import { HTTP_PORT } from "../../sites/claims.ts";
+import { authPages } from "../probes/forward-auth.ts";
 import { brokenBefore, isAffectedByOthers, pageKey } from "../probes/site-probe.ts";
 import { dependenciesOf, isDue, type Round } from "../round.ts";
 
@@ -29,7 +30,8 @@ export function watchSites(round: Round): boolean {
   const stored = siteWatchOf(round);
   const watch = stored ?? newWatch(round);
   if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
-  const until = (watch.meta?.createdAt ?? now) + BASELINE_TIMEOUT_MS;
+  // Not `createdAt`: the watch may have replaced that of a failed deployment.
+  const until = (watch.meta?.updatedAt ?? now) + BASELINE_TIMEOUT_MS;
   return (
     watch.hasBaseline ||
     !watch.pages.some((page) => isAffectedByOthers(deployment, page)) ||
@@ -43,12 +45,15 @@ function newWatch(round: Round): SiteWatch {
   const pages = (hasUpdates ? view.servicesOfStack(deployment.stack) : [])
     .filter((service) => !isJob(service) && !deployment.remove.includes(service.spec.name))
     .filter((service) => servingTasks(view, service).some(({ nodeId }) => canProbeTasks(view.node(nodeId))))
-    .flatMap(({ spec }) => {
+    .flatMap((service) => {
+      const { spec } = service;
+      const next = round.content.services.find((each) => each.spec.name === spec.name)?.spec ?? spec;
       // a database on a published port would log each request as an attack
       const isSite = ({ isRoute, port }: Check): boolean =>
         isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1;
       const checks = policyOf(spec).checks.filter(isSite);
-      return checks.map((check) => ({ service: spec.name, check: pageKey(check) }));
+      const own = checks.map((check) => ({ service: spec.name, check: pageKey(check) }));
+      return [...own, ...authPages(view, deployment, service, next)];
     });
   return SiteWatch.fromPartial({
     id: deployment.stack,
