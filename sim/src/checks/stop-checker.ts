@@ -66,7 +66,10 @@ export class StopChecker {
     // a user has restarted it, which ends the task
     if ((this.#starts.get(id) ?? 0) > 1) return;
     const order = this.#orders.get(id);
-    const view = this.#world.view();
+    // A leader that is cut off steps down only after its successor has been elected.
+    const [view] = this.#world.machines
+      .flatMap(({ manager }) => (manager?.leading ? manager.view() : []))
+      .sort((a, b) => b.index - a.index);
     if (!order) this.#world.fail(`${machine} stops ${container.name}, which the managers want to run`);
     else if (order.cause === CauseKind.CAUSE_NODE_DOWN && order.hadStarted && !order.isOvertaken)
       if (view && couldGoOn(view, id))
