@@ -134,15 +134,16 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
 
   it("shuts its database down in order at a reboot, and comes back with all data", async () => {
     const bootId = (): Promise<string> => server.sh("cat /proc/sys/kernel/random/boot_id");
-    const [boot, database] = [await bootId(), await taskOf("db")];
-    // The same container starts again, and its first start has logged a shutdown too.
-    const shutdowns = async (): Promise<number> =>
-      (await server.creel(`logs ${database}`)).split("Shutdown complete").length - 1;
-    const earlier = await shutdowns();
+    const boot = await bootId();
+    // The same container starts again, and only the service's log has its earlier runs.
+    const log = (): Promise<string> => server.creel("service logs --raw wordpress_db");
+    const shutdownsIn = (text: string): number => text.split("Shutdown complete").length - 1;
+    const earlier = shutdownsIn(await log());
     await server.creel("cluster reboot --timeout 20m");
     assert.notEqual(await bootId(), boot);
     await comesBackWith("first");
-    assert.equal(await shutdowns(), earlier + 1, await server.creel(`logs --tail 60 ${database}`));
+    const output = await log();
+    assert.equal(shutdownsIn(output), earlier + 1, output);
     assert.doesNotMatch(await server.creel("service ps wordpress_db"), /Failed/);
     assert.match(await server.sh("journalctl -b -1 -u creeld"), /the machine shuts down; handing over/);
     await post("second");
