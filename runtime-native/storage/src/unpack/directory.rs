@@ -49,7 +49,9 @@ impl Deferred {
 pub(super) fn clear_xattrs(parent: &OwnedFd, name: &OsStr) -> rustix::io::Result<()> {
     let path = entry_path(parent, name);
     for (key, _) in copy::xattrs(&path, false)? {
-        if !key.starts_with(b"security.") && !key.starts_with(b"btrfs.") {
+        // NFS lists its ACL for every file, and refuses to remove it.
+        let kept: [&[u8]; 3] = [b"security.", b"btrfs.", b"system.nfs4_"];
+        if !kept.iter().any(|prefix| key.starts_with(prefix)) {
             xattr_result(rustix::fs::lremovexattr(&path, OsStr::from_bytes(&key)))?;
         }
     }
