@@ -1,11 +1,12 @@
 // Visitors reach a route only if its forward-auth service responds, but page checks go straight to the route's tasks. So a
 // release that changes the URL or the service behind it gets a check of that URL too.
 //
-// | the URL before the release           | counts as an error        |
-// |--------------------------------------|---------------------------|
-// | returned a status below 500          | 500 or more, no response  |
-// | returned 500 or more, or was not set | no response               |
-// | was set, and did not respond         | nothing                   |
+// | the URL before the release                 | counts as an error       |
+// |--------------------------------------------|--------------------------|
+// | returned a status below 500                | 500 or more, no response |
+// | returned 500 or more                       | no response              |
+// | did not respond, and no route used it yet  | no response              |
+// | did not respond, although a route used it  | nothing                  |
 //
 // A status alone proves nothing: some services return 500 to a request without a visitor's headers.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -50,7 +51,7 @@ export function authPages(
     .map(([check]) => ({ service: spec.name, check }));
 }
 
-interface Response {
+interface AuthResponse {
   /** 0 if there was none. */
   status: number;
   callee: Service;
@@ -59,11 +60,11 @@ interface Response {
 }
 
 /** Undefined if no task can be probed. */
-async function request(
+async function probeAuthUrl(
   context: ProbeContext,
   { spec }: Service,
   url: ServiceUrl,
-): Promise<Response | undefined> {
+): Promise<AuthResponse | undefined> {
   const view = context.view();
   const { state, name } = calleeOf(view, spec, url);
   const callee = state === "found" ? view.serviceByName(name) : undefined;
@@ -84,7 +85,7 @@ export async function authBaseline(context: ProbeContext, page: WatchedPage): Pr
     serviceUrl(page.check.slice(PREFIX.length)),
   ];
   if (!site || !url) return undefined;
-  const { status = 0 } = (await request(context, site, url)) ?? {};
+  const { status = 0 } = (await probeAuthUrl(context, site, url)) ?? {};
   return status === 0 && authUrls(site.spec).has(page.check) ? undefined : Page.fromPartial({ status });
 }
 
@@ -92,7 +93,7 @@ export interface AuthFailure {
   service: Service;
   page: Page;
   regression: string;
-  /** Why waiting is futile, if that is known. */
+  /** Set if the service does not listen on the port, which shortens the grace period. */
   cause?: string;
 }
 
@@ -104,7 +105,7 @@ export async function authFailure(
 ): Promise<AuthFailure | undefined> {
   const service = context.view().serviceByName(name);
   const url = authUrls(service?.spec).get(check);
-  const response = service && url && before && (await request(context, service, url));
+  const response = service && url && before && (await probeAuthUrl(context, service, url));
   if (!response) return undefined;
   const { status, callee, task, port } = response;
   const hasWorked = before.status > 0 && before.status < 500;
