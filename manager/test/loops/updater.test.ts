@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { TaskState, type UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState, type UpdateConfig, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { updateSettings } from "../../src/orchestration/loops/update-settings.ts";
 import { isFinished } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
@@ -70,6 +71,19 @@ describe("updater", () => {
     sim.run(60_000);
     assert.equal(least, 3);
     assert.deepEqual(images(sim), ["v2", "v2", "v2"]);
+  });
+
+  it("rolls back in the rollback's own order", () => {
+    const service = running(config()).view.service("web")!;
+    const startsFirst = (state, update, rollback) =>
+      updateSettings({
+        ...service,
+        spec: { ...spec("v1", config({ order: update })), rollback: config({ order: rollback }) },
+        updateStatus: UpdateStatus.fromPartial({ state }),
+      }).startFirst;
+    assert.equal(startsFirst("rollback_started", "stop-first", "start-first"), true);
+    assert.equal(startsFirst("rollback_started", "start-first", "stop-first"), false);
+    assert.equal(startsFirst("updating", "stop-first", "start-first"), false);
   });
 
   it("updates the other replicas although one cannot be placed", () => {

@@ -25,6 +25,8 @@ export interface OverlapConstraints {
   shareNode: boolean;
   /** The spec asks for start-first, which overrides these constraints. */
   wantsStartFirst: boolean;
+  /** The same for `service rollback` and `failure_action: rollback`. As in Swarm, these are stop-first otherwise. */
+  rollsBackStartFirst: boolean;
 }
 
 const stopFirst = (reason: string): Order => ({ order: "stop-first", reason });
@@ -34,11 +36,14 @@ const startFirst = (reason: string): Order => ({ order: "start-first", reason })
 export function resolveOverlapConstraints(settings: Settings, spec: PolicySpec): OverlapConstraints {
   const { mode, task } = spec;
   const singleton = singletonReason(settings, spec);
+  const asksForStartFirst = (config: PolicySpec["update"]): boolean =>
+    config?.order === "start-first" && !task?.members;
   return {
     singleton,
     exclusive: singleton ?? exclusiveReason(spec),
     shareNode: mode?.$case === "replicated" && mode.value.replicas > 1 && task?.placement?.maxReplicas !== 1,
-    wantsStartFirst: spec.update?.order === "start-first" && !task?.members,
+    wantsStartFirst: asksForStartFirst(spec.update),
+    rollsBackStartFirst: asksForStartFirst(spec.rollback),
   };
 }
 

@@ -19,6 +19,7 @@ export type Port = Pick<PortConfig, "targetPort"> & Partial<PortConfig>;
 /** A service's spec, or as much of it as a node or a client has. */
 export interface PolicySpec extends Partial<Pick<ServiceSpec, "name" | "mode" | "mayEnd">> {
   update?: Partial<ServiceSpec["update"]>;
+  rollback?: Partial<ServiceSpec["rollback"]>;
   labels: Labels;
   endpoint?: { ports: Port[]; mode?: string };
   task?: Partial<Omit<TaskSpec, "container">> & {

@@ -94,8 +94,9 @@ export function volumeWarnings(
 /** Warns if the spec lets two tasks write to one volume at the same time. */
 function sharingWarnings(spec: ServiceSpec): string[] {
   if (spec.task?.members) return [];
-  const written = policyOf(spec).data.volumes.filter(({ readOnly }) => !readOnly);
-  const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
+  const { copies, data } = policyOf(spec);
+  const written = data.volumes.filter(({ readOnly }) => !readOnly);
+  const isStartFirst = copies.wantsStartFirst || copies.rollsBackStartFirst;
   const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
   const warnings: string[] = [];
   for (const { source } of written) {

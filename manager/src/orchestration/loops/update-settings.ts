@@ -34,9 +34,8 @@ const DEFAULTS: UpdateConfig = {
 export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSettings {
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
-  const startsFirst = isRollback(service)
-    ? config.order === "start-first" && !hasMembers(service)
-    : policyOf(service.spec).updates.order === "start-first";
+  const { copies, updates } = policyOf(service.spec);
+  const startsFirst = isRollback(service) ? copies.rollsBackStartFirst : updates.order === "start-first";
   const reusesContainers = isUpdating(service) && service.updateStatus?.keptVersion !== undefined;
   return {
     // members are serialized by member-stops.ts instead
