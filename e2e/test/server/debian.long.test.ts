@@ -137,7 +137,7 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
     const boot = await bootId();
     // The same container starts again, and only the service's log has its earlier runs.
     const log = (): Promise<string> => server.creel("service logs --raw wordpress_db");
-    const shutdownsIn = (text: string): number => text.split("Shutdown complete").length - 1;
+    const shutdownsIn = (text: string): number => text.split("mariadbd: Shutdown complete").length - 1;
     const earlier = shutdownsIn(await log());
     await server.creel("cluster reboot --timeout 20m");
     assert.notEqual(await bootId(), boot);
