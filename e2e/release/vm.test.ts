@@ -88,9 +88,12 @@ describe("a cluster of virtual machines with the Debian package", function () {
     const start = await untilSlowly("ping is answered", async () => (await answered()).at(-1) || false);
     await run("swarm ca --rotate --quiet");
     // Sessions of the old key end after 180 s.
-    const end = (await answered()).at(-1)! + 185 * 5;
+    const rotated = (await answered()).at(-1)!;
+    const end = rotated + 185 * 5;
     await untilSlowly("ping is answered with the new key", async () => (await answered()).at(-1)! > end);
-    assert.equal((await answered()).filter((n) => n >= start && n < end).length, end - start);
+    const replies = new Set(await answered());
+    const lost = Array.from({ length: end - start }, (_, i) => start + i).filter((n) => !replies.has(n));
+    assert.deepEqual(lost, [], `lost ${lost}; the rotation ran from ${start} to ${rotated}`);
     await run("rm -f ping", "vm3");
     await run("rm -f server", "vm2");
   });

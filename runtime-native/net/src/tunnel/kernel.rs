@@ -7,7 +7,8 @@ use crate::kernel::netlink::{Attributes, Message, Socket, attributes};
 use crate::kernel::netns::Netns;
 use crate::types::error::{Context, Error, Kind, Result};
 use creel_failure::OrWarn;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 const CONTROL: u16 = 0x10;
 const GET_FAMILY: u8 = 3;
@@ -34,6 +35,9 @@ const ALLOWED_PREFIX: u16 = 3;
 const GENERIC_HEADER: usize = 4;
 /// Of one message: an attribute has at most 64 KiB.
 const MAX_PEERS: usize = 256;
+
+/// The peers that the kernel has, with their allowed IP addresses.
+type KnownPeers = BTreeMap<PublicKey, Vec<Ipv4Addr>>;
 
 /// Whether the kernel can make WireGuard interfaces.
 pub(super) fn is_supported() -> bool {
@@ -91,7 +95,7 @@ impl KernelWireguard {
 
     pub(super) fn set_peers(&mut self, peers: &Peers, port: u16) -> Result<()> {
         let known = self.peers()?;
-        let removed = known.iter().filter(|key| !peers.contains_key(key));
+        let removed = known.keys().filter(|key| !peers.contains_key(key));
         let removed = removed.map(|key| (key, None));
         let set = peers.iter().map(|(key, config)| (key, Some(*config)));
         let all: Vec<_> = removed.chain(set).collect();
@@ -99,7 +103,7 @@ impl KernelWireguard {
             let mut m = self.message(SET_DEVICE);
             m.nested(DEVICE_PEERS, |m| {
                 for (key, config) in some {
-                    m.nested(0, |m| peer(m, key, *config, port));
+                    m.nested(0, |m| peer(m, key, *config, port, &known));
                 }
             });
             self.socket
@@ -109,29 +113,36 @@ impl KernelWireguard {
         Ok(())
     }
 
-    fn peers(&mut self) -> Result<BTreeSet<PublicKey>> {
-        let mut found = BTreeSet::new();
-        let read = |payload: &[u8]| -> Option<()> {
-            let peers = Attributes::parse(payload.get(GENERIC_HEADER..)?).get(DEVICE_PEERS)?;
-            for (_, peer) in attributes(peers) {
-                let key = Attributes::parse(peer).get(PEER_PUBLIC_KEY)?;
-                found.insert(PublicKey::try_from(key).ok()?);
-            }
-            Some(())
-        };
-        let mut read = read;
+    fn peers(&mut self) -> Result<KnownPeers> {
+        let mut found = KnownPeers::new();
         self.socket
             .query_each(self.message(GET_DEVICE), true, |_, payload| {
                 // `None` for a message without peers.
-                let _ = read(payload);
+                let _ = read_peers(payload, &mut found);
             })
             .context(|| "read the peers of the WireGuard interface".into())?;
         Ok(found)
     }
 }
 
+/// Adds the peers in one message of a dump. A peer may continue in the next message.
+fn read_peers(payload: &[u8], found: &mut KnownPeers) -> Option<()> {
+    let peers = Attributes::parse(payload.get(GENERIC_HEADER..)?).get(DEVICE_PEERS)?;
+    for (_, peer) in attributes(peers) {
+        let peer = Attributes::parse(peer);
+        let key = PublicKey::try_from(peer.get(PEER_PUBLIC_KEY)?).ok()?;
+        let allowed = attributes(peer.get(PEER_ALLOWED_IPS).unwrap_or_default());
+        let addresses = allowed.filter_map(|(_, each)| {
+            let octets: [u8; 4] = Attributes::parse(each).get(ALLOWED_ADDRESS)?.try_into().ok()?;
+            Some(Ipv4Addr::from(octets))
+        });
+        found.entry(key).or_default().extend(addresses);
+    }
+    Some(())
+}
+
 /// Sets a peer, or removes it.
-fn peer(m: &mut Message, key: &PublicKey, config: Option<PeerConfig>, port: u16) {
+fn peer(m: &mut Message, key: &PublicKey, config: Option<PeerConfig>, port: u16, known: &KnownPeers) {
     m.attribute(PEER_PUBLIC_KEY, &key.0);
     let Some(PeerConfig {
         address,
@@ -146,7 +157,9 @@ fn peer(m: &mut Message, key: &PublicKey, config: Option<PeerConfig>, port: u16)
     endpoint[..2].copy_from_slice(&(libc::AF_INET as u16).to_ne_bytes());
     endpoint[2..4].copy_from_slice(&port.to_be_bytes());
     endpoint[4..8].copy_from_slice(&address.octets());
-    m.u32(PEER_FLAGS, REPLACE_ALLOWED_IPS)
+    // The kernel drops the peer's packets while it replaces the allowed addresses, so only a peer that has moved gets this flag.
+    let has_moved = known.get(key).is_some_and(|allowed| allowed != &[address]);
+    m.u32(PEER_FLAGS, if has_moved { REPLACE_ALLOWED_IPS } else { 0 })
         .attribute(PEER_PRESHARED_KEY, &preshared_key.0)
         .attribute(PEER_ENDPOINT, &endpoint)
         .attribute(PEER_KEEPALIVE, &KEEPALIVE_SECONDS.to_ne_bytes())
@@ -157,4 +170,41 @@ fn peer(m: &mut Message, key: &PublicKey, config: Option<PeerConfig>, port: u16)
                     .u8(ALLOWED_PREFIX, 32);
             });
         });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::peer_keys::PresharedKey;
+
+    const KEY: PublicKey = PublicKey([7; 32]);
+
+    /// The payload that sets one peer. The kernel's dump has the same layout.
+    fn payload(host: u8, preshared_key: u8, known: &KnownPeers) -> Vec<u8> {
+        let config = PeerConfig {
+            address: Ipv4Addr::new(10, 0, 0, host),
+            preshared_key: PresharedKey([preshared_key; 32]),
+        };
+        let mut m = Message::new(0, 0, &[SET_DEVICE, 1, 0, 0]);
+        m.nested(DEVICE_PEERS, |m| {
+            m.nested(0, |m| peer(m, &KEY, Some(config), 4790, known));
+        });
+        m.bytes()[size_of::<libc::nlmsghdr>()..].to_vec()
+    }
+
+    fn flags(payload: &[u8]) -> u32 {
+        let peers = Attributes::parse(&payload[GENERIC_HEADER..]).get(DEVICE_PEERS);
+        let (_, peer) = attributes(peers.unwrap()).next().unwrap();
+        let flags = Attributes::parse(peer).get(PEER_FLAGS).unwrap();
+        u32::from_ne_bytes(flags.try_into().unwrap())
+    }
+
+    #[test]
+    fn replaces_allowed_addresses_only_if_the_peer_has_moved() {
+        let mut known = KnownPeers::new();
+        read_peers(&payload(1, 1, &KnownPeers::new()), &mut known).unwrap();
+        assert_eq!(known[&KEY], [Ipv4Addr::new(10, 0, 0, 1)]);
+        assert_eq!(flags(&payload(1, 2, &known)), 0, "after a key rotation");
+        assert_eq!(flags(&payload(2, 1, &known)), REPLACE_ALLOWED_IPS);
+    }
 }
