@@ -75,7 +75,7 @@ describe("updater", () => {
 
   it("rolls back in the rollback's own order", () => {
     const service = running(config()).view.service("web")!;
-    const startsFirst = (state: string, update: string, rollback: string) =>
+    const startsFirst = (state: UpdateStatus["state"], update: string, rollback: string) =>
       updateSettings({
         ...service,
         spec: { ...spec("v1", config({ order: update })), rollback: config({ order: rollback }) },
