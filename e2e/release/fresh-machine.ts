@@ -87,6 +87,8 @@ export class FreshMachine {
       "clone",
       "--quiet",
       "--no-hardlinks",
+      // The checkout may borrow objects from a repository that the machine does not have.
+      "--dissociate",
       root,
       this.#at(`${HOME}/creel`),
     );
