@@ -1,6 +1,6 @@
 import { connect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { CreelError, isCreelError, type Logger, messageOf, toGrpc } from "@creel/shared";
+import { CreelError, type Logger, messageOf, toGrpc, unless } from "@creel/shared";
 import { byteStream } from "@creel/shared/byte-stream";
 import type {
   Chunk,
@@ -73,9 +73,8 @@ export function nodeStreams(
             { task: call.request.taskId, error: messageOf(error) },
             "could not send a task's logs",
           );
-          if (isCreelError(error, "no_such_container")) call.end();
           // destroying the stream would send no status, and the manager would wait for ever
-          else call.emit("error", toGrpc(error));
+          call.emit("error", toGrpc(error));
         },
       );
     },
@@ -107,8 +106,9 @@ async function sendLogs(
   const { taskId, options } = call.request;
   const id = containerOf(taskId) ?? (await findContainer(client, taskId));
   if (options === undefined) return;
-  if (id !== undefined) return await relay(await client.containers.logs({ ...options, id }), call);
-  // a later task may have reused the container, in which case the log is among the retained logs
+  const reply = id && (await client.containers.logs({ ...options, id }).catch(unless("no_such_container")));
+  if (reply && ((await relay(reply, call)) > 0 || call.cancelled || containerOf(taskId) === id)) return;
+  // The log moves to the retained logs when the container is removed or reused, which can happen during this request.
   const tail = options.tail < 0 ? undefined : options.tail;
   const search = SearchLogsRequest.fromPartial({
     ...options,
@@ -138,18 +138,19 @@ async function relayLines(path: string, call: ServerWritableStream<unknown, Chun
   }
 }
 
-/** Sends what the engine writes to a socket. */
+/** Sends what the engine writes to a socket, and returns the number of bytes. */
 async function relay(
   { socket: path, raw }: { socket: string; raw: boolean },
   call: ServerWritableStream<unknown, Chunk>,
-): Promise<void> {
+): Promise<number> {
   const socket = await open(path);
   call.on("cancelled", () => socket.destroy());
   if (call.cancelled) socket.destroy();
   for await (const data of socket) {
     if (!call.write({ data: data as Buffer, raw })) await firstOf(call, ["drain", "cancelled", "close"]);
-    if (call.cancelled) return;
+    if (call.cancelled) break;
   }
+  return socket.bytesRead;
 }
 
 async function findContainer(client: EngineClient, taskId: string): Promise<string | undefined> {
