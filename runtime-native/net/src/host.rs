@@ -79,7 +79,7 @@ impl Host {
         let (probing, updating) = (controller.clone(), controller.clone());
         let probe = node_probe::start(
             &netns,
-            move || lock(&probing).paths_to_try().0.into_keys().collect(),
+            move || lock(&probing).node_addresses(),
             move |silent| lock(&updating).set_silent_nodes(silent),
         )?;
         let (announcing, learning) = (controller.clone(), controller.clone());

@@ -1,6 +1,7 @@
 //! Load balancing without the nodes that do not answer.
 
 use crate::controller::Controller;
+use crate::ingress::node_probe::NodeAddresses;
 use crate::types::address::Family;
 use crate::types::error::Result;
 use crate::types::model::Peer;
@@ -23,6 +24,13 @@ impl Controller {
         });
         let mtu = self.ingress().next().map_or(0, |n| n.mtu(|| 0));
         (others.map(|peer| (peer.address, peer.vtep)).collect(), mtu)
+    }
+
+    pub(crate) fn node_addresses(&self) -> NodeAddresses {
+        NodeAddresses {
+            own: self.host_ingress(Family::V4).first().map(|own| own.address),
+            others: self.paths_to_try().0.into_keys().collect(),
+        }
     }
 
     /// Whether the node with this data-path address does not answer, or has not a moment ago.

@@ -32,12 +32,18 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const ECHO_REPLY: u8 = 0;
 const ICMP_FILTER: libc::c_int = 1;
 
-/// Sends requests from `netns` to the addresses that `nodes` returns. Calls `changed` with those that do not answer
+/// The nodes' addresses on the ingress network.
+pub(crate) struct NodeAddresses {
+    pub(crate) own: Option<IpAddr>,
+    pub(crate) others: BTreeSet<Ipv4Addr>,
+}
+
+/// Sends requests from `netns` to the other nodes that `nodes` returns. Calls `changed` with those that do not answer
 /// whenever they change, and again after an error. A node that has never answered is not one of them: a firewall may
 /// drop the requests.
 pub(crate) fn start(
     netns: &Netns,
-    nodes: impl Fn() -> BTreeSet<Ipv4Addr> + Send + 'static,
+    nodes: impl Fn() -> NodeAddresses + Send + 'static,
     changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()> + Send + 'static,
 ) -> Result<BackgroundThread> {
     let what = || "probe the other nodes".to_owned();
@@ -79,10 +85,10 @@ fn nodes_to_ask(probed: &mut BTreeMap<Ipv4Addr, Node>, round: u64) -> Vec<Ipv4Ad
 fn run(
     socket: &UdpSocket,
     stopped: &Receiver<()>,
-    nodes: impl Fn() -> BTreeSet<Ipv4Addr>,
+    nodes: impl Fn() -> NodeAddresses,
     changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()>,
 ) {
-    let mut id = new_id();
+    let (mut id, mut source) = (new_id(), None);
     let mut probed: BTreeMap<Ipv4Addr, Node> = BTreeMap::new();
     let mut silent = BTreeSet::new();
     for round in 1.. {
@@ -95,8 +101,12 @@ fn run(
                 (node.has_answered, node.missed) = (true, 0);
             }
         }
-        let wanted = nodes();
-        probed.retain(|address, _| wanted.contains(address));
+        let NodeAddresses { own, others } = nodes();
+        if own != source {
+            (id, source) = (new_id(), own);
+            probed.clear();
+        }
+        probed.retain(|address, _| others.contains(address));
         let is_silent = |node: &Node| node.has_answered && node.missed >= MISSED;
         let current = probed.iter().filter(|(_, node)| is_silent(node));
         let current: BTreeSet<_> = current.map(|(address, _)| *address).collect();
@@ -108,12 +118,10 @@ fn run(
                 }
             }
         }
-        if wanted.is_empty() {
-            id = new_id();
-        } else {
+        if !others.is_empty() {
             bind(socket);
         }
-        for address in wanted {
+        for address in others {
             probed.entry(address).or_default();
         }
         for address in nodes_to_ask(&mut probed, round) {

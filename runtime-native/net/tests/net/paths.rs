@@ -4,6 +4,7 @@ use crate::common::*;
 use crate::firewall::soon;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::{IngressPort, NodePath, Protocol, Update};
+use std::time::Duration;
 
 fn two_nodes(world: &World) -> [Node; 2] {
     [(1, 2), (2, 1)].map(|(n, other)| {
@@ -45,6 +46,34 @@ fn probe_distinguishes_dropped_icmp_from_a_blocked_vxlan_port() {
     });
     drop_input(&nodes[0], "udp dport 4789");
     assert!(!path_of(&nodes[0]).is_heard);
+}
+
+#[test]
+fn node_that_rejoins_at_once_with_another_address_still_reaches_the_others() {
+    let world = World::new();
+    let [node, other] = two_nodes(&world);
+    let only_peer = |address, machine| Update {
+        full: true,
+        set_peers: vec![peer(ingress(address), machine_address(machine), true)],
+        ..Update::default()
+    };
+    // Only a node that has answered the probe can become unresponsive.
+    std::thread::sleep(Duration::from_secs(1));
+    // Repeated, because the probe may happen to run while the node has no ingress network.
+    for address in 3..=5 {
+        let mut spec = overlay("ingress", 4096);
+        spec.subnet = "10.30.0.0/24".parse().unwrap();
+        spec.ingress = true;
+        spec.node_address = Some(ingress(address));
+        other.host().apply("ingress", only_peer(address, 1)).unwrap();
+        node.host().remove_network("ingress").unwrap();
+        node.host().create_overlay(spec).unwrap();
+        node.host().apply("ingress", only_peer(2, 2)).unwrap();
+        // Longer than the probe needs for three missed answers.
+        std::thread::sleep(Duration::from_millis(2500));
+        let path = path_of(&node);
+        assert!(path.passed == path.mtu && !path.was_silent, "{path:?}");
+    }
 }
 
 #[test]
