@@ -115,6 +115,7 @@ export class User {
   }
 
   async #run({ run, name }: Operation): Promise<Outcome> {
+    const engineKills = this.#killer.kills.engine;
     try {
       await run();
       return "done";
@@ -122,7 +123,10 @@ export class User {
       if (error instanceof assert.AssertionError) throw error;
       const { message } = error as Error;
       this.#history.push(`${name}: ${message}`);
-      return error instanceof RestError && error.status < 500 ? "refused" : "lost";
+      // The engine keeps execs only in memory.
+      const isExecLost =
+        this.#killer.kills.engine !== engineKills && message.includes("No such exec instance");
+      return error instanceof RestError && error.status < 500 && !isExecLost ? "refused" : "lost";
     }
   }
 
