@@ -17,6 +17,8 @@ const ROUND_TRIP_MS = 150;
 const KBIT = 4_000;
 /** The entries that the leader keeps before a snapshot. */
 const LOG_TAIL = 1_000;
+/** The messages that the leader sends without an answer. TCP may still deliver them after an outage. */
+const IN_FLIGHT = 256;
 const PORT = 8080;
 const LIMIT_MS = 300_000;
 
@@ -114,7 +116,7 @@ describe("a manager and a worker behind 150 ms and 4 Mbit/s", function () {
     const rest = lab.rest("node1");
     // only Raft's messages are lost, since the node opens its session itself
     const repair = dropPackets(lab, MANAGER, "tcp dport 2377");
-    for (let n = 0; n < LOG_TAIL + 50; n++)
+    for (let n = 0; n < LOG_TAIL + IN_FLIGHT + 50; n++)
       await rest.post("/configs/create", { Name: `small${n}`, Data: "eA==" });
     await rest.post("/configs/create", { Name: "last", Data: "eA==" });
     const files = () =>
