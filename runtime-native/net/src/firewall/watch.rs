@@ -37,16 +37,23 @@ pub(crate) fn start(
     let (stop, stopped) = UnixStream::pair().context(what)?;
     let netns = netns.clone();
     BackgroundThread::spawn("creel-firewall", stop, move || {
-                let watched = netns.enter().and_then(|()| run(&events, &stopped, own, changed));
-                if let Err(error) = watched {
-                    tracing::error!(%error, "cannot watch the host's firewall any longer: restart creel-engine if another program changes it");
-                }
-            }).context(what)
+        let watch = |()| run(&events, &stopped, own, PolledState::read, changed);
+        if let Err(error) = netns.enter().and_then(watch) {
+            tracing::error!(%error, "cannot watch the host's firewall any longer: restart creel-engine if another program changes it");
+        }
+    })
+    .context(what)
 }
 
-fn run(events: &Socket, stopped: &UnixStream, own: u32, changed: impl Fn()) -> Result<()> {
+fn run<State: PartialEq>(
+    events: &Socket,
+    stopped: &UnixStream,
+    own: u32,
+    poll: impl Fn() -> Result<State>,
+    changed: impl Fn(),
+) -> Result<()> {
     let what = || "wait for changes to the firewall".to_owned();
-    let mut last = PolledState::read()?;
+    let mut last = poll()?;
     // The times of the first and the last unhandled change.
     let mut seen: Option<(Instant, Instant)> = None;
     loop {
@@ -63,12 +70,13 @@ fn run(events: &Socket, stopped: &UnixStream, own: u32, changed: impl Fn()) -> R
         if foreign {
             seen = Some((seen.map_or(now, |(first, _)| first), now));
         }
-        let current = PolledState::read()?;
-        if current != last || due.is_some_and(|due| due <= now) {
+        let current = poll()?;
+        let has_changed = current != last;
+        if has_changed || due.is_some_and(|due| due <= now) {
             changed();
-            last = PolledState::read()?;
-            // Creel's own rules caused a change, perhaps together with another program: check once more.
-            seen = (last != current).then_some((now, now));
+            last = poll()?;
+            // Another program may have changed the rules during the repair, even back to what they were: check once more.
+            seen = (has_changed || last != current).then_some((now, now));
         }
     }
 }
@@ -159,6 +167,25 @@ impl LegacyInfo {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::Cell;
+    use std::io::Write;
+
+    #[test]
+    fn repair_is_repeated_in_case_another_program_has_undone_it_at_once() {
+        let events = Socket::open(libc::NETLINK_NETFILTER).unwrap();
+        let (stop, stopped) = UnixStream::pair().unwrap();
+        let (polls, repairs) = (Cell::new(0), Cell::new(0));
+        // The state changes once, and the repairs leave no trace in it.
+        let poll = || {
+            polls.set(polls.get() + 1);
+            if polls.get() == 6 {
+                (&stop).write_all(b"stop").unwrap();
+            }
+            Ok(polls.get() > 1)
+        };
+        run(&events, &stopped, 0, poll, || repairs.set(repairs.get() + 1)).unwrap();
+        assert_eq!(repairs.get(), 2);
+    }
 
     #[test]
     fn repair_is_debounced_with_a_bounded_delay() {
