@@ -219,6 +219,10 @@ describe("creel dashboard", () => {
     await press("Roll back shop_web");
     await confirm("Roll back", /1 stopped/);
     await shows("2 of 2 running");
+    await until("the end of the rollback", async () => {
+      const state = await cli().ok("service", "inspect", "-f", "{{.UpdateStatus.State}}", "shop_web");
+      return state.trim() === "rollback_completed";
+    });
     const before = (await tasks()).map(({ ID }) => ID);
     await press("Restart shop_web");
     await confirm("Restart", /2 replaced/);
