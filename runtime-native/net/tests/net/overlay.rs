@@ -231,12 +231,17 @@ fn an_address_that_moves_is_reached_at_once() {
 
 /// This node's part of the ingress network, and its bridge to the outside.
 pub fn join_ingress(node: &Node, n: u8) {
+    create_ingress_network(node, n);
+    node.host().create_bridge(bridge("gwbridge", 1)).unwrap();
+}
+
+/// The node gets the address `ingress(n)`.
+pub fn create_ingress_network(node: &Node, n: u8) {
     let mut spec = overlay("ingress", 4096);
     spec.subnet = "10.30.0.0/24".parse().unwrap();
     spec.ingress = true;
     spec.node_address = Some(ingress(n));
     node.host().create_overlay(spec).unwrap();
-    node.host().create_bridge(bridge("gwbridge", 1)).unwrap();
 }
 
 /// Long before the managers mark a node as down, new connections avoid it.

@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use crate::firewall::soon;
-use crate::overlay::{balancer, ingress, join_ingress, task_on};
+use crate::overlay::{balancer, create_ingress_network, ingress, join_ingress, task_on};
 use creel_net::{IngressPort, NodePath, Protocol, Update};
 use std::time::Duration;
 
@@ -61,13 +61,9 @@ fn node_that_rejoins_at_once_with_another_address_still_reaches_the_others() {
     std::thread::sleep(Duration::from_secs(1));
     // Repeated, because the probe may happen to run while the node has no ingress network.
     for address in 3..=5 {
-        let mut spec = overlay("ingress", 4096);
-        spec.subnet = "10.30.0.0/24".parse().unwrap();
-        spec.ingress = true;
-        spec.node_address = Some(ingress(address));
         other.host().apply("ingress", only_peer(address, 1)).unwrap();
         node.host().remove_network("ingress").unwrap();
-        node.host().create_overlay(spec).unwrap();
+        create_ingress_network(&node, address);
         node.host().apply("ingress", only_peer(2, 2)).unwrap();
         // Longer than the probe needs for three missed answers.
         std::thread::sleep(Duration::from_millis(2500));
