@@ -44,7 +44,7 @@ export function errorText(error: unknown): string {
   // This is how Node.js reports a truncated response.
   if (code === "ECONNRESET" && (error as Error).message === "aborted")
     return "creel: the connection to the node was lost: the output is incomplete";
-  // Some errors, mostly from older daemons, have a gRPC prefix for compatibility with Docker clients.
+  // Some errors have a gRPC prefix for compatibility with Docker clients.
   const message = (error as Error).message
     .replace(/rpc error: code = \w+ desc = /, "")
     .replace(DOCKER_COMMAND_HINT, "creel")

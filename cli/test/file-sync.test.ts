@@ -17,10 +17,10 @@ describe("a large build context for a remote daemon", () => {
   const open = () => openContext(dir, undefined, { maySync: true });
 
   /** The times of the listed files by name, and the content of those at these positions. */
-  async function transfer(directory: string, ids: number[] = [], summary?: string) {
+  async function transfer(ids: number[] = [], summary?: string) {
     const packets: Fields[] = [];
     await (await open()).sync?.serve({
-      headers: { "dir-name": directory, "creel-summary": summary },
+      headers: { "creel-summary": summary },
       requests: messagesOf(Readable.from([framed([...ids.map((id) => ({ 1: 1, 3: id })), { 1: 3 }])])),
       send: async (messages) => messages.forEach((each) => void packets.push(each)),
     });
@@ -42,19 +42,16 @@ describe("a large build context for a remote daemon", () => {
   afterEach(() => rmSync(dir, { recursive: true }));
 
   it("lists what is not excluded, and sends only what is requested", async () => {
-    const { times, data } = await transfer("context", [3]);
+    const { times, data } = await transfer([3]);
     assert.deepEqual([...times.keys()], [".dockerignore", "a", "a/b", "a/b/kept", "a-b", "large"]);
     assert.equal(data, "a/b/kept");
-    assert.equal((await transfer("dockerfile", [0])).data, "FROM scratch");
   });
 
   it("shows a change that keeps a file's size and time", async () => {
-    const before = (await transfer("context")).times;
+    const before = (await transfer()).times;
     write("a-b", "new");
     write("large", Buffer.alloc(3 << 20, 1));
-    const changed = [...(await transfer("context")).times].filter(
-      ([name, time]) => before.get(name) !== time,
-    );
+    const changed = [...(await transfer()).times].filter(([name, time]) => before.get(name) !== time);
     assert.deepEqual(
       changed.map(([name]) => name),
       ["a-b", "large"],
@@ -63,9 +60,9 @@ describe("a large build context for a remote daemon", () => {
 
   it("omits the content of directories that the daemon has", async () => {
     for (const name of ["b/c/file", "b/d/file"]) write(name, "old");
-    const { summary } = await transfer("context");
+    const { summary } = await transfer();
     write("b/d/file", "new");
-    const { times, data } = await transfer("context", [6], summary);
+    const { times, data } = await transfer([6], summary);
     assert.deepEqual(
       [...times.keys()],
       [".dockerignore", "a", "a-b", "b", "b/c", "b/d", "b/d/file", "large"],
@@ -77,8 +74,8 @@ describe("a large build context for a remote daemon", () => {
     if (process.platform === "win32") this.skip();
     write("b/other", "");
     linkSync(join(dir, "a/b/kept"), join(dir, "b/link"));
-    const { summary, times } = await transfer("context");
-    assert.deepEqual((await transfer("context", [], summary)).times, times);
+    const { summary, times } = await transfer();
+    assert.deepEqual((await transfer([], summary)).times, times);
   });
 
   it("has the digest of its archive, so that no task restarts for it", async () => {

@@ -133,9 +133,9 @@ describe("tables", () => {
   it("shorten an id to a prefix that commands take, and keep its mark", () => {
     const text = at80([
       ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER STATUS", "ENGINE VERSION"],
-      [`${id}${id}z *`, "node1", "Ready", "Active", "Leader", "0.3.0"],
+      [`${id}${id}z *`, "node1", "Ready", "Active", "Leader", "0.7.0"],
     ]);
-    assert.match(text, /^k3v9x0q2m7ab\w* \* +node1 +Ready +Active +Leader +0\.3\.0$/m);
+    assert.match(text, /^k3v9x0q2m7ab\w* \* +node1 +Ready +Active +Leader +0\.7\.0$/m);
   });
   it("keep the id of an image without a name, the end of a long name, and columns that the user chose", () => {
     const long = `registry.example.com/${"team/".repeat(14)}web`;

@@ -6,7 +6,7 @@ import type { PlannedRequest } from "@creel/shared/api/plan";
 import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
 import type { RestKey } from "@creel/shared/api/rest";
 import type { RestClient } from "@creel/shared/client/calls";
-import { isRefusal, unlessOlderDaemon } from "@creel/shared/client/errors";
+import { isRefusal } from "@creel/shared/client/errors";
 import { sleep } from "@creel/shared/clock";
 import { CreelError, invalid } from "@creel/shared/errors";
 import type { Backend } from "./backend.ts";
@@ -81,8 +81,10 @@ export async function planAction({ client, author }: Backend, action: Action): P
 }
 
 /** Applies a planned action. Fails if the object has changed since it was planned. */
-export async function applyAction(backend: Backend, action: Action): Promise<{ Warnings: string[] }> {
-  const { client, author } = backend;
+export async function applyAction(
+  { client, author }: Backend,
+  action: Action,
+): Promise<{ Warnings: string[] }> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
   if (isBackupAction(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
   if (action.Kind === "rollback-stack") {
@@ -104,11 +106,8 @@ export async function applyAction(backend: Backend, action: Action): Promise<{ W
   if (action.Kind !== "drain") return await send(client, action);
   const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
-  const started = await client
-    .call("POST /creel/nodes/:id/drain", { params: { id: node.ID }, body: {} })
-    .catch(backend.drainByClient ? unlessOlderDaemon : undefined);
-  if (started) await waitForProcedure(client, started.ID);
-  else await backend.drainByClient?.(node, () => send(client, action));
+  const started = await client.call("POST /creel/nodes/:id/drain", { params: { id: node.ID }, body: {} });
+  await waitForProcedure(client, started.ID);
   return { Warnings: [] };
 }
 

@@ -1,4 +1,3 @@
-import type { Node } from "@creel/shared/api/nodes";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { RestClient } from "@creel/shared/client/calls";
 
@@ -11,6 +10,4 @@ export interface Backend {
   /** Whether specs are withheld even from users who may read them, since they often hold passwords. */
   hidesValues?: boolean;
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
-  /** For managers that are too old to run a drain: waits for the load balancer, and calls `drain`. */
-  drainByClient?(node: Node, drain: () => Promise<unknown>): Promise<void>;
 }

@@ -64,9 +64,9 @@ function limitedStatus(status: ClusterStatus, scope: Scope): ClusterStatus {
   return {
     ...status,
     Problems: status.Problems.map((problem) => limitedProblem(problem, scope)),
-    Risks: (status.Risks ?? [])
-      .filter(({ Subject }) => mayLookInto(Subject, scope))
-      .map((risk) => limitedRisk(risk, scope)),
+    Risks: status.Risks.filter(({ Subject }) => mayLookInto(Subject, scope)).map((risk) =>
+      limitedRisk(risk, scope),
+    ),
   };
 }
 

@@ -93,7 +93,7 @@ class EngineBuild implements Build {
 
   async waitUntilDeleted(timeoutMs: number): Promise<void> {
     if (this.#lost) return;
-    // the engine still deletes the files, even an older one that lacks this call
+    // the engine deletes the files even if the wait fails
     await this.#ports.engine.builds.waitUntilDeleted({ id: this.#id }, { timeoutMs }).catch(() => {});
   }
 

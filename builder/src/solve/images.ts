@@ -65,8 +65,8 @@ export class ImageLoader {
     const key = cacheKey({ kind: "image", ref, platform: formatPlatform(platform) }, IMAGE_VERSION);
     try {
       const pinned = await this.#pull({ ref, host, key }, platform, report);
-      // an engine of an earlier release adds it to the node's images
-      const image = (await this.#pulled(key)) ?? toLoaded(await this.#context.engine.images.inspect({ ref }));
+      const image = await this.#pulled(key);
+      if (!image) throw new CreelError("no_such_image", { ref });
       return { ...image, pulledDigest: reference.digest || (pinned.split("@")[1] ?? "") };
     } catch (error) {
       const earlier =

@@ -48,8 +48,8 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   folder: string;
   /** COMPOSE_PROJECT_NAME, if `.env` has it. */
   nameInEnvFile: string | undefined;
-  /** Whether that name is from a file that releases up to 0.3.0 did not read. */
-  isNameFromNewlyReadFile?: boolean;
+  /** Whether that name is from a file other than the `.env` beside the compose file or one of `--env-file`. */
+  isNameFromOtherFile?: boolean;
   /** The stacks whose values the managers put in place of the placeholders. */
   valuesFrom?: string[];
   /** The cluster's variables that the files do not use. Reliable only if all services were loaded. */

@@ -46,7 +46,7 @@ export function loadEnvironment(
   return { ...stack, nameInEnvFile: undefined };
 }
 
-/** Applies `publish`. Up to release 0.6.0, `creel init` wrote none, and so left the ports of a development file open. */
+/** Applies `publish`. A file from `creel init` without it leaves the ports of a development file open, which gets a warning. */
 function limitPorts({ name, publish, isFromInit }: StackEnvironment, stack: LoadedStack): void {
   const { model, inactive, warnings } = stack;
   if (publish) {

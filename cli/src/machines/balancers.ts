@@ -2,9 +2,7 @@
 
 import type { Node } from "@creel/shared/api/nodes";
 import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
-import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
-import { ignoreStatus } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { nodeReadinessProblem } from "./nodes.ts";
@@ -32,7 +30,7 @@ export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
 }
 
 /** The ids of the nodes whose readiness a load balancer checks. */
-export async function balancedNodes(client: Client): Promise<string[]> {
+async function balancedNodes(client: Client): Promise<string[]> {
   const proxies = await client.call("GET /creel/routes/proxies");
   return proxies.filter(({ HasBalancer }) => HasBalancer).map(({ NodeID }) => NodeID);
 }
@@ -61,32 +59,4 @@ export function pauseRenewer(client: Client, nodeId: string): () => Promise<void
     await pauseTraffic(client, nodeId, RENEW_MS + PAUSE_MARGIN_MS);
     renewAt = client.clock.now() + RENEW_MS;
   };
-}
-
-/** Ends the pause that an interrupted command may have left. */
-export async function resumeTraffic(client: Client, nodeId: string): Promise<void> {
-  // Old managers do not support pauses, which must not prevent reactivating a node.
-  await pauseTraffic(client, nodeId, 0).catch(ignoreStatus(404, 409, 501));
-}
-
-/** Calls `drain`. If the node is behind a load balancer, first pauses its traffic and waits for the balancer to notice. */
-export async function drainBehindBalancer(
-  client: Client,
-  { ID: id, Description, Status }: Node,
-  waitMs: number,
-  print: (line: string) => void,
-  drain: () => Promise<unknown>,
-): Promise<void> {
-  const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
-  if (!isBalanced) return void (await drain());
-  const pauseFor = (remainingMs: number) =>
-    pauseTraffic(client, id, Math.min(remainingMs, RENEW_MS) + PAUSE_MARGIN_MS);
-  await pauseFor(waitMs);
-  print(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
-  for (let remainingMs = waitMs; remainingMs > 0; remainingMs -= RENEW_MS) {
-    if (remainingMs < waitMs) await pauseFor(remainingMs);
-    await sleep(client.clock, Math.min(remainingMs, RENEW_MS));
-  }
-  await drain();
-  await pauseTraffic(client, id, 0);
 }

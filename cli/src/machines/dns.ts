@@ -1,7 +1,6 @@
 // Takes a node out of the published DNS records before it stops serving.
 import type { DnsWithdrawal } from "@creel/shared/api/dns";
 import type { Command } from "commander";
-import { unlessOlderDaemon } from "../error.ts";
 import { polled, until } from "../live/follow.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
@@ -36,8 +35,8 @@ export async function leaveDns(
   const { clock } = client;
   const fetchState = (): Promise<DnsWithdrawal> =>
     client.call("GET /creel/nodes/:id/dns", { params: { id } });
-  const first = await fetchState().catch(unlessOlderDaemon);
-  if (!first?.LimitSeconds) return undefined;
+  const first = await fetchState();
+  if (!first.LimitSeconds) return undefined;
   const deadline = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
   const renewPause = pauseRenewer(client, id);
   async function renewPauseAndPoll(): Promise<DnsWithdrawal> {

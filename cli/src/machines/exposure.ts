@@ -10,7 +10,7 @@ const CONNECT_TIMEOUT_MS = 4_000;
 /** Why visitors cannot connect to nodes, each with its fix. */
 export async function exposureProblems(client: Client): Promise<string[]> {
   const nodes = await client.call("GET /creel/routes/exposure").catch((error: unknown) => {
-    // This check is unavailable on workers, on older releases and during elections.
+    // This check is unavailable on workers and during elections.
     if (error instanceof DaemonError) return [];
     throw error;
   });

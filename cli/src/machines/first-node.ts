@@ -3,6 +3,7 @@ import type { Node } from "@creel/shared/api/nodes";
 import { isPrivate, isPublic } from "@creel/shared/public-address";
 import { isRefusedOrUnsupported } from "../error.ts";
 import type { Client } from "../rest/client.ts";
+import { requireSupportedRelease } from "../rest/release.ts";
 import { sshAddress } from "../ssh/address.ts";
 import { probe } from "./addresses.ts";
 import type { JoiningMachine } from "./joining.ts";
@@ -60,9 +61,9 @@ export async function moveNode(cluster: Client, { ID: id }: Node, endpoint: stri
 
 /** Enables traffic encryption before a second node joins, unless the user has configured it. Returns warnings. */
 export async function encryptByDefault(cluster: Client): Promise<string[]> {
-  const read = () => cluster.call("GET /swarm");
-  const { Version, Spec } = await read();
+  const { Version, Spec } = await cluster.call("GET /swarm");
   if (Spec.NetworkConfig?.EncryptTraffic !== undefined) return [];
+  await requireSupportedRelease(cluster);
   const body = { ...Spec, NetworkConfig: { EncryptTraffic: true } };
   try {
     await cluster.call("POST /swarm/update", { query: { version: Version.Index }, body });
@@ -70,8 +71,5 @@ export async function encryptByDefault(cluster: Client): Promise<string[]> {
     if (!isRefusedOrUnsupported(error)) throw error;
     return [(error as Error).message];
   }
-  if ((await read()).Spec.NetworkConfig?.EncryptTraffic) return [];
-  return [
-    "traffic between the nodes' public addresses is unencrypted: upgrade them, and run creel swarm update --encrypt-traffic",
-  ];
+  return [];
 }

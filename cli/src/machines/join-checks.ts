@@ -25,7 +25,7 @@ async function doctorWarnings({ name: machine, client }: Machine): Promise<strin
 }
 
 async function statusWarnings(cluster: Client): Promise<string[]> {
-  const { Problems, Risks = [] } = await cluster.call("GET /creel/status");
+  const { Problems, Risks } = await cluster.call("GET /creel/status");
   return [
     ...Problems.filter(({ Kind }) => Kind === "unencrypted-traffic").map(
       ({ Summary, Causes }) => `${Summary}: ${Causes[0]}`,

@@ -2,7 +2,6 @@
 // state.
 
 import type { BlockList } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
@@ -22,8 +21,6 @@ import { type MachineLines, type Report, waitUntilNoProblem } from "./progress.t
 
 /** Overlay networks reach a new node within seconds. */
 const CONNECTIVITY_TIMEOUT_MS = 15_000;
-/** On older releases, a machine that just left a cluster sends probes from its old address until it has been idle for 30 s. */
-const STALE_ADDRESS_MS = 35_000;
 const JOIN_MS = 60_000;
 /** Every node of a Docker Swarm listens here. */
 const SWARM_GOSSIP_PORT = 7946;
@@ -229,11 +226,7 @@ async function verifyConnectivity(cluster: Client, id: string, joining: JoiningM
     const { DataPathPort: dataPathPort } = await cluster.call("GET /swarm");
     throw invalid(error.message + (await firewallCommands([joining], others, { port, dataPathPort })));
   };
-  await attempt().catch(async (error: Error) => {
-    if (error instanceof SshError) throw error;
-    await delay(STALE_ADDRESS_MS);
-    await attempt().catch(throwWithFirewallAdvice);
-  });
+  await attempt().catch(throwWithFirewallAdvice);
 }
 
 /** Describes the first connectivity failure between a node and the others. */
@@ -244,8 +237,8 @@ async function findConnectivityFailure(cluster: Client, id: string): Promise<str
   for (const from of Nodes)
     for (const { To, Connects, Overlay } of from.Paths) {
       const to = Nodes.find(({ ID }) => ID === To);
-      // Ignore nodes that are down or cannot be probed, and pairs without this node.
-      if (!to || to.Error || to.Unsupported || (from !== own && to !== own)) continue;
+      // Ignore nodes that are down, and pairs without this node.
+      if (!to || to.Error || (from !== own && to !== own)) continue;
       if (!Connects) return `${from.Hostname} cannot reach ${to.Addr}/tcp: open this port to all nodes`;
       if (Overlay?.Passed === 0 && !Overlay.PingsDropped)
         return `${from.Hostname} gets no response from ${to.DataPath}/udp: open this UDP port on all nodes`;

@@ -32,7 +32,7 @@ const AS_ROOT =
 export const FIND_ROOT = String.raw`
   root=$(command -v creeld || sed -n 's/^ExecStart=\([^ ]*creeld\) .*/\1/p' /etc/systemd/system/creeld.service 2>/dev/null || true)
   if [ -e "$root" ]; then root=$(dirname "$(dirname "$(readlink -f "$root")")"); else root=; fi`;
-/** Pipes stdin to creeld's socket. Uses the bundled Node.js, because older releases have no `system dial-stdio`. */
+/** Pipes stdin to creeld's socket. Uses the bundled Node.js, so that it also reaches a release without `system dial-stdio`, to upgrade it. */
 const REQUEST = `${FIND_ROOT}
   node=$root/build/native/node; [ -x "$node" ] || node=$root/node_modules/.bin/node
   "$node" -e 'const socket = net.connect("${NODE_SOCKET}").setTimeout(120000, () => process.exit(1));

@@ -146,7 +146,8 @@ export class Client implements RestClient {
   /** The error in a response. If the node lacks the route because it is too old, the error says how to upgrade. */
   async #responseError(path: string, res: IncomingMessage): Promise<DaemonError> {
     const error = await readErrorResponse(res, this.host);
-    if (!path.startsWith("/creel/") || !error.message.startsWith("page not found")) return error;
+    const isUnsupported = error.status === 501 || error.message.startsWith("page not found");
+    if (!path.startsWith("/creel/") || !isUnsupported) return error;
     // without the version, the original error is the best one
     const info = await this.call("GET /info").catch(() => undefined);
     if (!info || !isVersionTooOld(info.ServerVersion)) return error;

@@ -37,7 +37,7 @@ export class ScopedClient extends Client {
       "GET /creel/backups/snapshots": (all) => all.filter(({ Volume }) => has("volume", Volume)),
       "GET /creel/backups": (all) => ({
         ...all,
-        Places: all.Places?.filter(({ Name, Services }) =>
+        Places: all.Places.filter(({ Name, Services }) =>
           access === "use" ? Services.some((name) => has("service", name)) : has("volume", Name),
         ),
       }),

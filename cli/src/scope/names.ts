@@ -1,7 +1,7 @@
 // Resolves one name of a command line within an environment.
 import { hostName } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { ignoreStatus, unlessOlderDaemon } from "../error.ts";
+import { ignoreStatus } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { NameKind } from "./arguments.ts";
 import { findByComposeName } from "./compose-name.ts";
@@ -37,7 +37,7 @@ export async function resolveName(
       return name;
     case "operation": {
       const lists = new ScopedClient(client, scope, access);
-      const procedures = (await lists.call("GET /creel/procedures").catch(unlessOlderDaemon)) ?? [];
+      const procedures = await lists.call("GET /creel/procedures");
       if ([...procedures, ...(await lists.call("GET /creel/operations"))].some(({ ID }) => ID === name))
         return name;
       throw scope.refusal(`operation ${name}`);

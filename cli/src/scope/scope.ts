@@ -7,11 +7,9 @@ import type { Model } from "../compose/model.ts";
 import { debug } from "../debug.ts";
 import { loadEnvironment } from "../environments/load.ts";
 import { isolateObjects } from "../environments/preview-model.ts";
-import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
 import type { ObjectKind } from "./arguments.ts";
-import { scopeByClient } from "./scope-by-client.ts";
 
 type Declarations = Partial<Pick<Model, "volumes" | "networks" | "secrets" | "configs">>;
 
@@ -41,14 +39,8 @@ export class Scope {
 
   static async load(client: Client, environment: StackEnvironment): Promise<Scope> {
     const name = environment.stack;
-    const objects = await client
-      .call("GET /creel/stacks/:name/scope", { params: { name } })
-      .catch(unlessOlderDaemon);
-    return new Scope(
-      environment,
-      objects ?? (await scopeByClient(client, name)),
-      declarationsOf(environment),
-    );
+    const objects = await client.call("GET /creel/stacks/:name/scope", { params: { name } });
+    return new Scope(environment, objects, declarationsOf(environment));
   }
 
   /** Finds an object by full name or id. */

@@ -235,7 +235,7 @@ describe("bind-mounted paths across deployments", () => {
     assert.deepEqual([kind, record.Kind, record.Volume], ["sent", "configuration", undefined]);
   });
 
-  it("are found in the unrecorded locations of release 0.3.0", () => {
+  it("are found in locations that have no record", () => {
     cluster.Volumes = [volumeName("s", "./data"), volumeName("s", "./app.db", true)];
     mounts = [{ Type: "bind", Source: "/srv/shop/rows", Target: "/r" }];
     const dir = folder("p", { "data/up/a": "laptop", "app.db": "laptop", "rows/a": "laptop" });
@@ -315,7 +315,7 @@ describe("bind-mounted paths across deployments", () => {
         cluster.Others!.push({ Created: [join(dir, "in")] });
         cluster.Nodes[1]!.Paths!.push(join(folder("p", { "in/a": "production" }), "in"));
       },
-      "with managers of release 0.6.0": () => delete cluster.Others,
+      "if the other stacks are unknown": () => delete cluster.Others,
       "if the volume is left from an earlier deployment": () => cluster.Volumes.push(volumeName("s", "./in")),
       "if the stack keeps other paths in volumes": () =>
         Memory.Paths.push({ Path: "./old", Kind: "data", Volume: volumeName("s", "./old") }),
@@ -352,7 +352,7 @@ describe("bind-mounted paths across deployments", () => {
     for (const path of ["/srv/data", "./new"]) assert.deepEqual(places[path]!.record.NodeIDs, ["b"]);
     assert.deepEqual(places["/srv/conf"]!.constraints, ["node.id==b"]);
     assert.equal(deploy(folder("q"), "./new/part:/p")["./new/part"]!.record.NodePath, join(dir, "new/part"));
-    Memory.Recording = false;
+    cluster.isOneOff = true;
     assert.deepEqual(deploy(dir, "/srv/data:/d")["/srv/data"]!.constraints, ["node.id==b"]);
     cluster.Limited = true;
     assert.equal(deploy(dir, "/srv/media:/m")["/srv/media"]!.kind, "nodes");

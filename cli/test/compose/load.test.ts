@@ -212,7 +212,7 @@ services:
     assert.deepEqual(waits, [[], ["a"], [], []]);
   });
 
-  it("accepts any value for the keys that 0.2.0 ignored, and warns about malformed ones", () => {
+  it("accepts any value for the keys that are not validated, and warns about malformed ones", () => {
     const keys =
       `annotations attach blkio_config build cgroup cgroup_parent cgroupns_mode container_name cpu_count cpu_percent cpu_period
       cpu_rt_period cpu_rt_runtime depends_on develop device_cgroup_rules domainname expose external_links gpus links mac_address

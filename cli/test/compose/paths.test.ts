@@ -41,7 +41,8 @@ describe("a compose file for one machine", () => {
       Nodes,
       Volumes,
       mountsOf: () => mounts,
-      Memory: { Paths: [], Sent: [], OutdatedNodes: [], Recording: false },
+      Memory: { Paths: [], Sent: [], OutdatedNodes: [], Recording: true },
+      isOneOff: true,
       partsOf: () => undefined,
     });
     const all = deployedServices(

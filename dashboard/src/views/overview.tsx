@@ -13,7 +13,7 @@ import { ServiceTable } from "./services.tsx";
 const ROWS = 8;
 
 export function OverviewView() {
-  const { Healthy, Leader, Nodes, Managers, Services, Tasks, Problems: all, Risks = [] } = cluster.status!;
+  const { Healthy, Leader, Nodes, Managers, Services, Tasks, Problems: all, Risks } = cluster.status!;
   const found = problems();
   const pending = all.filter(({ Severity }) => Severity === "pending").map(({ Summary }) => Summary);
   return (

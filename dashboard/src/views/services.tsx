@@ -134,7 +134,7 @@ export function ServiceActions({ service }: { service: ServiceSummary }) {
 }
 
 function Summary({ service }: { service: ServiceSummary }) {
-  const { ID, Stack, Mode, Image, Ports, Labels, UpdatedAt, Addresses = [], MemoryLimit } = service;
+  const { ID, Stack, Mode, Image, Ports, Labels, UpdatedAt, Addresses, MemoryLimit } = service;
   const links = Addresses.map((url) => (
     <p key={url}>
       <a href={url} target="_blank" rel="noreferrer">

@@ -4,8 +4,8 @@ import { addUsage } from "@creel/shared/overview";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { plural } from "../format.ts";
-import { Card, Empty, filterBySearch, Note, Page, Search } from "../parts/basics.tsx";
-import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
+import { Card, Empty, filterBySearch, Page, Search } from "../parts/basics.tsx";
+import { nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -13,30 +13,22 @@ import { Deployments } from "./deployments.tsx";
 import { Projects } from "./projects.tsx";
 import { ServiceTable } from "./services.tsx";
 
-interface Stack extends Omit<StackSummary, "State"> {
-  State: StackSummary["State"] | "unknown";
+interface Stack extends StackSummary {
   services: ServiceSummary[];
   usage: Usage | undefined;
 }
 
 export function stacks(): Stack[] {
   const groups = Map.groupBy(cluster.services.values(), ({ Stack }) => Stack);
-  groups.delete("");
-  return [...groups].map(([Name, services]) => ({
-    ...(cluster.stacks.get(Name) ?? { Name, State: "unknown", Running: 0, Desired: 0 }),
-    services,
-    usage: services
+  return [...cluster.stacks.values()].map((summary) => {
+    const services = groups.get(summary.Name) ?? [];
+    const usage = services
       .flatMap(({ ID }) => cluster.serviceUsage.get(ID) ?? [])
-      .reduce<Usage | undefined>(addUsage, undefined),
-  }));
+      .reduce<Usage | undefined>(addUsage, undefined);
+    return { ...summary, services, usage };
+  });
 }
 
-function OlderManager() {
-  const isOlder = stacks().some(({ State }) => State === "unknown");
-  return <Note>{isOlder && "The health of stacks needs a manager of release 0.7.0 or newer."}</Note>;
-}
-
-const TASKS = replicasColumn<Stack>("Tasks", (stack) => stack);
 const COLUMNS: Column<Stack>[] = [
   nameColumn(
     "Stack",
@@ -44,7 +36,7 @@ const COLUMNS: Column<Stack>[] = [
     ({ Name }) => href("stacks", Name),
   ),
   stateColumn(({ State }) => State),
-  { ...TASKS, cell: (stack) => (stack.State === "unknown" ? NONE : TASKS.cell(stack)) },
+  replicasColumn<Stack>("Tasks", (stack) => stack),
   {
     title: "Services",
     class: "number narrow",
@@ -62,7 +54,6 @@ export function StacksView() {
   );
   return (
     <Page title="Stacks" tools={<Search label="Filter stacks" />}>
-      <OlderManager />
       <Projects states={new Map(stacks().map(({ Name, State }) => [Name, State]))} />
       <Card>
         <Table
@@ -86,7 +77,6 @@ export function StackView({ name }: { name: string }) {
   );
   return (
     <Page title={name} parent="Stacks" state={stack?.State} subtitle={plural(services.length, "service")}>
-      <OlderManager />
       <Problems all={own} />
       <Plots title="Usage" of={{ stack: name }} />
       <Card title="Services">

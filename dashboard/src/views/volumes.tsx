@@ -88,7 +88,7 @@ const STANDBY_COLUMN: Column<ClusterVolume> = {
     ),
 };
 
-function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPlace>[] {
+function placeColumns({ Places, Rehearsal }: BackupStatus): Column<BackupPlace>[] {
   const actions = ({ Name: ID, Node, Backup }: BackupPlace) => {
     const From = Places.filter(({ Name }) => Name === ID).length > 1 ? Node : undefined;
     return (
@@ -167,7 +167,7 @@ export function VolumesView() {
           />
         </Card>
       )}
-      {backups?.Repository && backups.Places?.length ? (
+      {backups?.Repository && backups.Places.length ? (
         <Card title="What tasks write to">
           <Table
             label="places"

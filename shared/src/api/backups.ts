@@ -133,8 +133,7 @@ export interface BackupStatus {
   RecoveredAt?: string;
   /** With `survey`: the host names of the nodes that count as ready, but did not respond. */
   SilentNodes?: string[];
-  /** Absent in the responses of release 0.3.0. */
-  Places?: BackupPlace[];
+  Places: BackupPlace[];
   /** One sentence for each failed latest attempt and for each gap. */
   Problems: string[];
 }

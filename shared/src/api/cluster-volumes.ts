@@ -39,7 +39,7 @@ export interface ClusterVolume {
   Standby?: { Node: string; At: string };
   /** The operation in progress, such as "moving to node2"; empty if there is none. */
   Activity: string;
-  /** The volume holds files uploaded by `creel up`, in its `content` directory. Absent in release 0.4.0. */
+  /** The volume holds files uploaded by `creel up`, in its `content` directory. */
   Sent?: boolean;
 }
 

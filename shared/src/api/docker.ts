@@ -62,8 +62,7 @@ export interface DockerFiles {
 export interface DockerReplica {
   Service: string;
   NodeID: string;
-  /** Absent before 0.6.0. */
-  Running?: boolean;
+  Running: boolean;
   /** Empty if Docker no longer has the image. */
   Image: string;
   ImageVolumes: string[];
@@ -88,8 +87,8 @@ export interface MigrationResponse {
   Risks: string[];
   /** Conditions that prevent the migration. */
   Blockers: string[];
-  /** The projects or stacks that should migrate with this one, whether or not they do. Absent before 0.6.0. */
-  Connected?: { Name: string; Reason: string }[];
+  /** The projects or stacks that should migrate with this one, whether or not they do. */
+  Connected: { Name: string; Reason: string }[];
   /** The id of its procedure, if it has started. */
   Procedure?: string;
 }

@@ -64,11 +64,11 @@ export interface RouteMetrics {
   LatencySeconds: number;
   /** Requests retried on another task or connection. */
   Retries: number;
-  /** Requests whose client gave up after 5 s or more without a response. Absent from nodes up to 0.4.0. */
+  /** Requests whose client gave up after 5 s or more without a response. */
   Abandoned?: number;
-  /** Responses below 500 for scripts, styles, images and the like. Absent from nodes up to 0.4.0. */
+  /** Responses below 500 for scripts, styles, images and the like. */
   Assets?: number;
-  /** Requests still awaiting a response, excluding uploads. Absent from nodes up to 0.4.0. */
+  /** Requests still awaiting a response, excluding uploads. */
   Waiting?: number;
 }
 
@@ -174,8 +174,8 @@ export interface DnsDomain {
   /** The names of the provider's variables. Their values are never shown. */
   Variables: string[];
   Resolvers: string[];
-  /** Whether its hosts get their certificates by DNS-01. Older managers omit the field, which means true. */
-  Certificates?: boolean;
+  /** Whether its hosts get their certificates by DNS-01. */
+  Certificates: boolean;
 }
 
 /** The body of POST /creel/routes/dns. */

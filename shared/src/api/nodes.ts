@@ -68,10 +68,8 @@ export interface NodeCheck {
   SeenFrom: string;
   /** Why the node could not be queried. `Paths` is then empty. */
   Error?: string;
-  /** The node responds, but its release cannot test connectivity. */
-  Unsupported?: boolean;
   BehindNAT: boolean;
-  /** The IPv4 addresses of its machine. Empty for nodes up to 0.4.0. */
+  /** The IPv4 addresses of its machine. Absent with `Error`. */
   Addresses?: string[];
   /** How far the node's clock is ahead of the responding manager's. */
   ClockOffsetMs?: number;

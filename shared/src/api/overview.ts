@@ -48,8 +48,8 @@ export interface ServiceSummary {
   Running: number;
   /** `8080:80/tcp` */
   Ports: string[];
-  /** The URLs of its sites, the main one first. Absent from managers before 0.6.0. */
-  Addresses?: string[];
+  /** The URLs of its sites, the main one first. */
+  Addresses: string[];
   /** The limit per task, in bytes. Absent if there is none. */
   MemoryLimit?: number;
   Labels: Record<string, string>;
@@ -109,7 +109,7 @@ export interface OverviewChanges {
   Caller?: { Name: string; Role: "viewer" | "deployer" | "admin"; Stacks: string[] };
   Status?: ClusterStatus;
   Nodes?: TableChanges<NodeSummary>;
-  /** By name. Absent from managers before 0.7.0. */
+  /** By name. */
   Stacks?: TableChanges<StackSummary>;
   Services?: TableChanges<ServiceSummary>;
   Tasks?: TableChanges<TaskSummary>;

@@ -44,8 +44,8 @@ export type RemoveStackBody = Static<typeof RemoveStackSchema>;
 /** The volumes that a removal would delete, and a warning for each that stays unexpectedly. */
 export interface RemovalPlan {
   Volumes: { Name: string; NodeID: string; Node: string }[];
-  /** The volumes that only `AllVolumes` would remove. Absent before 0.6.0. */
-  Orphans?: string[];
+  /** The volumes that only `AllVolumes` would remove. */
+  Orphans: string[];
   Warnings: string[];
 }
 
@@ -69,7 +69,7 @@ export const DrainSchema = Type.Object({
 /** How to drain a node. */
 export type DrainBody = Static<typeof DrainSchema>;
 
-/** The REST routes of procedures. Those that start or plan one have status 501 while a manager has release 0.4.0. */
+/** The REST routes of procedures. */
 export interface ProcedureApi {
   /** Starts to remove a stack. */
   "POST /creel/stacks/:name/remove": { body: RemoveStackBody; response: Procedure };

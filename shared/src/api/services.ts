@@ -110,7 +110,7 @@ export interface ServiceApi {
   /** Replaces the service's tasks, and changes nothing else. */
   "POST /creel/services/:id/restart": {
     query: {
-      /** Restarts the containers of a service of `creel up` one after another, with their files. Needs managers of 0.7.0. */
+      /** Restarts the containers of a service of `creel up` one after another, with their files. */
       keepContainers?: boolean;
     };
     status: 204;

@@ -70,9 +70,9 @@ export interface StackMemory {
   Sent: SentListing[];
   /** The services with data that still run the image that they had in Docker. */
   MigratedImages?: string[];
-  /** The connected nodes that are older than 0.4.0. Daemons up to 0.5.0 also list those that are down. */
+  /** The connected nodes that are too old to work with this manager. */
   OutdatedNodes: string[];
-  /** Whether all managers keep the record, and place tasks by it. Always true since 0.6.0. */
+  /** Always true: the managers keep the record, and place tasks by it. */
   Recording: boolean;
 }
 

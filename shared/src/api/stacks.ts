@@ -143,7 +143,7 @@ export interface StackPaths {
   }[];
   /** The volumes of any node whose names begin with the stack's. */
   Volumes: string[];
-  /** The other stacks, except previews, and the directories that were created for their data. For admins, once all managers run 0.7.0. */
+  /** The other stacks, except previews, and the directories that were created for their data. Only for admins. */
   Others?: {
     Project?: string;
     /** The project's directory (HOST:PATH) in its last deployment, and in those that created a directory. */
@@ -152,11 +152,11 @@ export interface StackPaths {
   }[];
   /** The caller is a deployer. */
   Limited?: boolean;
-  /** This manager honours `Strict` in a deployment. Absent before release 0.6.0. */
-  SupportsStrict?: boolean;
-  /** The build nodes, in order of preference. `Problem`: why one cannot build now. Absent before release 0.6.0. */
-  BuildNodes?: { ID: string; Hostname: string; Problem?: string }[];
-  /** The managers whose release cannot run deployments. Always empty since 0.6.0. */
+  /** Always true: the manager honours `Strict` in a deployment. */
+  SupportsStrict: boolean;
+  /** The build nodes, in order of preference. `Problem`: why one cannot build now. */
+  BuildNodes: { ID: string; Hostname: string; Problem?: string }[];
+  /** Always empty: every manager can run deployments. */
   OutdatedManagers: string[];
   Memory: StackMemory;
 }
@@ -171,7 +171,7 @@ export interface StackChange {
   Action: "create" | "update" | "replace" | "remove";
   /** The differences: fields, image, files, secrets and configs. */
   Details: string[];
-  /** The differences as compose keys, such as `environment.DEBUG`. Not recorded before release 0.4.0. */
+  /** The differences as compose keys, such as `environment.DEBUG`. Absent if none were recorded. */
   Keys?: string[];
 }
 
@@ -182,7 +182,7 @@ export interface DeploymentStep {
   State: "waiting" | "due" | "running" | "done" | "failed" | "skipped" | "undone";
   /** Whether the deployment changes the service. */
   Changes: boolean;
-  /** All its new tasks have become ready, so its probation has begun. Absent up to release 0.4.0. */
+  /** All its new tasks have become ready, so its probation has begun. */
   Ready?: boolean;
   /** It is ready, but its page has not passed a check yet. A version that cannot run beside the old one gets traffic before that. */
   Unchecked?: boolean;
@@ -231,8 +231,8 @@ export interface DeployResponse {
   Deployment: Deployment;
   /** False if the request matched the latest deployment, which is returned instead of a new one. */
   New: boolean;
-  /** The settings that cannot take effect. Absent before release 0.6.0. */
-  Ineffective?: string[];
+  /** The settings that cannot take effect. */
+  Ineffective: string[];
   Warnings: string[];
 }
 
@@ -240,10 +240,10 @@ export interface DeployResponse {
 export interface StackPlan extends PlanResponse {
   /** The warnings about data that exists in Docker and that the stack would lack. */
   DockerData?: string[];
-  /** The settings that cannot take effect. Absent before release 0.6.0. */
-  Ineffective?: string[];
-  /** The resolved policies, by service name. Absent before release 0.6.0. */
-  Policies?: Record<string, PolicyFact[]>;
+  /** The settings that cannot take effect. */
+  Ineffective: string[];
+  /** The resolved policies, by service name. */
+  Policies: Record<string, PolicyFact[]>;
   Changes: StackChange[];
 }
 

@@ -112,8 +112,8 @@ export interface ClusterStatus {
   Tasks: Tally;
   /** The most severe first. */
   Problems: Problem[];
-  /** Risks do not affect `Healthy`. Absent from managers before 0.4.0. */
-  Risks?: Risk[];
+  /** Risks do not affect `Healthy`. */
+  Risks: Risk[];
 }
 
 export interface StatusApi {

@@ -16,7 +16,7 @@ export interface Task extends Stored {
     State: string;
     Message: string;
     Err?: string;
-    /** Creel extension: whether the error is only a non-zero exit code. Absent without an error, and from nodes of 0.3.0. */
+    /** Creel extension: whether the error is only a non-zero exit code. Absent without an error, or if its kind is unknown. */
     Exited?: boolean;
     ContainerStatus?: { ContainerID: string; PID: number; ExitCode: number };
     PortStatus: { Ports?: PortConfig[] };

@@ -89,7 +89,7 @@ export interface UsageHistory {
   Values: { [Name in keyof PlottedUsage]: (number | null)[] };
   /** For one autoscaled service: its replicas, and the metrics that its rule uses. */
   Load?: { [Name in keyof PlottedLoad]?: (number | null)[] };
-  /** The latest deployments in this period that changed the services, oldest first. Absent before release 0.7.0. */
+  /** The latest deployments in this period that changed the services, oldest first. */
   Deployments?: DeploymentMark[];
   Missing: MissingNode[];
 }

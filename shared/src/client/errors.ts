@@ -29,6 +29,3 @@ export function ignoreStatus(...statuses: number[]): (error: unknown) => undefin
     return undefined;
   };
 }
-
-/** Ignores the error of a daemon that does not have the route. */
-export const unlessOlderDaemon = ignoreStatus(404, 501);

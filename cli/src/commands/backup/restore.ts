@@ -123,7 +123,7 @@ type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode" | "Di
 async function candidates({ client }: Context): Promise<Candidate[]> {
   const { SilentNodes = [] } = await client.call("GET /creel/backups", { query: { survey: true } });
   // Fetch again, because the survey may have taken a while.
-  const { Places = [] } = await client.call("GET /creel/backups");
+  const { Places } = await client.call("GET /creel/backups");
   const volumes = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
   const folders = Places.flatMap(({ Kind, State, ...place }) =>
     Kind === "folder" && State ? { ...place, State } : [],

@@ -56,16 +56,7 @@ export function status(command: Command, bind: Bind): void {
 export async function printStatus(context: Context, o: JsonOptions = {}): Promise<boolean> {
   const { client, print } = context;
   const found = await client.call("GET /creel/backups", { query: { survey: true } });
-  const {
-    Repository,
-    Settings,
-    NextRun,
-    NextVerify,
-    State,
-    Rehearsal,
-    Places = [],
-    Problems: problems,
-  } = found;
+  const { Repository, Settings, NextRun, NextVerify, State, Rehearsal, Places, Problems: problems } = found;
   if (o.json) {
     printReport(context, o, found, []);
     return Boolean(Settings) && problems.length === 0;

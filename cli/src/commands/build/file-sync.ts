@@ -39,10 +39,8 @@ export function shouldSync({ needed }: DirectoryContext, files: ContextFile[]): 
 /** Serves a directory to a daemon, which keeps it in its build cache. */
 export class FileSync {
   readonly #context: DirectoryContext;
-  readonly #files: IndexedFile[];
   /** The files that build steps can access. */
   readonly #visible: FileList;
-  readonly #hidden: string[];
   /** Identifies the daemon's cached copy. */
   readonly key: string;
   /** The size of the file contents sent so far. */
@@ -50,22 +48,20 @@ export class FileSync {
 
   constructor(context: DirectoryContext, files: IndexedFile[]) {
     this.#context = context;
-    this.#files = files;
-    this.#hidden = hiddenNames(context, files);
-    this.#visible = new FileList(files.filter(({ name }) => !this.#hidden.includes(name)));
+    const hidden = hiddenNames(context, files);
+    this.#visible = new FileList(files.filter(({ name }) => !hidden.includes(name)));
     this.key = createHash("sha256").update(context.root).digest("hex");
   }
 
   /** `DiffCopy`: lists the files, and sends those that the daemon requests. */
   async serve({ headers, requests, send }: Call): Promise<void> {
     try {
-      const list = this.#select(headers);
-      const files = list.since(String(headers["creel-summary"] ?? ""));
+      const files = this.#visible.since(String(headers["creel-summary"] ?? ""));
       for (let at = 0; at < files.length; at += STATS_PER_WRITE)
         await send(
           files.slice(at, at + STATS_PER_WRITE).map((file) => ({ [PACKET.stat]: encode(statOf(file)) })),
         );
-      await send([{ [PACKET.summary]: Buffer.from(list.summary) }]);
+      await send([{ [PACKET.summary]: Buffer.from(this.#visible.summary) }]);
       for await (const packet of requests) {
         const id = Number(packet[PACKET.id] ?? 0);
         const file = files[id];
@@ -81,20 +77,6 @@ export class FileSync {
     } catch (error) {
       await send([{ [PACKET.type]: TYPE.error, [PACKET.data]: Buffer.from((error as Error).message) }]);
     }
-  }
-
-  /** Before the context, daemons up to 0.5.0 request the Dockerfile and the ignore file. */
-  #select({ "dir-name": directory, followpaths }: Call["headers"]): FileList {
-    const { dockerfile } = this.#context;
-    const only = (isWanted: (name: string) => boolean): FileList =>
-      new FileList(this.#files.filter(({ name }) => isWanted(name)));
-    if (directory === "dockerfile")
-      return only(
-        (name) => `${dockerfile}/`.startsWith(`${name}/`) || name === `${dockerfile}${IGNORE_FILE}`,
-      );
-    if (followpaths === IGNORE_FILE)
-      return only((name) => name === IGNORE_FILE && !this.#hidden.includes(name));
-    return this.#visible;
   }
 
   #read({ name, size = 0 }: IndexedFile): Buffer[] | AsyncIterable<Buffer> {

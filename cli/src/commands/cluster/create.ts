@@ -37,9 +37,10 @@ import { MachineLines, type Report } from "../../machines/progress.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
 import type { Client } from "../../rest/client.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { sshAddress } from "../../ssh/address.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
-import { type NetworkSettings, networkOptions, requireNetworkSettings } from "../swarm/settings.ts";
+import { type NetworkSettings, networkOptions } from "../swarm/settings.ts";
 
 /** As a cluster label, holds the cluster's name so that a rerun recognizes it. In context metadata, holds the cluster's ID. */
 const CLUSTER_KEY = "creel.cluster";
@@ -166,12 +167,13 @@ async function createCluster(
   // A machine may have kept its data from an earlier installation.
   const first = (await findFirstManager(name, all, bootstrap)) ?? all[0]!;
   const cluster = first.machine.client;
+  if (o.encryptTraffic !== undefined || o.defaultAddrPool || o.defaultAddrPoolMaskLength)
+    await requireSupportedRelease(cluster);
   if (!isMember(first))
     await lines.on(first.machine.name, async (report) => {
       await bootstrap.init(first, report, knownIdOf(name));
       first.info = await cluster.call("GET /info");
     });
-  await requireNetworkSettings(cluster, o);
   const isGrowing = all.length > 1 && all.filter(isMember).length === 1;
   if (isGrowing && all.some(({ candidates }) => candidates.some(isPublic)))
     warnings = warnings.concat(await encryptByDefault(cluster));

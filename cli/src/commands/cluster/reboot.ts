@@ -4,7 +4,6 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { ignoreStatus } from "../../error.ts";
 import { dnsWaitOption } from "../../machines/dns.ts";
 import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import { MachineLines, waitUntilNoProblem } from "../../machines/progress.ts";
@@ -104,8 +103,7 @@ async function isThisMachine(machine: Machine): Promise<boolean> {
 async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void> {
   await machine.run("prepare the reboot", `touch ${MARKER}`);
   // Notify the leader now: during shutdown, a VPN may stop before creeld can reach it.
-  // Releases before 0.6.0 lack the route.
-  await machine.client.call("POST /creel/node/shutdown").catch(ignoreStatus(404));
+  await machine.client.call("POST /creel/node/shutdown");
   await machine.run("reboot", "systemctl reboot", SCRIPT_OPTIONS).catch((error: unknown) => {
     // The shutdown may close the connection before the command returns.
     if (!(error instanceof SshError)) throw error;

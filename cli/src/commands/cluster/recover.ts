@@ -102,7 +102,7 @@ async function recoverCluster(context: Context, name: string, machines: string[]
         context.print(
           `Once their data is restored, remove the old nodes: creel node rm ${former.map(({ ID }) => ID).join(" ")}`,
         );
-      const { Places = [] } = await client.call("GET /creel/backups");
+      const { Places } = await client.call("GET /creel/backups");
       for (const { Name, Services, NotBackedUp } of Places.filter(({ Gap }) => Gap))
         context.warn(`Warning: ${Name} of ${Services.join(", ")} had no backup: ${NotBackedUp}`);
       const excluded = Places.filter(
@@ -218,7 +218,7 @@ function withRestic(
 
 /** Recreates lost volumes that were excluded from backups as empty ones, on the node with their services' other data. */
 async function startEmpty({ client, print }: Context, names: Set<string>): Promise<void> {
-  const { Places = [] } = await client.call("GET /creel/backups");
+  const { Places } = await client.call("GET /creel/backups");
   const nodes = (await client.call("GET /nodes")).filter(({ Status }) => Status.State === "ready");
   for (const name of names) {
     const lost = Places.find(({ Name, State }) => Name === name && State !== "present");

@@ -1,8 +1,6 @@
 import type { Backend } from "@creel/dashboard/server/backend";
-import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
 import { watchOnce } from "@creel/shared/client/watch";
 import { reconnectWatch } from "../../live/reconnect.ts";
-import { drainBehindBalancer } from "../../machines/balancers.ts";
 import type { Client } from "../../rest/client.ts";
 import { author } from "../stack/author.ts";
 
@@ -12,7 +10,5 @@ export function backendOf(client: Client): Backend {
     client,
     author: author(),
     watch: (signal) => reconnectWatch(client, () => watchOnce(client, signal)),
-    // The plan has announced the wait, so no progress is printed.
-    drainByClient: (node, drain) => drainBehindBalancer(client, node, BALANCER_WAIT_MS, () => {}, drain),
   };
 }

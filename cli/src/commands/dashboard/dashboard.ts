@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { parseWholeNumber } from "../../options/values.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { backendOf } from "./backend.ts";
 
 /** `creel dashboard` */
@@ -22,6 +23,7 @@ function parsePort(text: string): number {
 }
 
 async function run({ client, print, warn }: Context, o: { port?: number; open: boolean }): Promise<void> {
+  await requireSupportedRelease(client);
   // Connect once, so that a wrong context or a non-manager node is reported in the terminal instead of the browser.
   for await (const _ of watchOnce(client, new AbortController().signal)) break;
   // Imported lazily: the page is built separately, and `--help` does not need it.

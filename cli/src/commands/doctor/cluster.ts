@@ -54,22 +54,7 @@ export function checkCluster(checked: NodeCheck[]): Finding[] {
   ];
 }
 
-function checkNode({
-  Hostname: name,
-  Addr,
-  DataPath,
-  BehindNAT,
-  Error: error,
-  Unsupported,
-}: NodeCheck): Finding {
-  if (Unsupported)
-    return {
-      area: "nodes",
-      name,
-      status: "unknown",
-      found: "its version does not support connectivity checks",
-      means: "upgrade it",
-    };
+function checkNode({ Hostname: name, Addr, DataPath, BehindNAT, Error: error }: NodeCheck): Finding {
   const found = error ?? `at ${Addr}/tcp and ${DataPath}/udp${BehindNAT ? ", behind NAT" : ""}`;
   const means = `its outgoing connections were not tested: check that creeld and creel-engine respond there, and that ${Addr}/tcp is open to the nodes`;
   return checkResult("nodes", name, error === undefined, found, "missing", means);

@@ -13,7 +13,7 @@ export function uncheckedMachineResult(status: Finding["status"], found: string,
   return { area: "nodes", name: "machine", status, found: `not checked: ${found}`, means };
 }
 
-/** Runs the checks through the API. A timeout or server error fails doctor; an older daemon or a denied request does not. */
+/** Runs the checks through the API. A timeout or server error fails doctor; a denied or unsupported request does not. */
 export function checkViaApi(client: Client): Promise<Finding[]> {
   return client.call("GET /creel/doctor").then(
     ({ Findings }) => Findings,

@@ -2,13 +2,12 @@
 import type { Node } from "@creel/shared/api/nodes";
 import type { DrainBody, Procedure } from "@creel/shared/api/procedures";
 import type { Context } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import type { BalancerOptions } from "../../machines/balancers.ts";
 import type { DnsWaitOptions } from "../../machines/dns.ts";
 import { updateNode } from "../../machines/nodes.ts";
 import type { Client } from "../../rest/client.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
-import { drainByClient } from "./drain-by-client.ts";
 
 /** The options of `creel node drain`. */
 export interface DrainOptions extends BalancerOptions, DnsWaitOptions {
@@ -18,9 +17,10 @@ export interface DrainOptions extends BalancerOptions, DnsWaitOptions {
   timeout?: number;
 }
 
-/** Starts a drain or a retirement; undefined if a manager is too old to run one. */
-export function startDrain(client: Client, id: string, body: DrainBody): Promise<Procedure | undefined> {
-  return client.call("POST /creel/nodes/:id/drain", { params: { id }, body }).catch(unlessOlderDaemon);
+/** Starts a drain or a retirement. */
+export async function startDrain(client: Client, id: string, body: DrainBody): Promise<Procedure> {
+  await requireSupportedRelease(client);
+  return await client.call("POST /creel/nodes/:id/drain", { params: { id }, body });
 }
 
 /** Drains a node. A dry run only records the change of availability. */
@@ -36,7 +36,6 @@ export async function drainNode(context: Context, node: Node, o: DrainOptions): 
     Timeout: o.timeout,
   };
   const started = await startDrain(client, node.ID, body);
-  if (!started) return await drainByClient(context, node, o);
   // As with Docker's client, a plain drain prints only the node's name to stdout.
   const print = o.moveVolumes ? context.print : context.warn;
   requireSuccess(await followProcedure({ ...context, print }, started, { timeout: o.timeout }));

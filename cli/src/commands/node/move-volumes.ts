@@ -1,6 +1,5 @@
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Context } from "../../context.ts";
-import { followOperations } from "../operation/follow.ts";
 
 /**
  * Splits a node's volumes into service data, which can move, and the volumes of global services and standalone containers,
@@ -13,18 +12,6 @@ export async function volumesOn(
   const volumes = (await client.call("GET /creel/volumes")).filter(({ NodeID }) => NodeID === nodeId);
   const moves = ({ Recorded, PerNode }: ClusterVolume) => Recorded && !PerNode;
   return { moving: volumes.filter(moves), staying: volumes.filter((volume) => !moves(volume)) };
-}
-
-/** Moves the services' volumes off a node one at a time. Throws on the first failure. */
-export async function moveVolumesOff(context: Context, nodeId: string): Promise<void> {
-  const moved = new Set<string>();
-  for (const { Name: name } of (await volumesOn(context, nodeId)).moving) {
-    if (moved.has(name)) continue;
-    const request = { params: { name }, body: { From: nodeId } };
-    const { Operations } = await context.client.call("POST /creel/volumes/:name/move", request);
-    await followOperations(context, Operations);
-    for (const each of Operations.flatMap(({ Volumes }) => Volumes)) moved.add(each);
-  }
 }
 
 /** Warns about services that cannot run because their volumes are on the drained node. */

@@ -3,7 +3,7 @@ import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { type BalancerOptions, balancerOption, resumeTraffic } from "../../machines/balancers.ts";
+import { type BalancerOptions, balancerOption, pauseTraffic } from "../../machines/balancers.ts";
 import { dnsWaitOption } from "../../machines/dns.ts";
 import { updateNode } from "../../machines/nodes.ts";
 import { keyValues } from "../../options/key-values.ts";
@@ -46,7 +46,8 @@ export function update(command: Command, bind: Bind): void {
         const node = await findNode(context, name);
         // Resume traffic first, because the update may demote the manager that the client is connected to.
         if (o.availability && o.availability !== "drain" && !context.isDryRun)
-          await resumeTraffic(context.client, node.ID);
+          // ends the pause that an interrupted command may have left
+          await pauseTraffic(context.client, node.ID, 0);
         // Calling `edit` here rejects invalid options before the drain starts.
         const drains =
           edit(node.Spec).Availability === "drain" && node.Spec.Availability !== "drain" && !context.isDryRun;

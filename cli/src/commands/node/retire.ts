@@ -13,7 +13,6 @@ import { Client } from "../../rest/client.ts";
 import { targetUrl } from "../../ssh/target.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { startDrain } from "./drain.ts";
-import { retireByClient } from "./drain-by-client.ts";
 import { planRetirement, type RetirementPlan } from "./retire-plan.ts";
 
 interface RetireOptions extends BalancerOptions, DnsWaitOptions, DryRunOptions {
@@ -84,9 +83,7 @@ async function executeRetirement(context: Context, plan: RetirementPlan, o: Reti
   // Add the successor immediately, so that the context has a manager even if this command is interrupted.
   if (successorTarget)
     changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(successorTarget)])]);
-  if (started)
-    requireSuccess(await followProcedure(context, started, { other: otherManager, timeout: o.timeout }));
-  else await retireByClient(context, plan, o);
+  requireSuccess(await followProcedure(context, started, { other: otherManager, timeout: o.timeout }));
   if (retiringTarget)
     changeContextHosts(globalOptions, (hosts) => hosts.filter((host) => host !== targetUrl(retiringTarget)));
   const machine = otherManager

@@ -3,7 +3,6 @@ import type { Procedure } from "@creel/shared/api/procedures";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { followOperations, subjectOf } from "./follow.ts";
@@ -30,9 +29,9 @@ const view: ListView<VolumeOperation | Procedure> = {
 export function ls(command: Command, bind: Bind): void {
   listOptions(command, { quiet: "print only operation numbers" }).action(
     bind(async ({ client, print }: Context, o: ListOptions) => {
-      const [operations, procedures = []] = await Promise.all([
+      const [operations, procedures] = await Promise.all([
         client.call("GET /creel/operations"),
-        client.call("GET /creel/procedures").catch(unlessOlderDaemon),
+        client.call("GET /creel/procedures"),
       ]);
       const all = [...operations, ...procedures].sort(
         (a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt),

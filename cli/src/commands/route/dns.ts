@@ -1,13 +1,12 @@
 import type { DnsDomain } from "@creel/shared/api/http-routes";
-import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { credentialsIn } from "../../compose/read-env-file.ts";
 import type { Context } from "../../context.ts";
 import { forEachName } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import { collect } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 
 const view: ListView<DnsDomain> = {
   fields: {
@@ -15,7 +14,7 @@ const view: ListView<DnsDomain> = {
     Provider: (domain) => domain.Provider,
     Variables: (domain) => domain.Variables.join(", "),
     Resolvers: (domain) => domain.Resolvers.join(", "),
-    Certificates: (domain) => (domain.Certificates === false ? "no" : "yes"),
+    Certificates: (domain) => (domain.Certificates ? "yes" : "no"),
   },
   columns: ["Domain", "Provider", "Variables", "Resolvers", "Certificates"],
   quiet: "Domain",
@@ -39,12 +38,7 @@ export function add(command: Command, bind: Bind): void {
       bind(async (context: Context, domain: string, o: AddOptions) => {
         const Env = o.envFile === undefined ? {} : credentialsIn(o.envFile, context.warn);
         const Certificates = o.certificates && o.provider !== "program";
-        // an older manager would ignore the field, and order certificates through the provider
-        if (
-          !Certificates &&
-          !(await context.client.call("GET /creel/routes/records").catch(unlessOlderDaemon))
-        )
-          throw invalid("the managers cannot publish DNS records yet: upgrade them first");
+        if (!Certificates) await requireSupportedRelease(context.client);
         const { Name, Warnings } = await context.client.call("POST /creel/routes/dns", {
           body: { Name: domain, Provider: o.provider, Env, Resolvers: o.resolver, Certificates },
         });

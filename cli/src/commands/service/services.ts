@@ -6,7 +6,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
+import { ignoreStatus } from "../../error.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { policyLine } from "../../output/policy.ts";
 import { familiesOf } from "../../output/ports.ts";
@@ -182,10 +182,10 @@ export function inspect(command: Command, bind: Bind): void {
   defineInspect(command, bind, "<service...>", async (context, name, o) => {
     const service = await findService(context, name);
     if (!o.pretty) return service;
-    // Docker, and managers before 0.6.0, have no such route
+    // Docker has no such route
     const facts = await context.client
       .call("GET /creel/services/:id/policy", { params: { id: service.ID } })
-      .catch(unlessOlderDaemon);
+      .catch(ignoreStatus(404));
     const Ports = service.Endpoint.Ports?.map((port) => ({
       ...port,
       IPv6: undefined,

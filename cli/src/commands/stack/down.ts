@@ -112,7 +112,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
       o,
     );
   if (o.volumes) {
-    const { Volumes, Orphans = [], Warnings } = await planRemoval(context, name, body);
+    const { Volumes, Orphans, Warnings } = await planRemoval(context, name, body);
     body.KeptVolumes = [...(body.KeptVolumes ?? []), ...Orphans];
     for (const warning of Warnings) context.warn(warning);
     const list = Volumes.map(({ Name, Node }) => `${Name} on ${Node}`).join(", ");

@@ -78,10 +78,8 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
     { profiles: o.profile ?? [], project: o.project, folder, envFiles, ownEnvFile, ...more },
   );
   if (!more.namesOnly) for (const warning of [...warnings, ...stack.warnings]) context.warn(warning);
-  const isNameFromNewlyReadFile = ownEnvFile
-    ? ownEnvFile !== join(stack.folder, ".env")
-    : envFiles !== o.envFile;
-  return { ...stack, isNameFromNewlyReadFile };
+  const isNameFromOtherFile = ownEnvFile ? ownEnvFile !== join(stack.folder, ".env") : envFiles !== o.envFile;
+  return { ...stack, isNameFromOtherFile };
 }
 
 /** Resolves the stack name from the selected environment, `--project` or the compose files. */
@@ -122,8 +120,9 @@ export async function uncheckedProjectOf(context: Context, o: FileOptions): Prom
 }
 
 /**
- * Takes the stack name from the command line, the environment, `.env`, the compose file or its directory. Earlier releases
- * ignored the name in `.env`. A stack deployed by one keeps its name, because renaming would disconnect it from its volumes.
+ * Takes the stack name from the command line, the environment, `.env`, the compose file or its directory. A stack that runs
+ * under the default name although `.env` has another keeps its name, because renaming would disconnect it from its volumes. It
+ * is recognized by having no recorded deployments, by the `project` fact of its services, or by `isNameFromOtherFile`.
  */
 export async function stackName(
   { client, warn, environment }: Context,
@@ -142,8 +141,7 @@ export async function stackName(
   if (services.length === 0 || (await servicesOf(envFileName)).length > 0) return validStackName(envFileName);
   const history = await client.call("GET /creel/deployments", { query: { stack: defaultName } });
   const hasKeptName = services.some(({ Spec }) => factsIn(Spec.Labels).project === envFileName);
-  if (history.length > 0 && !hasKeptName && !stack.isNameFromNewlyReadFile)
-    return validStackName(envFileName);
+  if (history.length > 0 && !hasKeptName && !stack.isNameFromOtherFile) return validStackName(envFileName);
   warn(
     `.env names the stack ${envFileName}, but it was deployed as ${defaultName} and keeps that name: for a second stack, use --project ${envFileName}`,
   );

@@ -7,7 +7,6 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
@@ -100,12 +99,6 @@ async function stackAndNumber(
   return { name, number: number ? Number(number) : undefined };
 }
 
-/** An unknown deployment also returns 404, so an older manager is recognized by Docker's message for an unknown route. */
-function explainOlderManager(error: unknown): never {
-  if (!(error instanceof DaemonError && error.message.startsWith("page not found"))) throw error;
-  throw invalid("this manager's release cannot cancel deployments: run creel cluster upgrade");
-}
-
 /** `creel stack cancel` */
 export function cancel(command: Command, bind: Bind): void {
   waitOptions(projectOptions(command))
@@ -121,12 +114,10 @@ export function cancel(command: Command, bind: Bind): void {
           o: FileOptions & WaitOptions & { killJobs?: boolean },
         ) => {
           const { name, number } = await stackAndNumber(context, first, second, o);
-          const { Deployments, Warnings } = await context.client
-            .call("POST /creel/stacks/:name/cancel", {
-              params: { name },
-              body: { Number: number, KillJobs: o.killJobs, Author: author() },
-            })
-            .catch(explainOlderManager);
+          const { Deployments, Warnings } = await context.client.call("POST /creel/stacks/:name/cancel", {
+            params: { name },
+            body: { Number: number, KillJobs: o.killJobs, Author: author() },
+          });
           for (const warning of Warnings) context.warn(warning);
           for (const deployment of Deployments.toReversed()) await followCancellation(context, deployment, o);
         },
@@ -219,7 +210,7 @@ export async function explainStack(context: Context, stack: string, o: { json?: 
     Subject.Kind === "stack" ? Subject.Name === stack : services.some(({ ID }) => ID === Subject.ID);
   // the deployment's own lines explain its failure
   const Problems = status.Problems.filter((each) => concernsStack(each) && each.Kind !== "deployment-failed");
-  const Risks = status.Risks?.filter(concernsStack) ?? [];
+  const Risks = status.Risks.filter(concernsStack);
   const lines = o.json
     ? [JSON.stringify({ ...last, Problems, Risks }, undefined, 2)]
     : [

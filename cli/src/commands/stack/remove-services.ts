@@ -39,13 +39,13 @@ export async function removeServices(
   return await reportHooks(context, hooked);
 }
 
-/** Waits until the stack's tasks have stopped, optionally only those of `serviceIds`. */
-export async function waitForTasks(context: Context, name: string, serviceIds?: string[]): Promise<void> {
+/** Waits until the tasks of these services have stopped. */
+async function waitForTasks(context: Context, name: string, serviceIds: string[]): Promise<void> {
   const deadline = Date.now() + STOP_TIMEOUT_MS;
   const count = async () => {
     const tasks = await context.client.call("GET /tasks", { query: stackFilter(name) });
     return tasks
-      .filter(({ ServiceID }) => serviceIds?.includes(ServiceID) ?? true)
+      .filter(({ ServiceID }) => serviceIds.includes(ServiceID))
       .filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
   };
   const remaining = await until(

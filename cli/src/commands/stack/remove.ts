@@ -1,16 +1,15 @@
 import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
-import { orphanWarning, validStackName } from "@creel/shared/stack";
+import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { environmentOption } from "../../environments/option.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { objectsToRemove, showRemoval } from "./dry-run.ts";
 import { targetOf } from "./files.ts";
-import { planByClient, removeByClient } from "./remove-by-client.ts";
 
 export function rm(command: Command, bind: Bind): void {
   dryRunOption(environmentOption(command))
@@ -45,18 +44,8 @@ export async function planRemoval(
   name: string,
   body: RemoveStackBody,
 ): Promise<RemovalPlan> {
-  const plan = await context.client
-    .call("POST /creel/stacks/:name/remove/plan", { params: { name }, body })
-    .catch(unlessOlderDaemon);
-  if (!plan && body.AllVolumes)
-    throw invalid("--all-volumes needs Creel 0.5.0 on the managers: run creel cluster upgrade");
-  if (!plan) return await planByClient(context, name, body);
-  if (plan.Orphans || body.AllVolumes || plan.Volumes.length === 0) return plan;
-  // a daemon of 0.5.0 includes the volumes that are no longer declared
-  const declared = new Set((await planByClient(context, name, body)).Volumes.map(({ Name }) => Name));
-  const Orphans = [...new Set(plan.Volumes.map(({ Name }) => Name))].filter((each) => !declared.has(each));
-  const Volumes = plan.Volumes.filter(({ Name }) => declared.has(Name));
-  return { Volumes, Orphans, Warnings: [...plan.Warnings, ...Orphans.map(orphanWarning)] };
+  await requireSupportedRelease(context.client);
+  return await context.client.call("POST /creel/stacks/:name/remove/plan", { params: { name }, body });
 }
 
 /**
@@ -69,10 +58,8 @@ export async function removeStack(
   body: RemoveStackBody,
   detach: boolean,
 ): Promise<boolean> {
-  const started = await context.client
-    .call("POST /creel/stacks/:name/remove", { params: { name }, body })
-    .catch(unlessOlderDaemon);
-  if (!started) return await removeByClient(context, name, body, detach);
+  await requireSupportedRelease(context.client);
+  const started = await context.client.call("POST /creel/stacks/:name/remove", { params: { name }, body });
   const last = await followProcedure(context, started, {
     until: ({ Step, Stalled }) => Stalled || (detach && Step !== "objects"),
   });

@@ -44,12 +44,8 @@ export async function withMounts(
     volumes[source] = { external: true, name: scoped ?? (paths.Volumes.includes(own) ? own : source) };
   }
   // No deployment records these paths, so none is created, and constraints must put the task on the node that has them.
-  const Memory = { ...paths.Memory, Recording: false };
-  const cluster = clusterPaths(
-    stack,
-    { ...paths, Memory, Others: undefined },
-    (await fetchObjects(context.client, stack)).services,
-  );
+  const { services } = await fetchObjects(context.client, stack);
+  const cluster = { ...clusterPaths(stack, paths, services), Others: undefined, isOneOff: true };
   const resolvedPaths = resolveRunPaths(stack, project, key, cluster);
 
   const { ContainerSpec: container, Placement } = spec.TaskTemplate;

@@ -6,15 +6,15 @@ import { stackFilter } from "./objects.ts";
 /** How long to wait for the exit events of stopped tasks. */
 const EVENTS_TIMEOUT_MS = 10_000;
 
-/** The IDs of the stack's running tasks that have a `pre_stop` hook, optionally limited to `serviceIds`. */
+/** The IDs of these services' running tasks that have a `pre_stop` hook. */
 export async function tasksWithHooks(
   { client }: Context,
   stack: string,
-  serviceIds?: string[],
+  serviceIds: string[],
 ): Promise<string[]> {
   const tasks = await client.call("GET /tasks", { query: stackFilter(stack) });
   return tasks
-    .filter(({ ServiceID }) => serviceIds?.includes(ServiceID) ?? true)
+    .filter(({ ServiceID }) => serviceIds.includes(ServiceID))
     .filter(
       ({ Status, Spec }) => Status.State === "running" && Spec.ContainerSpec?.RunOptions?.PreStop?.length,
     )

@@ -41,7 +41,7 @@ export function status(command: Command, bind: Bind): void {
 }
 
 function statusLines(found: ClusterStatus, limit: number): string[] {
-  const { Problems, Risks = [] } = found;
+  const { Problems, Risks } = found;
   const more = Problems.length > limit ? [`and ${Problems.length - limit} more: see creel status --all`] : [];
   return [
     `${paint(found.Healthy ? "green" : "red", describeHealth(found))}: ${describeCounts(found)}`,

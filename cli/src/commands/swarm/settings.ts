@@ -8,7 +8,7 @@ import { didYouMean } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { parseSubnet } from "../../machines/addresses.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
-import type { Client } from "../../rest/client.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import {
   changeRouteSettings,
   type RouteSettings,
@@ -129,18 +129,6 @@ export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSet
   return spec as Spec;
 }
 
-/** Verifies that the settings were applied, because an older manager ignores them. */
-export async function requireNetworkSettings(client: Client, o: NetworkSettings): Promise<void> {
-  const wanted = [o.encryptTraffic, o.defaultAddrPool?.join(), o.defaultAddrPoolMaskLength || undefined];
-  if (wanted.every((value) => value === undefined)) return;
-  const { Spec, DefaultAddrPool, SubnetSize } = await client.call("GET /swarm");
-  const found = [Spec.NetworkConfig?.EncryptTraffic, DefaultAddrPool.join(), SubnetSize];
-  if (wanted.some((value, i) => value !== undefined && value !== found[i]))
-    throw invalid(
-      "the network settings were not applied: upgrade managers running 0.4.0 or older, then use creel swarm update",
-    );
-}
-
 /** Warns if a node's address is in the pool. A pool larger than a /16 has enough subnets outside the nodes' network. */
 async function warnOfNodesIn({ client, warn }: Context, pool: string): Promise<void> {
   const node = (await client.call("GET /nodes")).find(({ Status }) => parseSubnet(pool).check(Status.Addr));
@@ -159,6 +147,7 @@ export function update(command: Command, bind: Bind): void {
       bind(async (context: Context, o: ClusterSettings & RouteSettings) => {
         const { client, print } = context;
         if (Object.keys(o).length === 0) throw invalid("specify at least one setting to change: see --help");
+        await requireSupportedRelease(client);
         await changeRouteSettings(context, o);
         if (withoutRouteSettings(o).length === 0) return print("Swarm updated.");
         if (o.encryptTraffic === false) context.warn("Existing encrypted networks remain encrypted.");
@@ -168,7 +157,6 @@ export function update(command: Command, bind: Bind): void {
           query: { version: Version.Index },
           body: withSettings(Spec, o),
         });
-        await requireNetworkSettings(client, o);
         for (const pool of o.defaultAddrPool ?? []) await warnOfNodesIn(context, pool);
         if (o.defaultAddrPool) context.warn("Existing networks keep their subnets until you recreate them.");
         print("Swarm updated.");

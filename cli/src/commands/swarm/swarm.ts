@@ -3,8 +3,9 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { autolockText } from "./lock.ts";
-import { type ClusterSettings, requireNetworkSettings, settingOptions, withSettings } from "./settings.ts";
+import { type ClusterSettings, settingOptions, withSettings } from "./settings.ts";
 
 interface AddressOptions {
   advertiseAddr: string;
@@ -73,6 +74,7 @@ export function leave(command: Command, bind: Bind): void {
 }
 
 async function initCluster({ client, print }: Context, o: InitOptions): Promise<void> {
+  if (o.encryptTraffic) await requireSupportedRelease(client);
   const id = await client.call("POST /swarm/init", {
     body: {
       ListenAddr: o.listenAddr,
@@ -93,7 +95,6 @@ async function initCluster({ client, print }: Context, o: InitOptions): Promise<
   print(`    creel swarm join --token ${JoinTokens.Worker} ${await managerAddr(client)}\n`);
   print("To add a manager to this swarm, run 'creel swarm join-token manager' and follow the instructions.");
   if (o.autolock) print(`\n${autolockText((await client.call("GET /swarm/unlockkey")).UnlockKey)}`);
-  if (o.encryptTraffic) await requireNetworkSettings(client, { encryptTraffic: true });
 }
 
 async function joinCluster(

@@ -32,7 +32,7 @@ function firstBoundary(data: Buffer): number {
   return data.length;
 }
 
-/** Whether `ids` are the ids of `data` split into fixed-size chunks, as clients up to 0.4.0 send it. */
+/** Whether `ids` are the ids of `data` split into fixed-size chunks, which some deployed services have and keep. */
 export function isInFixedChunks(data: Buffer, ids: string[]): boolean {
   return (
     ids.length === Math.ceil(data.length / MAX_BYTES) &&

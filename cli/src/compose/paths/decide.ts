@@ -86,7 +86,7 @@ function kindOf({ cluster, reset }: PathDecisionContext, mounted: MountedPath): 
   const kind = mounted.guess();
   if (kind !== "mixed" || !mounted.isLocalFile) return kind;
   const isCopy = cluster.isSentWritable?.(mounted.shown) && !reset.includes(mounted.shown);
-  return isCopy || !cluster.Memory.Recording ? "configuration" : kind;
+  return isCopy || cluster.isOneOff ? "configuration" : kind;
 }
 
 /**

@@ -1,4 +1,4 @@
-// Locates a stack's existing data: from its path records, or else from the volume names and mounts of earlier releases.
+// Locates a stack's existing data: from its path records, or for a path without one, from the volumes' names and the services' mounts.
 
 import { homedir } from "node:os";
 import { basename, dirname, posix, resolve } from "node:path";
@@ -25,6 +25,8 @@ export interface DeployedMount {
 export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Memory" | "Others"> {
   /** The user's role can see only granted paths. */
   Limited?: boolean;
+  /** The paths are for a one-off task, so no deployment records them. */
+  isOneOff?: boolean;
   /** The mounts of the service with this compose key, or of all services. */
   mountsOf(service?: string): DeployedMount[];
   /** The chunk ids of a path's deployed files. */

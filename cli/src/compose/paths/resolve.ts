@@ -161,7 +161,7 @@ function resolveNodePath(
   cluster: ClusterPaths,
   isPart: boolean,
 ): Pick<ResolvedPath, "note" | "notices" | "constraints" | "isCreated"> {
-  const { Nodes, Memory } = cluster;
+  const { Nodes, isOneOff } = cluster;
   const ids = record.NodeIDs ?? [];
   const isSamePath = record.NodePath === mounted.path;
   const exists = isSamePath && Nodes.some(({ Paths }) => Paths?.includes(mounted.path));
@@ -196,7 +196,7 @@ function resolveNodePath(
   // Recorded data needs no constraints: the managers place its tasks. An unresponsive node may have configuration, so it stays
   // eligible.
   const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));
-  const isUnconstrained = ids.length === 0 || (isData && Memory.Recording);
+  const isUnconstrained = ids.length === 0 || (isData && !isOneOff);
   const constraints =
     lacking.length === Nodes.length - 1 && ids.length === 1
       ? [`node.id==${ids[0]}`]

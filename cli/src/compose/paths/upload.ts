@@ -90,7 +90,7 @@ class UploadPlanner {
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && hadFiles && !this.#overwrites))
       return this.#unchanged();
     const entries = this.#read((name) => this.#isExcluded(name));
-    const canKeep = !mounted.declared && this.#options.cluster.Memory.Recording;
+    const canKeep = !mounted.declared && !this.#options.cluster.isOneOff;
     const advice = canKeep ? ` (to keep future changes, use --reset-path ${this.#shown})` : "";
     const lost = mounted.isWritten ? `; a task's changes are lost when it is replaced${advice}` : "";
     const tree = encode({ entries });

@@ -20,9 +20,7 @@ import { tunnelPort } from "@creel/shared/kinds/node-problems";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
-import { status } from "@grpc/grpc-js";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
-import { grpcCodeOf } from "../../diagnostics/usage/node-calls.ts";
 import { isDown, type StoreView } from "../../state/store/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
@@ -62,7 +60,7 @@ export async function tryPaths(
         ClockOffsetMs: Math.round(now - Math.min(Math.max(now, requestedAt), clock.now())),
       };
     } catch (error) {
-      return grpcCodeOf(error) === status.UNIMPLEMENTED ? { Unsupported: true } : { Error: messageOf(error) };
+      return { Error: messageOf(error) };
     }
   }
 

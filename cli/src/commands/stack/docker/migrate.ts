@@ -9,7 +9,7 @@ import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import { clusterName } from "../../../compose/convert/names.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
-import { DaemonError, Exit, unlessOlderDaemon } from "../../../error.ts";
+import { DaemonError, Exit } from "../../../error.ts";
 import { confirm } from "../../../prompt.ts";
 import { followProcedure, requireSuccess } from "../../operation/procedures.ts";
 import type { WaitOptions } from "../../service/wait.ts";
@@ -50,10 +50,7 @@ export async function inspectDocker(
   o: Options,
 ): Promise<Takeover | undefined> {
   const query = { project: o.dockerProject, node: o.dockerNode };
-  const found = await context.client
-    .call("GET /creel/stacks/:name/docker", { params: { name }, query })
-    .catch(unlessOlderDaemon);
-  if (!found) throw invalid("--from-docker needs a newer release on the nodes: run creel cluster upgrade");
+  const found = await context.client.call("GET /creel/stacks/:name/docker", { params: { name }, query });
   if (found.Procedure) {
     if (o.isPlan || !(await resume(context, name, "from-docker", o)))
       throw invalid(`stack ${name} is being migrated: run creel operation wait ${found.Procedure}`);
@@ -135,9 +132,7 @@ async function chooseConnected(
   { Connected }: MigrationResponse,
   o: Options,
 ): Promise<string[]> {
-  if (!Connected && o.withConnected)
-    throw invalid("--with-connected needs a newer release on the nodes: run creel cluster upgrade");
-  if (!Connected?.length) return [];
+  if (Connected.length === 0) return [];
   warn("Connected projects:");
   for (const { Name, Reason } of Connected) warn(`  ${Name} ${Reason}`);
   const mayAsk = process.stdin.isTTY && process.stderr.isTTY && !o.yes && !o.isPlan;

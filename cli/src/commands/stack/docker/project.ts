@@ -9,7 +9,6 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import { normalizeStackName } from "../../../compose/project.ts";
 import type { Context } from "../../../context.ts";
 import { throwIfEnvironmentsDefined } from "../../../environments/load.ts";
-import { unlessOlderDaemon } from "../../../error.ts";
 import { readFileOrStdin } from "../../../options/files.ts";
 import { loadWithEnv } from "../env-values.ts";
 import { type FileOptions, uncheckedProjectOf } from "../files.ts";
@@ -18,7 +17,7 @@ import type { MigrationOptions } from "./options.ts";
 const DEFAULT_FILE = /^(docker-)?compose(\.override)?\.ya?ml$/;
 
 type Options = FileOptions & MigrationOptions;
-type Fetch = (path?: string) => Promise<DockerFiles | undefined>;
+type Fetch = (path?: string) => Promise<DockerFiles>;
 
 /**
  * Command-line options take precedence over Compose's container labels. Files that are missing locally are read from the node.
@@ -28,14 +27,12 @@ export async function loadAsStarted(context: Context, o: Options): Promise<Loade
   if (!o.file && !o.filesOnNode) throwIfEnvironmentsDefined(o.projectDirectory);
   const name = await defaultName(context, o);
   const fetch: Fetch = (Path) =>
-    context.client
-      .call("POST /creel/stacks/:name/docker/files", {
-        params: { name },
-        body: { Project: o.dockerProject, Node: o.dockerNode, Path },
-      })
-      .catch(unlessOlderDaemon);
+    context.client.call("POST /creel/stacks/:name/docker/files", {
+      params: { name },
+      body: { Project: o.dockerProject, Node: o.dockerNode, Path },
+    });
   const started = await fetch();
-  if (!started?.ComposeFiles.length) {
+  if (started.ComposeFiles.length === 0) {
     if (o.filesOnNode) throw invalid(`Docker's containers do not name the compose files of project ${name}`);
     return await loadWithEnv(context, o, {});
   }
@@ -167,7 +164,7 @@ class ProjectFiles {
     path: string,
     nodePath: string = posix.join(this.#nodeFolder, relative(this.folder, path).split(sep).join("/")),
   ): Promise<boolean> {
-    const data = (await this.#fetch(nodePath))?.Content;
+    const data = (await this.#fetch(nodePath)).Content;
     this.#missing.delete(path);
     this.#fetched.set(path, data === undefined ? undefined : Buffer.from(data, "base64"));
     return data !== undefined;

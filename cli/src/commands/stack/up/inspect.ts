@@ -1,6 +1,5 @@
 import { hostname } from "node:os";
 import type { StackPaths } from "@creel/shared/api/stacks";
-import { invalid } from "@creel/shared/errors";
 import { tooOldError } from "@creel/shared/version";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
@@ -36,7 +35,7 @@ import { warnOfTraefikLabels } from "./traefik.ts";
 export interface Inspection {
   objects: StackObjects;
   paths: ClusterPaths;
-  buildNodes?: StackPaths["BuildNodes"];
+  buildNodes: StackPaths["BuildNodes"];
   /** Where each bind mount will be stored. */
   resolvedPaths: Map<string, ResolvedPath>;
   /** The services of other stacks whose namespaces are joined. */
@@ -57,8 +56,6 @@ export async function inspect(
   const requests = prefetched?.name === name ? prefetched : prefetch(context, name);
   const paths = await queryNodePaths(context, name, stack, requests.paths);
   const heading = headingOf(name, await requests.cluster, source);
-  if (o.strict && !paths.SupportsStrict)
-    throw invalid("--strict needs Creel 0.6.0 on the managers: run creel cluster upgrade");
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
   if (!o.isPlan) await openPreview(context, name, stack);

@@ -59,7 +59,7 @@ async function dryRun(
       "Paths:",
       Paths.map(({ Path, Note }) => `${Path}: ${Note}`),
     ),
-    ...Object.entries((o.verbose && plan.Policies) || {}).flatMap(([service, facts]) =>
+    ...Object.entries(o.verbose ? plan.Policies : {}).flatMap(([service, facts]) =>
       section(`Policy of ${service}:`, facts.map(policyLine)),
     ),
     ...section("Changes:", plan.Changes.map(plannedLine)),

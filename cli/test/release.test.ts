@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Node } from "@creel/shared/api/nodes";
+import { OLDEST_PEER } from "@creel/shared/version";
+import { requireUpgradePath } from "../src/commands/cluster/upgrade.ts";
+import { startDrain } from "../src/commands/node/drain.ts";
+import { planRemoval, removeStack } from "../src/commands/stack/remove.ts";
+import { queryNodePaths } from "../src/commands/stack/up/inspect.ts";
+import type { Context } from "../src/context.ts";
+import { Client } from "../src/rest/client.ts";
+
+const TOO_OLD = "0.0.1";
+const UPGRADE_ADVICE = /Creel on old is older than .*creel cluster upgrade/;
+const STACK = { model: { services: {} }, folder: "/shop", localPaths: new Map(), positions: new Map() };
+
+describe("the release of a manager", () => {
+  let server: Server;
+  let changes: string[];
+  afterEach(() => server.close());
+
+  /** Connects to a daemon of this version, which gives one response to all other requests. */
+  async function connect(ServerVersion: string, body: object, status = 200): Promise<Context> {
+    changes = [];
+    server = createServer(({ url = "" }, response) => {
+      if (url.endsWith("/info")) return void response.end(JSON.stringify({ Name: "old", ServerVersion }));
+      changes.push(url);
+      response.writeHead(status).end(JSON.stringify(body));
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const { port } = server.address() as AddressInfo;
+    return { client: new Client({ host: "127.0.0.1", port }) } as Context;
+  }
+
+  it("stops a removal or a drain before it is sent, if it is too old", async () => {
+    const context = await connect(TOO_OLD, {});
+    await assert.rejects(planRemoval(context, "shop", { Volumes: true }), UPGRADE_ADVICE);
+    await assert.rejects(removeStack(context, "shop", { Volumes: true }, false), UPGRADE_ADVICE);
+    await assert.rejects(startDrain(context.client, "n1", {}), UPGRADE_ADVICE);
+    assert.deepEqual(changes, []);
+  });
+
+  it("stops a deployment if it is too old", async () => {
+    const context = await connect(TOO_OLD, { Memory: { OutdatedNodes: [] } });
+    await assert.rejects(queryNodePaths(context, "shop", STACK), UPGRADE_ADVICE);
+  });
+
+  it("lets a deployment through if it is the oldest supported one", async () => {
+    const context = await connect(OLDEST_PEER, { Memory: { OutdatedNodes: [] }, Volumes: ["shop_db"] });
+    assert.deepEqual((await queryNodePaths(context, "shop", STACK)).Volumes, ["shop_db"]);
+  });
+
+  it("does not excuse a node that is too old", async () => {
+    const context = await connect(OLDEST_PEER, { Memory: { OutdatedNodes: ["old"] } });
+    await assert.rejects(queryNodePaths(context, "shop", STACK), UPGRADE_ADVICE);
+  });
+
+  for (const [status, message] of [
+    [404, "page not found"],
+    [501, "not implemented"],
+  ] as const)
+    for (const version of [TOO_OLD, OLDEST_PEER, "0.10.0", "28.3.0"])
+      it(`${version} ${version === TOO_OLD ? "explains" : "does not explain"} the status ${status}`, async () => {
+        const { client } = await connect(version, { message }, status);
+        const expected = version === TOO_OLD ? UPGRADE_ADVICE : { message };
+        await assert.rejects(client.call("GET /creel/procedures"), expected);
+      });
+});
+
+describe("cluster upgrade", () => {
+  const node = (Hostname: string, EngineVersion: string, ManagerStatus?: object): Node =>
+    ({
+      Description: { Hostname, Engine: { EngineVersion } },
+      Status: { State: "ready" },
+      ManagerStatus,
+    }) as Node;
+  const manager = node("new", OLDEST_PEER, {});
+
+  it("rejects a manager that is too old", () => {
+    const nodes = [manager, node("old", TOO_OLD, {})];
+    assert.throws(() => requireUpgradePath(nodes, nodes), UPGRADE_ADVICE);
+  });
+
+  it("accepts such a worker only if it is upgraded too", () => {
+    const nodes = [manager, node("old", TOO_OLD)];
+    requireUpgradePath(nodes, nodes);
+    assert.throws(() => requireUpgradePath(nodes, [manager]), UPGRADE_ADVICE);
+  });
+});
