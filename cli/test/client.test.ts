@@ -42,6 +42,13 @@ describe("the client's GET", () => {
       new RegExp(`^Error: cannot connect to the daemon at unix:.*: ${NO_DAEMON}$`),
     );
   });
+  it("differs from a write, whose outcome is unknown without a response", async () => {
+    answer = "";
+    const write = (path: string) =>
+      new Client({ socketPath: path }).send({ method: "POST", path: "/things", query: {} });
+    await assert.rejects(write(socketPath), /the outcome is unknown: the connection to the daemon at unix:/);
+    await assert.rejects(write(join(dir, "nowhere")), /cannot connect to the daemon/);
+  });
   it("says how to get a context if there is none, unless the machine is a node", async () => {
     const nowhere = join(dir, "nowhere");
     /** The host that the client finds, with the test's socket in place of the machine's. */

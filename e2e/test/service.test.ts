@@ -249,6 +249,23 @@ describe("a service on three nodes", () => {
     assert.ok(again.tasks.size > 1);
   });
 
+  it("is not created on a network that is removed at the same moment", async () => {
+    const rest = fixture.lab.rest("node1");
+    for (let round = 0; round < 20; round++) {
+      const name = `race${round}`;
+      await rest.post("/networks/create", { Name: name, Driver: "overlay" });
+      const TaskTemplate = { ContainerSpec: { Image: "whoami" }, Networks: [{ Target: name }] };
+      const [created, removed] = await Promise.allSettled([
+        rest.post("/services/create", { Name: name, TaskTemplate, Mode: { Replicated: { Replicas: 0 } } }),
+        fixture.lab.rest("node2").delete(`/networks/${name}`),
+      ]);
+      assert.notEqual(created.status, removed.status, JSON.stringify([created, removed]));
+      if (created.status === "rejected") continue;
+      await rest.delete(`/services/${name}`);
+      await rest.delete(`/networks/${name}`);
+    }
+  });
+
   it("is kept when another manager becomes the leader", async () => {
     await createWeb(6);
     const leader = async (via: string) => {
@@ -260,7 +277,10 @@ describe("a service on three nodes", () => {
     const old = await leader("node1");
     const other = ["node1", "node2", "node3"].find((name) => name !== old)!;
     await fixture.lab.kill(old);
-    await until("another leader", async () => (await leader(other)) !== old);
+    // a write that reads nothing first, so that it is forwarded to the dead leader
+    await fixture.lab.rest(other).post("/configs/create", { Name: "elected", Data: btoa("1") });
+    assert.notEqual(await leader(other), old);
+    await on(other).ok("config", "rm", "elected");
     await on(other).ok("service", "scale", "-d", "web=4");
     await converged(fixture.lab.rest(other), await idOf("web", other), 4);
     await fixture.lab.restart(old);

@@ -28,6 +28,7 @@ import { Orchestrator } from "./leader/orchestrator.ts";
 import { DryRun } from "./leader/plan/dry-run.ts";
 import { ChangePlan } from "./leader/plan/plan.ts";
 import { Control } from "./leader/requests.ts";
+import { Serializer } from "./leader/serializer.ts";
 import { dependenciesOf, type ManagerDependencies } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";
 import { newMember, readMember, retireMember } from "./startup/raft-member.ts";
@@ -141,7 +142,8 @@ export class Manager {
     };
     const membership = new Membership(context);
     this.#context = context;
-    this.#control = new Control({ ...context, features: FEATURES });
+    const serializer = new Serializer(replica, clock);
+    this.#control = new Control({ ...context, serializer, features: FEATURES });
     this.features = serveFeatures(context);
     this.#dispatcher = new Dispatcher(context, new RoutingTable());
     this.#clockWatch = new ClockWatch({
@@ -150,6 +152,7 @@ export class Manager {
     });
     this.#orchestrator = new Orchestrator({
       ...context,
+      serializer,
       hasClockJumped: () => this.#clockWatch.hasJumped,
       createLoops: () => allLoops(FEATURES),
       createControllers: () =>

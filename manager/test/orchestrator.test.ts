@@ -25,6 +25,7 @@ function slowLeader() {
   const time = { hasJumped: false };
   const orchestrator = new Orchestrator({
     replica: { view: () => sim.view, propose },
+    serializer: { round: (start: () => unknown) => start() },
     createLoops: () => allLoops(FEATURES),
     createControllers: () => [],
     hasClockJumped: () => time.hasJumped,

@@ -153,19 +153,23 @@ export class RpcTransport {
     return {
       open: <Server>(service: ServiceDefinition, addr: string, expected: ExpectedPeer, timeoutMs: number) => {
         const calls: Record<string, unknown> = {};
+        let hasConnected = false;
         for (const [name, method] of Object.entries(service)) {
-          const call = (request: unknown, limits: CallOptions = {}) =>
-            this.#unary(process, identity(), addr, expected, method as Method, request, {
+          const call = (request: unknown, limits: CallOptions = {}) => {
+            hasConnected ||= this.#find(addr, expected) !== undefined;
+            return this.#unary(process, identity(), addr, expected, method as Method, request, {
               timeoutMs,
               ...limits,
             });
+          };
           // a response stream yields only its last message
           async function* stream(request: unknown, limits?: CallOptions) {
             yield await call(request, limits);
           }
           calls[name] = method.responseStream ? stream : call;
         }
-        return { calls, close() {}, [Symbol.dispose]() {} } as unknown as NodeConnection<Server>;
+        const connection = { calls, hasConnected: () => hasConnected, close() {}, [Symbol.dispose]() {} };
+        return connection as unknown as NodeConnection<Server>;
       },
     };
   }

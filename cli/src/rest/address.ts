@@ -55,6 +55,14 @@ export function unreachable(host: Host, error: Error): Error {
   return Object.assign(new DaemonError(0, message), { cause: error });
 }
 
+/** As {@link unreachable}, but a write whose connection broke may have reached the daemon. */
+export function requestFailure(host: Host, method: string, error: NodeJS.ErrnoException): Error {
+  const isBroken = error.code === "ECONNRESET" || error.code === "EPIPE";
+  if (!isBroken || method === "GET" || method === "HEAD") return unreachable(host, error);
+  const message = `the outcome is unknown: the connection to the daemon at ${addressOf(host)} was lost before it replied (check whether the change was applied; if not, try again)`;
+  return Object.assign(new DaemonError(0, message), { cause: error });
+}
+
 function reasonOf(host: Host, code: string, error: Error): string {
   if (code === "EACCES") return "permission denied: are you root, or in the socket's group?";
   if (host.socketPath && process.platform !== "linux")

@@ -19,7 +19,7 @@ import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
-import { addressOf, type Host, unreachable } from "./address.ts";
+import { addressOf, type Host, requestFailure, unreachable } from "./address.ts";
 
 export { jsonLines, type Query };
 
@@ -105,7 +105,7 @@ export class Client implements RestClient {
         },
         signal,
       );
-      req.on("error", (error) => reject(unreachable(this.host, error)));
+      req.on("error", (error) => reject(requestFailure(this.host, method, error)));
       req.on("response", (res) => {
         if (res.statusCode! < 400) resolve(res);
         else this.#responseError(path, res).then(reject, reject);

@@ -187,6 +187,8 @@ function checkPublishedPorts(id: string, spec: ServiceSpec, view: StoreView): vo
   if (spec.endpoint?.ports.some(isIngress) && !view.ingressNetwork()) {
     throw invalid("service needs ingress network, but no ingress network is present");
   }
+  // without ports, a request does not depend on the other services, and need not wait for their changes
+  if (!spec.endpoint?.ports.length) return;
   const clash = checkPortClash(view.services(), id, spec, view.nodes());
   if (clash) throw new CreelError("published_port_taken", clash);
   checkListeners(id, spec, view);

@@ -15,12 +15,14 @@ import { loopContext, type NamedLoop, runLoops } from "../orchestration/loops/mo
 import { splitIntoEntries } from "../state/replica/batcher.ts";
 import type { Replica } from "../state/replica/replica.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "../state/store/mod.ts";
+import type { Serializer } from "./serializer.ts";
 
 /** Delay after a round whose proposals failed. */
 const RETRY_MS = 200;
 
 export interface OrchestratorOptions
   extends Pick<CoreContext, "replica" | "peers" | "clock" | "random" | "logger"> {
+  serializer: Serializer;
   createLoops(): NamedLoop[];
   createControllers(): NamedController[];
   /** While this is true, the loops do not run. */
@@ -115,9 +117,7 @@ export class Orchestrator {
         await this.#barrier(signal);
         continue;
       }
-      const changes = this.#pending;
-      this.#pending = undefined;
-      const succeeded = !this.#options.hasClockJumped() && (await this.#runRound(changes, signal));
+      const succeeded = await this.#options.serializer.round(() => this.#runRound(signal));
       if (signal.aborted) return;
       if (succeeded) continue;
       await sleep(this.#clock, RETRY_MS);
@@ -140,7 +140,11 @@ export class Orchestrator {
   }
 
   /** Returns false if a proposal failed; the next round must then cover the whole state. */
-  async #runRound(changes: ChangeSet, signal: AbortSignal): Promise<boolean> {
+  async #runRound(signal: AbortSignal): Promise<boolean> {
+    const changes = this.#pending;
+    if (signal.aborted || !changes) return true;
+    this.#pending = undefined;
+    if (this.#options.hasClockJumped()) return false;
     this.#timer?.cancel();
     this.#timer = undefined;
     try {

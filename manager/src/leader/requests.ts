@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, elapsed, isCreelError, retryOutOfSequence, Semaphore, sleep } from "@creel/shared";
+import { CreelError, type ErrorCode, elapsed, isCreelError, retryOutOfSequence, sleep } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import {
   type ControlReply,
@@ -8,8 +8,6 @@ import {
   ControlService,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { policyOf } from "@creel/shared/policy";
-import { leaderOf } from "@creel/shared/tls";
 import type { CoreContext } from "../cluster/context.ts";
 import { unaryMethod } from "../cluster/grpc/unary-method.ts";
 import { updateCluster } from "../control/cluster.ts";
@@ -20,24 +18,33 @@ import { SpecVersions } from "../control/spec-versions.ts";
 import { checkWrites } from "../control/writes.ts";
 import type { Features } from "../feature.ts";
 import { isSameServiceSpec } from "../state/secrets-and-configs.ts";
+import type { StoreView } from "../state/store/mod.ts";
+import { type Serializer, unknownOutcome } from "./serializer.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
 const LEADER_RETRY_MS = 200;
-const MAX_QUEUED = 1_000;
+
+/** The request has reached no leader, so it can be repeated. A manager that has stopped is `peer_outdated`. */
+const AWAITS_LEADER: readonly ErrorCode[] = [
+  "no_leader",
+  "not_leader",
+  "remote_unreachable",
+  "peer_outdated",
+];
+/** The leader's decision is missing. A broken stream is `internal`. */
+const UNANSWERED: readonly ErrorCode[] = ["remote_unreachable", "timeout", "stopped", "internal"];
 
 /** How often an update of a node or service is tried. */
 const UPDATE_ATTEMPTS = 3;
 
-type ControlOptions = Pick<CoreContext, "replica" | "peers" | "clock" | "random"> & { features: Features };
+type ControlOptions = Pick<CoreContext, "replica" | "peers" | "clock" | "random"> & {
+  serializer: Serializer;
+  features: Features;
+};
 
 /** Executes users' requests on the leader. Other managers forward them to the leader. */
 export class Control {
   readonly #options: ControlOptions;
-  /**
-   * Held from the check of a request that publishes ports until its change is applied, so that no two requests get the
-   * same port.
-   */
-  readonly #publishing = new Semaphore(1, MAX_QUEUED);
   readonly #nodeVersions = new SpecVersions<Node>(isDeepStrictEqual);
   readonly #serviceVersions = new SpecVersions<Service>(isSameServiceSpec);
 
@@ -57,21 +64,22 @@ export class Control {
     };
   }
 
-  /** Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. */
+  /**
+   * Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. After the
+   * error `proposal_dropped` the outcome is unknown; after any other, the request was not applied.
+   */
   async do(request: ControlRequest): Promise<ControlReply> {
     const { replica, clock } = this.#options;
     const startedAt = elapsed(clock);
     for (;;) {
       try {
-        if (replica.leading) return await this.#execute(request);
-        const reply = await this.#forward(request);
-        await replica.waitApplied(reply.index);
-        return reply;
+        return await (replica.leading ? this.#execute(request) : this.#forward(request));
       } catch (error) {
-        // Neither error leaves a change behind, so the request can be repeated.
-        const noLeader = isCreelError(error, "no_leader") || leaderOf(error) !== undefined;
-        if (!noLeader || replica.waitLeft(startedAt) <= 0)
-          throw noLeader ? new CreelError("no_leader", {}, { cause: error }) : error;
+        if (!AWAITS_LEADER.some((code) => isCreelError(error, code))) throw error;
+        if (replica.waitLeft(startedAt) <= 0) {
+          const hasLeader = replica.leaderAddr() !== "" && !isCreelError(error, "not_leader");
+          throw hasLeader ? error : new CreelError("no_leader", {}, { cause: error });
+        }
         await sleep(clock, LEADER_RETRY_MS);
       }
     }
@@ -85,19 +93,29 @@ export class Control {
     checkSupported(request, { view: replica.view(), clock }, features);
     const role = NodeRole.NODE_ROLE_MANAGER;
     using peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
-    return await peer.calls.do(request);
+    // connecting to a machine that has lost power takes longer than the election
+    const superseded = new AbortController();
+    const unsubscribe = replica.onChange(() => {
+      if (!peer.hasConnected() && replica.leaderAddr() !== leader) superseded.abort();
+    });
+    try {
+      const reply = await peer.calls.do(request, { signal: superseded.signal });
+      await replica.waitApplied(reply.index);
+      return reply;
+    } catch (error) {
+      if (superseded.signal.aborted) throw new CreelError("no_leader");
+      const isUnanswered = UNANSWERED.some((code) => isCreelError(error, code));
+      throw isUnanswered && peer.hasConnected() ? unknownOutcome(error) : error;
+    } finally {
+      unsubscribe();
+    }
   }
 
   #execute(request: ControlRequest): Promise<ControlReply> {
     const retries =
       handlerOf(request, this.#options.features)?.retries ??
       ["updateNode", "updateService", "restartService"].includes(request.kind?.$case ?? "");
-    const propose = () =>
-      retryOutOfSequence(
-        () => this.#propose(this.#withCurrentVersion(request)),
-        retries ? UPDATE_ATTEMPTS : 1,
-      );
-    return publishesPorts(request) ? this.#publishing.run(propose) : propose();
+    return retryOutOfSequence(() => this.#propose(request), retries ? UPDATE_ATTEMPTS : 1);
   }
 
   #withCurrentVersion(request: ControlRequest): ControlRequest {
@@ -113,17 +131,24 @@ export class Control {
   }
 
   async #propose(request: ControlRequest): Promise<ControlReply> {
-    const { replica, clock, random, features } = this.#options;
-    replica.requireLeader();
-    const context = { view: replica.view(), raft: replica.status(), clock, random, checks: features };
-    const { kind } = request;
-    if (kind?.$case === "updateCluster") checkFeatures(request, context.view);
-    const proposal =
-      kind?.$case === "updateCluster"
-        ? await updateCluster(kind.value, context)
-        : proposalFor(request, context, features);
-    const { actions, id, warnings, moves = [] } = proposal;
-    const index = actions.length > 0 ? await replica.commit(actions) : context.view.index;
+    const { replica, serializer, clock, random, features } = this.#options;
+    const contextOf = (view: StoreView) => ({
+      view,
+      raft: replica.status(),
+      clock,
+      random,
+      checks: features,
+    });
+    let check = (view: StoreView) =>
+      proposalFor(this.#withCurrentVersion(request), contextOf(view), features);
+    if (request.kind?.$case === "updateCluster") {
+      // creating keys takes time, so this is checked once; the cluster's version guards it
+      replica.requireLeader();
+      checkFeatures(request, replica.view());
+      const proposal = await updateCluster(request.kind.value, contextOf(replica.view()));
+      check = () => proposal;
+    }
+    const [{ id, warnings, moves = [] }, index] = await serializer.request(check);
     return { id, index, warnings, moves };
   }
 }
@@ -162,12 +187,4 @@ function checkSupported(
   if (request.kind?.$case !== "writeObjects") return;
   const checks = features.flatMap(({ writes }) => writes ?? []);
   checkWrites(request.kind.value.writes, checks, { view, clock });
-}
-
-/** Whether the request may publish ports or claim routes; a rollback may restore those of the previous spec. */
-function publishesPorts({ kind }: ControlRequest): boolean {
-  if (kind?.$case !== "createService" && kind?.$case !== "updateService") return false;
-  const rollback = kind.$case === "updateService" && kind.value.rollback;
-  const { spec } = kind.value;
-  return rollback || (spec?.endpoint?.ports.length ?? 0) > 0 || policyOf(spec).wantsRoutes;
 }

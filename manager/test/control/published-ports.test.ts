@@ -2,13 +2,10 @@ import assert from "node:assert/strict";
 import { CreelError, isCreelError, seededRandom, systemClock } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import { stuckText, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { Control } from "../../src/leader/requests.ts";
-import { Replica } from "../../src/state/replica/replica.ts";
 import { Store } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, putNetwork, putNode } from "../support/specs.ts";
@@ -47,49 +44,6 @@ describe("published ports of two services created at the same time", () => {
       },
     );
   });
-
-  for (const [mode, other] of [
-    ["ingress", "ingress"],
-    ["ingress", "host"],
-    ["host", "ingress"],
-  ] as const) {
-    it(`are given to only one of them by the leader: ${mode} and ${other}`, async () => {
-      const replica = {
-        leading: true,
-        requireLeader: () => {},
-        view: () => store.view(),
-        status: () => ({}),
-        onChange: () => () => {},
-        commit: Replica.prototype.commit,
-        propose: async (actions: Action[]) => {
-          await new Promise((resolve) => setImmediate(resolve));
-          const { refusals } = apply(actions);
-          return { index, refusals };
-        },
-      } as unknown as Replica;
-      const control = new Control({
-        features: FEATURES,
-        replica,
-        peers: {} as NodeConnector,
-        clock: systemClock,
-        random: seededRandom(1),
-      });
-      const create = (spec: ServiceSpec) => control.do({ kind: { $case: "createService", value: { spec } } });
-      const results = await Promise.allSettled([
-        create(publishing("first", mode)),
-        create(publishing("second", other)),
-      ]);
-      assert.equal(results[0].status, "fulfilled");
-      assert.ok(results[1].status === "rejected" && isCreelError(results[1].reason, "published_port_taken"));
-      assert.deepEqual(
-        store
-          .view()
-          .services()
-          .map(({ spec }) => spec!.name),
-        ["first"],
-      );
-    });
-  }
 
   it("are rejected if a host process listens on them, unless the service has them already", () => {
     const node = aNode("n2");

@@ -167,7 +167,7 @@ export const ERRORS = {
   not_leader: { ...UNAVAILABLE, text: "this manager is not the leader; the leader is {leader}" },
   proposal_dropped: {
     ...UNAVAILABLE,
-    text: "the leader changed before the change was confirmed: it may or may not have been applied",
+    text: "the outcome is unknown: the change may or may not have been applied, as the leader did not confirm it",
     hint: "check whether it was applied; if not, try again",
   },
   not_plannable: {

@@ -1,15 +1,17 @@
-import { Client, type ServiceDefinition } from "@grpc/grpc-js";
+import { Client, type ClientOptions, type ServiceDefinition } from "@grpc/grpc-js";
 import { type CreelError, fromGrpc } from "../errors/mod.ts";
 import { createPromiseClient, type PromiseClient } from "../grpc/promise-client.ts";
 import { systemClock } from "../time/clock.ts";
-import { connect } from "./client.ts";
+import { openClient } from "./client.ts";
 import { ConnectionPool, type Lease } from "./connection-pool.ts";
-import type { ExpectedPeer } from "./credentials.ts";
+import { type ExpectedPeer, mutualTlsCredentials } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 
 /** A client of one gRPC service on another node. */
 export interface NodeConnection<Server> extends Disposable {
   readonly calls: PromiseClient<Server>;
+  /** Whether the connection was ever established. If not, no call was sent. */
+  hasConnected(): boolean;
   close(): void;
 }
 
@@ -30,25 +32,26 @@ const MAX_SHARED_TIMEOUT_MS = 15_000;
 const LONG_KEEPALIVE_MS = 60_000;
 
 const pools = new WeakMap<IdentitySource, ConnectionPool>();
+/** The clients that have completed a TLS handshake. */
+const connected = new WeakSet<Client>();
 
 /** Leases a connection from the identity's pool, or opens a dedicated one for a call with a long timeout. */
 function lease(identity: IdentitySource, addr: string, expected: ExpectedPeer, timeoutMs: number): Lease {
   const longKeepalive = { "grpc.keepalive_timeout_ms": LONG_KEEPALIVE_MS };
+  const connect = (options: Partial<ClientOptions>): Client => {
+    const credentials = mutualTlsCredentials(identity, expected, () => connected.add(client));
+    const client: Client = openClient(Client, addr, credentials, options);
+    return client;
+  };
   if (timeoutMs > MAX_SHARED_TIMEOUT_MS) {
-    const client = connect(
-      Client,
-      addr,
-      identity,
-      expected,
-      timeoutMs > 2 * LONG_KEEPALIVE_MS ? longKeepalive : {},
-    );
+    const client = connect(timeoutMs > 2 * LONG_KEEPALIVE_MS ? longKeepalive : {});
     return { client, reset() {}, release: () => client.close() };
   }
   // a connection keeps the certificate, and so the role, of its handshake
   const key = [addr, expected.nodeId, expected.role, identity.current().certificate].join(" ");
   return pools
     .getOrInsertComputed(identity, () => new ConnectionPool(systemClock))
-    .lease(key, () => connect(Client, addr, identity, expected, longKeepalive));
+    .lease(key, () => connect(longKeepalive));
 }
 
 /** Connects over mutual TLS with the certificate of `identity`. Open a connection for each call, and keep none. */
@@ -63,6 +66,7 @@ export function tlsNodeConnector(identity: IdentitySource): NodeConnector {
       };
       return {
         calls: createPromiseClient<Server>(client, service, addr, timeoutMs, translate),
+        hasConnected: () => connected.has(client),
         close: release,
         [Symbol.dispose]: release,
       };

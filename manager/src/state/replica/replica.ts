@@ -14,7 +14,14 @@ import {
 import { requireFeatures } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Committed, LogIndex, RaftServer, RaftStatus } from "node-raft-server";
-import { type ChangeSet, type Refusal, type Store, type StoreView, snapshotSlices } from "../store/mod.ts";
+import {
+  type ChangeSet,
+  type Refusal,
+  type Store,
+  type StoreView,
+  snapshotSlices,
+  writtenKeys,
+} from "../store/mod.ts";
 import { featureLevelOf, featuresOfActions } from "./features.ts";
 
 const MAX_IN_FLIGHT = 6;
@@ -61,6 +68,8 @@ export class Replica {
   readonly #log: Logger;
   readonly #onProposed: (ms: Millis) => void;
   readonly #proposals = new Semaphore(MAX_IN_FLIGHT, MAX_QUEUED);
+  /** The keys that each proposal in flight writes, by a promise for its end. */
+  readonly #inFlight = new Map<Promise<void>, Set<string>>();
   readonly #refusals = new Map<LogIndex, readonly Refusal[]>();
   readonly #changeListeners = new Set<ChangeListener>();
   readonly #leadershipListeners = new Set<LeadershipListener>();
@@ -153,7 +162,14 @@ export class Replica {
 
   /** Proposes one entry and resolves once it has been applied here. Rejects actions that some manager does not support. */
   propose(actions: Action[]): Promise<ProposalResult> {
-    return this.#proposals.run(async () => {
+    const ended = Promise.withResolvers<void>();
+    this.#inFlight.set(ended.promise, writtenKeys(actions));
+    const end = (): void => {
+      this.#inFlight.delete(ended.promise);
+      ended.resolve();
+    };
+    let appended: Promise<LogIndex> | undefined;
+    const result = this.#proposals.run(async () => {
       const start = this.#clock.now();
       const features = featuresOfActions(actions);
       if (features.length > 0) requireFeatures(features, this.view().nodes());
@@ -162,16 +178,25 @@ export class Replica {
         actions,
         featureLevel: featureLevelOf(actions),
       }).finish();
+      appended = this.#raft.propose(entry);
       const index = await withTimeout(
         this.#clock,
         PROPOSE_TIMEOUT_MS,
         "a majority of the managers",
-        this.#raft.propose(entry),
+        appended,
       );
       await this.waitApplied(index);
       this.#onProposed(this.#clock.now() - start);
       return { index, refusals: this.#refusals.get(index) ?? [] };
     });
+    // after a timeout, the entry is still in flight
+    void result.then(end, () => (appended ? appended.then(end, end) : end()));
+    return result;
+  }
+
+  /** For each proposal in flight that writes any of the keys, a promise that resolves once it is applied or has failed. */
+  proposalsWriting(keys: Set<string>): Promise<void>[] {
+    return [...this.#inFlight].flatMap(([ended, written]) => (written.isDisjointFrom(keys) ? [] : [ended]));
   }
 
   /** Like `propose`, but throws the error of the first action that is refused. */

@@ -1,5 +1,6 @@
 export { conditionText, portCondition } from "@creel/shared/port-condition";
 export { withRequestedPorts } from "@creel/shared/spec-differences";
+export { writtenKeys } from "./access-keys.ts";
 export { findAttachment } from "./apply-attachments.ts";
 export { mapCoreTimes, mapTimes } from "./apply-rewind.ts";
 export { inBatches } from "./batches.ts";

@@ -25,8 +25,8 @@ export interface PortClash extends Record<string, string | number> {
  * ingress port clashes with any other; two host-mode ports do not clash, as the scheduler separates their tasks.
  *
  * `ingressOnly` ignores host-mode ports. The store has to: earlier releases apply entries in which an ingress port
- * meets a host-mode port, so refusing them would make the replicas of neighbouring releases differ. `Control` therefore
- * checks all ports on the leader, one request at a time. For the same reason, and since such nodes would mix the two
+ * meets a host-mode port, so refusing them would make the replicas of neighbouring releases differ. The leader therefore
+ * checks all ports. For the same reason, and since such nodes would mix the two
  * services, a number belongs to all addresses while one of the `nodes` runs a release before 0.7.0.
  */
 export function findPortClash(
@@ -43,7 +43,9 @@ export function findPortClash(
     own.conflictsWith(port) || (own.hasNumber(port) && nodesWithout(PORT_ADDRESSES, [...nodes]).length > 0);
   for (const other of services) {
     if (other.id === serviceId) continue;
-    const used = other.ports.length > 0 ? other.ports : (other.spec?.endpoint?.ports ?? []);
+    const requested = other.spec?.endpoint?.ports ?? [];
+    // right after an update, the allocated ports are still those of the previous spec
+    const used = ingressOnly && other.ports.length > 0 ? other.ports : [...other.ports, ...requested];
     const port = used.find((port) =>
       isIngress(port) ? clashes(all, port) : !ingressOnly && clashes(ingress, port),
     );

@@ -12,6 +12,7 @@ import {
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
+import { recordingTables } from "./access-keys.ts";
 import type { HandleIndexView } from "./handle-index.ts";
 import { objectsIn } from "./kinds.ts";
 import { stackOf } from "./service-state.ts";
@@ -34,6 +35,11 @@ export class StoreView {
     this.tables = tables.views();
     this.index = index;
     this.time = time;
+  }
+
+  /** The same state, in a view that adds the keys of what is read from it to `reads`. */
+  recording(reads: Set<string>): StoreView {
+    return Object.create(this, { tables: { value: recordingTables(this.tables, reads) } });
   }
 
   /** The cluster object; its id is empty before the cluster is created. */
