@@ -101,6 +101,8 @@ describe("the daemon's address", () => {
     const store = new ContextStore(dir);
     for (const Name of ["default", "a/b", "-x", "a"])
       assert.throws(() => store.save({ Name, Metadata: {}, Endpoints: {} }, {}), /reserved|invalid/);
+    writeFileSync(join(dir, "config.json"), "");
+    assert.equal(store.current(), "default");
     writeFileSync(join(dir, "config.json"), "{");
     assert.throws(() => resolveHost({}, env()), /config\.json is not JSON/);
     writeFileSync(join(dir, "config.json"), "{\n\u00A0}");

@@ -140,6 +140,10 @@ describe("the daemon's configuration", () => {
     writeFileSync(file, '{\n"labels": ["a=ü"]}', "latin1");
     assert.throws(() => read("--config-file", file), { message: /daemon\.json:2:15: the text is not valid/ });
     assert.throws(() => withFile("{“debug”: true}"), { message: /daemon\.json:1:2: typographic quote “/ });
+    for (const blank of ["", " \r\n", "\uFEFF"]) assert.deepEqual(withFile(blank), withFile({}));
+    assert.throws(() => withFile("```json\n{}\n```\n"), {
+      message: /daemon\.json:1:1: .* Markdown code fence/,
+    });
     assert.throws(() => withFile("{"), { message: /unable to configure the daemon with file/ });
     assert.throws(() => read("--config-file", join(dir, "none.json")), { message: /ENOENT/ });
   });

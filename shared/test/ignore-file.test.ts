@@ -13,6 +13,18 @@ describe(".dockerignore", () => {
       deepEqual(parseIgnoreFile(data), ["ü"]);
     }
   });
+
+  it("is rejected if PowerShell's >> has appended a line in UTF-16", () => {
+    const appended = Buffer.from("secret.env\r\n", "utf16le");
+    for (const [start, line] of [
+      ["node_modules\r\n", 2],
+      ["a\nb\n# no line break", 3],
+    ] as const)
+      throws(() => parseIgnoreFile(Buffer.concat([Buffer.from(start), appended])), {
+        message: new RegExp(`^\\.dockerignore:${line}:\\d+: the text contains a NUL character`),
+      });
+  });
+
   for (const pattern of ["a[", "[]", "[z-a]", "[a-]", "b\\"])
     it(`is rejected with the invalid pattern ${pattern}`, () =>
       void throws(() => parseIgnoreFile(pattern), /\.dockerignore: syntax error in pattern .* on line 1/));
@@ -25,7 +37,7 @@ describe(".dockerignore", () => {
     const latin1 = Buffer.from("# \xfc\na\n\xfc\n", "latin1");
     throws(
       () => parseIgnoreFile(latin1),
-      /\.dockerignore: line 3 is not valid UTF-8: save the file as UTF-8/,
+      /\.dockerignore:3:1: the text is not valid UTF-8: save the file as UTF-8/,
     );
   });
 });

@@ -1,5 +1,5 @@
 import { deepEqual, equal, throws } from "node:assert/strict";
-import { jsonOf, pemOf, textOf } from "../src/text/mod.ts";
+import { jsonOf, pemOf, textOf, withoutCommentLines } from "../src/text/mod.ts";
 
 describe("files that users write", () => {
   const utf16 = Buffer.from('\uFEFF{"a": "ü"}', "utf16le");
@@ -13,6 +13,27 @@ describe("files that users write", () => {
   it("are rejected if they are not text", () => {
     throws(() => textOf(Buffer.from("a\nGrüße", "latin1"), "f"), { message: /^f:2:3: .* not valid UTF-8/ });
     throws(() => textOf(utf16.subarray(2), "f"), { message: /^f:1:2: .* NUL character/ });
+  });
+
+  it("may have invalid bytes in comments, but no NUL", () => {
+    const read = (text: string): string => textOf(Buffer.from(text, "latin1"), "f", withoutCommentLines);
+    equal(read(" # ü\na\n"), " # \uFFFD\na\n");
+    throws(() => read("# ü\na # ü\n"), { message: /^f:2:5: .* not valid UTF-8/ });
+    throws(() => read("a\n# b\0"), { message: /^f:2:4: .* NUL character/ });
+  });
+
+  it("may contain the replacement character itself", () =>
+    equal(textOf(Buffer.from("\uFFFD"), "f"), "\uFFFD"));
+
+  it("report a Markdown fence around JSON, but not in it", () => {
+    throws(() => jsonOf("```json\n{}\n```", "f"), { message: /^f:1:1: this line is a Markdown code fence/ });
+    throws(() => jsonOf("{}\n~~~\n", "f"), { message: /^f:2:1: this line is a Markdown code fence/ });
+    deepEqual(jsonOf('[\n"```"]', "f"), ["```"]);
+  });
+
+  it("are blank JSON only where that has a meaning", () => {
+    deepEqual(jsonOf("\n", "f", {}), {});
+    throws(() => jsonOf("\n", "f"), { message: /^f is not JSON/ });
   });
 
   it("report a lookalike of a JSON character", () => {

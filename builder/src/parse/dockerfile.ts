@@ -1,5 +1,5 @@
 import { isCreelError } from "@creel/shared/errors";
-import { decodeText } from "@creel/shared/text";
+import { decodeText, readText } from "@creel/shared/text";
 import { Checker } from "./checks/checker.ts";
 import { checkInstruction } from "./checks/instructions.ts";
 import { checkDockerfile } from "./checks/mod.ts";
@@ -11,7 +11,7 @@ import { describe } from "./instructions/pairs.ts";
 import { readDirectives } from "./text/directives.ts";
 import { checkFrontend } from "./text/frontend.ts";
 import { Lines } from "./text/lines.ts";
-import { checkCharacters, type Statement, StatementReader } from "./text/statements.ts";
+import { rejectInvalidBytes, type Statement, StatementReader } from "./text/statements.ts";
 import type { ArgInstruction, Dockerfile, LineRange, Stage } from "./types.ts";
 
 /** The maximum size that BuildKit's clients can send. */
@@ -38,7 +38,17 @@ export function parseDockerfile(
       [],
     );
   }
-  const { text, valid } = decodeText(data);
+  // Only the parser can tell a comment from a line of a here-document, so each statement is checked for invalid bytes below.
+  const found = readText(data, () => "");
+  if ("problem" in found) {
+    const { line, message } = found.problem;
+    throw new DockerfileError(
+      `dockerfile parse error on line ${line}: ${message}`,
+      { name, text: decodeText(data) },
+      [{ start: line, end: line }],
+    );
+  }
+  const { text, hasInvalidBytes } = found;
   if (text === "") throw new DockerfileError("the Dockerfile cannot be empty", { name, text }, []);
 
   const lines = new Lines(text);
@@ -82,7 +92,7 @@ export function parseDockerfile(
     const statement = reader.next();
     if (statement === undefined) return false;
     if (++count > MAX_INSTRUCTIONS) throw syntaxError(`more than ${MAX_INSTRUCTIONS} instructions`);
-    checkCharacters(statement, valid);
+    if (hasInvalidBytes) rejectInvalidBytes(statement);
     addInstruction(statement, escapeToken, globalArgs, stages, checker);
     return true;
   };

@@ -5,6 +5,9 @@ import { errorOf } from "./support.ts";
 const TOO_FEW =
   "requires at least two arguments, but only one was provided. Destination could not be determined";
 
+const NUL_MESSAGE =
+  "the text contains a NUL character, as UTF-16 from PowerShell's >> does: save the file as UTF-8";
+
 describe("errors of a Dockerfile", () => {
   it("have the text and the lines for clients that show them", () => {
     const text = "FROM a\nMAINTAINER b\nRUN c \\\n  d\nCOPY \\\n  e\n";
@@ -73,7 +76,8 @@ describe("errors of a Dockerfile", () => {
       "unterminated heredoc: a line with only EOF must end it, but line 4 has spaces beside it",
     ],
     [`RUN ${"a".repeat(65_536)}`, "dockerfile line greater than max allowed size of 65535"],
-    ["RUN a\0b", "the text contains a NUL character: save the file as UTF-8"],
+    ["RUN a\0b", NUL_MESSAGE],
+    ["# a\0b", NUL_MESSAGE],
   ] as [string, string | RegExp][]) {
     it(line.length > 80 ? `${line.slice(0, 20)}…` : JSON.stringify(line), () => {
       const error = errorOf(`FROM scratch\n${line}\n`);
@@ -112,6 +116,11 @@ describe("errors of a Dockerfile", () => {
   ] as [string, string, string | RegExp][]) {
     it(`for ${name}`, () => check(errorOf(text).message, expected));
   }
+
+  it("for invalid bytes in a here-document, even after a #", () => {
+    const { message } = errorOf(Buffer.from("FROM a\nCOPY <<EOF /b\n# caf\xe9\nEOF\n", "latin1"));
+    equal(message, "dockerfile parse error on line 2: the text is not valid UTF-8: save the file as UTF-8");
+  });
 
   it("for text in another encoding", () => {
     const { message, lines } = errorOf(Buffer.from("FROM a\nENV b=caf\xe9\n", "latin1"));

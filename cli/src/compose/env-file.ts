@@ -1,3 +1,4 @@
+import { type WithoutComments, withoutCommentLines } from "@creel/shared/text";
 import type { Problems } from "./problems.ts";
 import { expand, type Lookup, unsetText } from "./variables.ts";
 
@@ -14,6 +15,15 @@ const ESCAPES: Record<string, string> = {
   // expanded to a plain $ afterwards
   $: "$$",
 };
+
+const QUOTED = { "'": /'((?:[^'\\]|\\[\s\S])*)'/y, '"': /"((?:[^"\\]|\\[\s\S])*)"/y };
+const QUOTED_ENTRY = `^[^=:#\\n]*[=:][ \\t]*(?:${QUOTED["'"].source}|${QUOTED['"'].source})`;
+const QUOTED_ENTRY_OR_COMMENT = new RegExp(`(${QUOTED_ENTRY})(?:#[^\\n]*)?|(?:^|[ \\t])#[^\\n]*`, "gm");
+
+/** Removes the comments of an env file; `format` is that of `env_file`. */
+export function withoutEnvComments(format?: string): WithoutComments {
+  return format === "raw" ? withoutCommentLines : (text) => text.replace(QUOTED_ENTRY_OR_COMMENT, "$1");
+}
 
 /**
  * Parses an env file as docker compose does: entries of the form `NAME=value` or `NAME: value`, blank lines and `#`
@@ -86,7 +96,7 @@ function readValue(source: string, start: number, expanded: Expand): Value {
       .trimEnd();
     return asValue(expanded(text), end);
   }
-  const quoted = quote === "'" ? /'((?:[^'\\]|\\[\s\S])*)'/y : /"((?:[^"\\]|\\[\s\S])*)"/y;
+  const quoted = QUOTED[quote];
   quoted.lastIndex = start;
   const content = quoted.exec(source)?.[1];
   if (content === undefined) return { why: `a ${quote} is not closed` };

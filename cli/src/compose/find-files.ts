@@ -4,7 +4,7 @@ import { delimiter, dirname, join, relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { readText } from "@creel/shared/text";
 import { readFileOrStdin } from "../options/files.ts";
-import { parseEnvFile } from "./env-file.ts";
+import { parseEnvFile, withoutEnvComments } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { Problems } from "./problems.ts";
 
@@ -75,7 +75,7 @@ function variablesIn(paths: string[], { env, folder }: SearchContext): Record<st
       // reported when the stack is loaded, as are mistakes in the file
       continue;
     }
-    const found = readText(data);
+    const found = readText(data, withoutEnvComments());
     const lookup = (name: string) => env[name] ?? variables[name] ?? undefined;
     if ("text" in found)
       for (const [name, value] of parseEnvFile(path, found.text, lookup, new Problems()))

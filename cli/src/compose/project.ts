@@ -1,8 +1,8 @@
 import { basename, dirname, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { readText } from "@creel/shared/text";
+import { readText, type WithoutComments } from "@creel/shared/text";
 import { fileErrorText } from "../error.ts";
-import { parseEnvFile } from "./env-file.ts";
+import { parseEnvFile, withoutEnvComments } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { resolveExtends, type ServiceFile } from "./extends.ts";
 import { mergeModels, withoutPath } from "./merge.ts";
@@ -11,6 +11,7 @@ import type { Problems, SourcePosition } from "./problems.ts";
 import { composeFile } from "./read/file.ts";
 import { isText, Scope } from "./read/schema.ts";
 import { collectVariables, expand, type Lookup, substitute, type VariableUse } from "./variables.ts";
+import { withoutYamlComments } from "./yaml/comments.ts";
 import type { Node } from "./yaml/node.ts";
 import { parseYaml } from "./yaml/parse.ts";
 import { takeTags } from "./yaml/tags.ts";
@@ -230,14 +231,15 @@ export class Project {
   #readText(path: string, position: SourcePosition | undefined): string | undefined {
     const { environment, problems } = this.#state;
     try {
-      return this.#decode(path, environment.read(path === "-" ? path : resolve(environment.folder, path)));
+      const data = environment.read(path === "-" ? path : resolve(environment.folder, path));
+      return this.#decode(path, data, withoutYamlComments);
     } catch (error) {
       return problems.add(position, "", `cannot read ${path}: ${fileErrorText(error)}`);
     }
   }
 
-  #decode(file: string, data: Buffer): string | undefined {
-    const found = readText(data);
+  #decode(file: string, data: Buffer, withoutComments: WithoutComments): string | undefined {
+    const found = readText(data, withoutComments);
     if ("text" in found) return found.text;
     const { message, ...position } = found.problem;
     return this.#state.problems.add({ file, ...position }, "", message);
@@ -280,7 +282,7 @@ export class Project {
   ): Map<string, string | null> {
     const { environment, problems, positions } = this.#state;
     try {
-      const text = this.#decode(path, environment.read(path)) ?? "";
+      const text = this.#decode(path, environment.read(path), withoutEnvComments(format)) ?? "";
       return format === "raw" ? parseRawEnvFile(text) : parseEnvFile(path, text, lookup, problems);
     } catch (error) {
       const { code = "" } = error as NodeJS.ErrnoException;

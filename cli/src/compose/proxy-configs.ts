@@ -1,6 +1,7 @@
 // Finds the configuration of a proxy in a project's mounts and build contexts.
 import { type Dirent, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { decodeText } from "@creel/shared/text";
 
 /** The files in which proxies such as nginx and HAProxy name their backends. */
 const PROXY_FILE = /\.(conf|cfg|template|tmpl)$/;
@@ -38,7 +39,7 @@ function entriesOf(path: string): Dirent[] {
 function textOf(path: string): string {
   try {
     const stats = statSync(path);
-    return stats.isFile() && stats.size <= MAX_FILE_BYTES ? readFileSync(path, "utf8") : "";
+    return stats.isFile() && stats.size <= MAX_FILE_BYTES ? decodeText(readFileSync(path)) : "";
   } catch {
     // the stage that needs the file reports this
     return "";

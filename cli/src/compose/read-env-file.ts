@@ -1,5 +1,5 @@
 import { readTextFile } from "../options/files.ts";
-import { parseEnvFile } from "./env-file.ts";
+import { parseEnvFile, withoutEnvComments } from "./env-file.ts";
 import { Problems } from "./problems.ts";
 import type { Lookup } from "./variables.ts";
 
@@ -16,7 +16,7 @@ export function readEnvFile(
   lookup: Lookup = (name) => process.env[name],
 ): Map<string, string | null> {
   const problems = new Problems();
-  const found = parseEnvFile(path, readTextFile(path), lookup, problems);
+  const found = parseEnvFile(path, readTextFile(path, withoutEnvComments()), lookup, problems);
   problems.throwIfAny();
   for (const warning of problems.warnings) warn(warning);
   return found;

@@ -24,17 +24,17 @@ export interface ConfigFile {
 }
 
 export function readConfig(dir = configDir()): ConfigFile {
-  return readJson<ConfigFile>(join(dir, "config.json")) ?? {};
+  return readJson<ConfigFile>(join(dir, "config.json"), {}) ?? {};
 }
 
 export function writeConfig(config: ConfigFile, dir = configDir()): void {
   writeAtomically(join(dir, "config.json"), `${JSON.stringify(config, undefined, "\t")}\n`, 0o600);
 }
 
-/** Reads a JSON file; undefined if it does not exist. */
-export function readJson<T>(path: string): T | undefined {
+/** Reads a JSON file; undefined if it does not exist. A blank file stands for `ifBlank`, if that is given. */
+export function readJson<T>(path: string, ifBlank?: T & object): T | undefined {
   if (!existsSync(path)) return undefined;
-  return jsonOf(readFileSync(path), path) as T;
+  return jsonOf(readFileSync(path), path, ifBlank) as T;
 }
 
 /** Replaces a file atomically. */

@@ -7,7 +7,7 @@ import { durationInNanos } from "@creel/shared/duration";
 import { invalid } from "@creel/shared/errors";
 import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
-import { readText } from "@creel/shared/text";
+import { decodeText, textOf } from "@creel/shared/text";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { didYouMean, Problems } from "../compose/problems.ts";
 import {
@@ -21,6 +21,7 @@ import {
   Scope,
   scalarText,
 } from "../compose/read/schema.ts";
+import { withoutYamlComments } from "../compose/yaml/comments.ts";
 import { parseYaml } from "../compose/yaml/parse.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { PUBLISH_ENTRY } from "./ports.ts";
@@ -220,14 +221,13 @@ export function findEnvironments(start: string): Environments | undefined {
 function environmentsIn(folder: string): Environments | undefined {
   const [file, misnamed] = [join(folder, ENVIRONMENTS_FILE), join(folder, "creel.yml")];
   if (!existsSync(file)) {
-    if (existsSync(misnamed) && hasEnvironments(readFileSync(misnamed, "utf8")))
+    if (existsSync(misnamed) && hasEnvironments(decodeText(readFileSync(misnamed))))
       throw invalid(`${misnamed} is ignored: rename it to ${ENVIRONMENTS_FILE}`);
     return undefined;
   }
-  const found = readText(readFileSync(file));
-  if (!("text" in found)) throw invalid(`${file}: ${found.problem.message}`);
-  if (!hasEnvironments(found.text)) return undefined;
-  return parseEnvironments(found.text, folder, relative(process.cwd(), file));
+  const name = relative(process.cwd(), file);
+  const text = textOf(readFileSync(file), name, withoutYamlComments);
+  return hasEnvironments(text) ? parseEnvironments(text, folder, name) : undefined;
 }
 
 /** Distinguishes an environments file from other files named creel.yaml, even if its top-level key is misspelt or missing. */

@@ -1,6 +1,7 @@
 // Detects a project's CI provider, and produces its workflow file and setup instructions.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { decodeText } from "@creel/shared/text";
 import { VERSION } from "@creel/shared/version";
 import { checkoutOf, repositoryOf } from "../compose/paths/git.ts";
 import type { Environments } from "../environments/file.ts";
@@ -82,7 +83,7 @@ export async function promptForWorkflow(
       notes: [...notes, ...GITHUB_NOTES],
       steps,
     };
-  const existing = has(GITLAB_FILE) ? readFileSync(join(root, GITLAB_FILE), "utf8") : undefined;
+  const existing = has(GITLAB_FILE) ? decodeText(readFileSync(join(root, GITLAB_FILE))) : undefined;
   const text = gitlabWorkflow(pipeline, existing);
   if (existing === undefined || existing.includes(`\ndeploy-${pipeline.name}:`))
     return { path: join(root, GITLAB_FILE), text, notes, steps };

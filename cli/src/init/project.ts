@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join, relative, resolve, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
+import { decodeText } from "@creel/shared/text";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../compose/load.ts";
 import type { Service } from "../compose/model.ts";
@@ -135,7 +136,7 @@ export class ProjectFiles {
   /** The port for HTTP that a service publishes or exposes. */
   likelyPort({ ports = [], expose = [], build }: Service): number | undefined {
     const dockerfile = build && resolve(this.folder, build.context ?? ".", build.dockerfile ?? "Dockerfile");
-    const text = dockerfile && existsSync(dockerfile) ? readFileSync(dockerfile, "utf8") : "";
+    const text = dockerfile && existsSync(dockerfile) ? decodeText(readFileSync(dockerfile)) : "";
     // Prefer later EXPOSE lines, because the last stage produces the image.
     const exposed = [...text.matchAll(/^[ \t]*EXPOSE[ \t]+(\d+)/gim)].map(([, port = ""]) => port).reverse();
     return [

@@ -2,8 +2,8 @@
 // they can collide.
 import { existsSync, readFileSync } from "node:fs";
 import { ENV_NAME } from "@creel/shared/env-placeholders";
-import { readText } from "@creel/shared/text";
-import { parseEnvFile } from "../compose/env-file.ts";
+import { readText, textOf } from "@creel/shared/text";
+import { parseEnvFile, withoutEnvComments } from "../compose/env-file.ts";
 import type { Service } from "../compose/model.ts";
 import { Problems } from "../compose/problems.ts";
 import { parseRawEnvFile } from "../compose/project.ts";
@@ -28,7 +28,7 @@ export function fileVariables(
       onLookup?.(name, path);
       return lookup(name) ?? found.get(name)?.value ?? undefined;
     };
-    const text = textIn(path) ?? "";
+    const text = existsSync(path) ? textOf(readFileSync(path), path, withoutEnvComments(format)) : "";
     for (const [name, value] of format === "raw"
       ? parseRawEnvFile(text)
       : parseEnvFile(path, text, known, new Problems()))

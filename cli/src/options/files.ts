@@ -3,7 +3,7 @@ import { createReadStream, createWriteStream, openSync, readFileSync, readSync }
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { invalid } from "@creel/shared/errors";
-import { textOf } from "@creel/shared/text";
+import { textOf, type WithoutComments, withoutCommentLines } from "@creel/shared/text";
 import { fileErrorText } from "../error.ts";
 
 const RETRY_MS = 10;
@@ -62,8 +62,8 @@ export function openInput(path: string): Readable {
 }
 
 /** Reads a text file or stdin. */
-export function readTextFile(path: string): string {
-  return textOf(readInput(path), inputName(path));
+export function readTextFile(path: string, withoutComments?: WithoutComments): string {
+  return textOf(readInput(path), inputName(path), withoutComments);
 }
 
 /** Writes binary data to a file, or by default to stdout unless that is a terminal. */
@@ -77,7 +77,7 @@ export async function writeArchive(path: string | undefined, open: () => Promise
 /** The lines of each `--env-file` or `--label-file`, without blank lines and `#` comments. */
 export function linesOfFiles(paths: string[] | undefined): string[] | undefined {
   return paths?.flatMap((path) =>
-    readTextFile(path)
+    readTextFile(path, withoutCommentLines)
       .split(/\r?\n/)
       .flatMap((line, i) => {
         const text = line.trimStart();

@@ -80,6 +80,41 @@ secrets: {s: {external: true}}`,
     }
   });
 
+  it("may have another encoding in comments, but not after a # in a value", () => {
+    const loadLatin1 = (yaml: string, env: string) =>
+      load({ "a.yaml": Buffer.from(yaml, "latin1"), "e.env": Buffer.from(env, "latin1") });
+    const yaml = `# für\n${service("env_file: e.env # für")}\n`;
+    const { environment } = loadLatin1(yaml, "# für\nA=1 # für\nB='2 #'# für\n").model.services.web!;
+    assert.deepEqual(environment, { A: "1", B: "2 #" });
+    for (const [env, position] of [
+      ["A=1#ü", "1:5"],
+      ["# ü\nA='1\n# ü'", "3:3"],
+      ['A="\\" # ü"', "1:9"],
+    ] as const)
+      assert.throws(() => loadLatin1(yaml, env), {
+        message: new RegExp(`e.env:${position}: .* not valid UTF-8`),
+      });
+    for (const [key, position] of [
+      ["command: |\n      # ü", "5:13"],
+      ["command: 'a # ü'", "4:19"],
+    ] as const)
+      assert.throws(() => loadLatin1(service(key), ""), {
+        message: new RegExp(`^a.yaml:${position}: .* not valid UTF-8`),
+      });
+  });
+
+  it("is rejected if it has a Markdown fence, unless that is in a value", () => {
+    const text = service("command: |\n      ```\n      a\n      ```");
+    assert.ok(load({ "a.yaml": text }).model.services.web);
+    for (const [pasted, line] of [
+      [`\`\`\`yaml\n${text}\n\`\`\`\n`, 1],
+      [`${text}\n\`\`\`\n`, 8],
+    ] as const)
+      assert.throws(() => load({ "a.yaml": pasted }), {
+        message: new RegExp(`^a.yaml:${line}:1: this line is a Markdown code fence[^\\n]*$`),
+      });
+  });
+
   it("is rejected, with the line, if it is binary or has invalid whitespace", () => {
     const latin1 = (text: string) => Buffer.from(text, "latin1");
     const files = {

@@ -100,7 +100,7 @@ export function readConfigFile(path: string, required: boolean, flags: Record<st
     invalid(`unable to configure the daemon with file ${path}: ${message}`, cause);
   let parsed: unknown;
   try {
-    parsed = jsonOf(readFileSync(path), basename(path));
+    parsed = jsonOf(readFileSync(path), basename(path), {});
   } catch (error) {
     throw invalidFile(messageOf(error), error);
   }

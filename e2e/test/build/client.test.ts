@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
@@ -105,6 +105,21 @@ describe("what clients send for a build", () => {
       names(await build("creel", [context])).filter((name) => name.endsWith(".txt")),
       ["public.txt"],
     );
+  });
+
+  it("creel sends nothing if PowerShell's >> has appended a line to .dockerignore", async () => {
+    write({
+      Dockerfile: "FROM busybox\nCOPY . /\n",
+      "secret.env": "KEY=1",
+      ".dockerignore": "node_modules\r\n",
+    });
+    const ignoreFile = join(context, ".dockerignore");
+    appendFileSync(ignoreFile, "secret.env\r\n", "utf16le");
+    const { code, stderr } = await cliFor("creel", recorder.socket, env).run(["build", context]);
+    assert.equal(code, 1);
+    assert.match(stderr, /\.dockerignore:2:2: the text contains a NUL character.*save the file as UTF-8/);
+    writeFileSync(ignoreFile, "node_modules\r\nsecret.env\r\n");
+    assert.deepEqual(names(await build("creel", [context])), [".dockerignore", "Dockerfile"]);
   });
 
   it("includes a Dockerfile from elsewhere, under the same name each time", async () => {

@@ -1,14 +1,14 @@
 import { posix } from "node:path";
 import { CreelError } from "../errors/error.ts";
-import { decodeText } from "./decode.ts";
 import { trim } from "./space.ts";
+import { textOf } from "./user-file.ts";
 
 /**
  * Parses an ignore file into normalized, context-relative patterns, in order, with `!` before exceptions. `name` is used in
  * errors. A malformed line is rejected rather than skipped, because its files would end up in the image.
  */
 export function parseIgnoreFile(data: Uint8Array | string, name = ".dockerignore"): string[] {
-  const { text, valid } = decodeText(data);
+  const text = textOf(data, name, (all) => all.replace(/(?<![^\n])#[^\n]*/g, ""));
   const patterns: string[] = [];
   for (const [i, line] of text.split("\n").entries()) {
     if (line.startsWith("#")) continue;
@@ -16,8 +16,6 @@ export function parseIgnoreFile(data: Uint8Array | string, name = ".dockerignore
     if (pattern === "") continue;
     const unparsable = (message: string) =>
       new CreelError("dockerfile_invalid", { message: `failed to parse ${name}: ${message}` });
-    if (!valid && pattern.includes("\uFFFD"))
-      throw unparsable(`line ${i + 1} is not valid UTF-8: save the file as UTF-8`);
     if (pattern === "!") throw unparsable(`illegal exclusion pattern: "!"`);
     const exception = pattern.startsWith("!");
     const clean = cleanPattern(exception ? trim(pattern.slice(1)) : pattern);

@@ -1,40 +1,87 @@
+// The one reader of the text files that users write.
+import { isUtf8 } from "node:buffer";
+import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
 import { type CreelError, invalid } from "../errors/error.ts";
-import { decodeText } from "./decode.ts";
 
-/** An encoding error and its 1-based position. */
+/** An error in a text, and its 1-based position. */
 export interface TextProblem {
   line: number;
   column: number;
   message: string;
 }
 
-/** The text of a file that a user wrote, or why it is not text. */
-export function readText(data: Uint8Array | string): { text: string } | { problem: TextProblem } {
-  const { text, valid } = decodeText(data);
-  const at = text.search(valid ? /\0/ : /[\0\uFFFD]/);
-  if (at < 0) return { text };
-  const message = text[at] === "\0" ? "the text contains a NUL character" : "the text is not valid UTF-8";
-  return { problem: { ...positionOf(text, at), message: `${message}: save the file as UTF-8` } };
+/** Removes a format's comments from a text. Everything else keeps its line and column. */
+export type WithoutComments = (text: string) => string;
+
+/** For formats in which only whole lines are comments. */
+export const withoutCommentLines: WithoutComments = (text) => text.replace(/(?<![^\n])[ \t]*#[^\n]*/g, "");
+
+/**
+ * Decodes UTF-8, or the encoding that a byte-order mark names, by the WHATWG "decode" algorithm. Invalid bytes become U+FFFD, so
+ * this alone suits only a search or an excerpt: to parse a file, use {@link readText}. A file whose only line break is CR gets LF.
+ */
+export function decodeText(data: Uint8Array | string): string {
+  const text = legacyHookDecode(typeof data === "string" ? Buffer.from(data) : data);
+  return text.includes("\n") ? text : text.replaceAll("\r", "\n");
 }
 
-/** Decodes a text file that a user wrote; `name` is for the error if it is not text. */
-export function textOf(data: Uint8Array | string, name: string): string {
-  const found = readText(data);
+/**
+ * The text of a file, or why it is not text. Invalid bytes are allowed in comments. NUL is not, because it shows that a part of
+ * the file is UTF-16, and a comment would hide that part.
+ */
+export function readText(
+  data: Uint8Array | string,
+  withoutComments: WithoutComments = (text) => text,
+): { text: string; hasInvalidBytes: boolean } | { problem: TextProblem } {
+  const text = decodeText(data);
+  const problemAt = (within: string, at: number, what: string): { problem: TextProblem } => ({
+    problem: { ...positionOf(within, at), message: `the text ${what}: save the file as UTF-8` },
+  });
+  if (text.includes("\0"))
+    return problemAt(
+      text,
+      text.indexOf("\0"),
+      "contains a NUL character, as UTF-16 from PowerShell's >> does",
+    );
+  // valid UTF-8 may contain U+FFFD itself
+  const hasInvalidBytes = text.includes("\uFFFD") && typeof data !== "string" && !isUtf8(data);
+  const content = hasInvalidBytes ? withoutComments(text) : "";
+  if (content.includes("\uFFFD")) return problemAt(content, content.indexOf("\uFFFD"), "is not valid UTF-8");
+  return { text, hasInvalidBytes };
+}
+
+/** Like {@link readText}, but throws an error that names the file. */
+export function textOf(data: Uint8Array | string, name: string, withoutComments?: WithoutComments): string {
+  const found = readText(data, withoutComments);
   if ("text" in found) return found.text;
   throw invalidAt(name, found.problem);
 }
 
-/** Certificates or a key in PEM format, as UTF-8. The text around them can have any encoding. */
-export function pemOf(data: Uint8Array): Buffer {
-  return Buffer.from(decodeText(data).text);
+/** Finds a Markdown code fence that was copied along with YAML or JSON. An indented one may be part of a value, unless it is first. */
+export function findFence(text: string): TextProblem | undefined {
+  const found = /^\s*(```|~~~)/.exec(text) ?? /\n(```|~~~)/.exec(text);
+  if (!found) return undefined;
+  const message = `this line is a Markdown code fence (${found[1]}): remove the fences, and any text outside them`;
+  return { ...positionOf(text, found.index + found[0].length - 3), message };
 }
 
-/** Parses a user's JSON file. The error names the file, and points out lookalike characters such as typographic quotes. */
-export function jsonOf(data: Uint8Array | string, name: string): unknown {
+/** Certificates or a key in PEM format, as UTF-8. The text around them can have any encoding. */
+export function pemOf(data: Uint8Array): Buffer {
+  return Buffer.from(decodeText(data));
+}
+
+/**
+ * Parses a user's JSON file. The error names the file, and points out lookalike characters such as typographic quotes. A blank
+ * file stands for `ifBlank`, if that is given.
+ */
+export function jsonOf(data: Uint8Array | string, name: string, ifBlank?: object): unknown {
   const text = textOf(data, name);
+  if (ifBlank && text.trim() === "") return ifBlank;
   try {
     return JSON.parse(text);
   } catch (error) {
+    const fence = findFence(text);
+    if (fence) throw invalidAt(name, fence);
     const outsideOfStrings = /"(?:[^"\\\n]|\\.)*"|([^\0-\x7F])/gu;
     const found = text.matchAll(outsideOfStrings).find(([, character]) => character !== undefined);
     if (found !== undefined)
@@ -58,6 +105,7 @@ function positionOf(text: string, at: number): { line: number; column: number } 
   return { line: before.length, column: before.at(-1)!.length + 1 };
 }
 
-function invalidAt(name: string, { line, column, message }: TextProblem): CreelError {
+/** The error for a problem in the file `name`. */
+export function invalidAt(name: string, { line, column, message }: TextProblem): CreelError {
   return invalid(`${name}:${line}:${column}: ${message}`);
 }

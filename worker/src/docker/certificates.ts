@@ -5,6 +5,7 @@ import { connect } from "node:tls";
 import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { classifyPath } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
+import { decodeText } from "@creel/shared/text";
 import type { StepContext } from "../volumes/environment.ts";
 import type { Docker, DockerInfo } from "./client.ts";
 import { filesBelow, readSmallFile } from "./files.ts";
@@ -64,7 +65,7 @@ async function search(address: string, hosts: string[], roots: string[]): Promis
     if (wanted.size === 0) break;
     for await (const path of filesBelow(root, KEY_DEPTH)) {
       if (!/\.(key|pem|json)$|\/[^.]+$/.test(path)) continue;
-      for (const key of parsePrivateKeys(String((await readSmallFile(path)) ?? "")))
+      for (const key of parsePrivateKeys(decodeText((await readSmallFile(path)) ?? "")))
         for (const each of wanted) {
           if (!each.chain[0]?.checkPrivateKey(key)) continue;
           found[each.host] = each.chain.join("") + key.export({ type: "pkcs8", format: "pem" });

@@ -105,13 +105,10 @@ function splitContinuation(line: string, escapeToken: string): [string, boolean]
   return [line.slice(0, end - 1), true];
 }
 
-/** Rejects text with an invalid encoding, or with characters that cannot be passed to a command. */
-export function checkCharacters({ text, heredocs }: Statement, valid: boolean): void {
+/** Throws if a statement has U+FFFD, which stands for the invalid bytes of its file. */
+export function rejectInvalidBytes({ text, heredocs }: Statement): void {
   const all = [text, ...heredocs.map((heredoc) => heredoc.raw)];
-  if (all.some((part) => part.includes("\0"))) {
-    throw syntaxError("the text contains a NUL character: save the file as UTF-8");
-  }
-  if (!valid && all.some((part) => part.includes("\uFFFD"))) {
+  if (all.some((part) => part.includes("\uFFFD"))) {
     throw syntaxError("the text is not valid UTF-8: save the file as UTF-8");
   }
 }

@@ -5,12 +5,12 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { readTextFile } from "../../options/files.ts";
 import { parseDuration } from "../../options/values.ts";
 import { ago, humanDuration, plural } from "../../output/format.ts";
 import { type JsonOptions, jsonOption, printReport } from "../../output/report.ts";
 import { terminalWidth } from "../../output/style.ts";
 import { formatTable } from "../../output/text-table.ts";
-import { readText } from "../../rest/client.ts";
 
 const HOUR_NANOS = 3600e9;
 
@@ -34,7 +34,7 @@ export function add(command: Command, bind: Bind): void {
           url: string,
           o: { name?: string; format?: string; heartbeat?: boolean },
         ) => {
-          const URL = url === "-" ? await readText(process.stdin) : url;
+          const URL = url === "-" ? readTextFile(url) : url;
           const body = { URL, Name: o.name, Format: o.heartbeat ? "heartbeat" : o.format };
           print((await client.call("POST /creel/alerts/receivers", { body })).Name);
         },

@@ -88,7 +88,7 @@ function directoryContext(
   dockerfileContent: Buffer,
 ): DirectoryContext {
   const root = realpathSync(location);
-  const { text } = decodeText(dockerfileContent);
+  const text = decodeText(dockerfileContent);
   const specificIgnoreFile = path === undefined ? "" : `${path}.dockerignore`;
   const ignoreFile = [specificIgnoreFile, join(root, ".dockerignore")].find(
     (each) => each !== "" && existsSync(each),
@@ -108,7 +108,7 @@ function directoryContext(
       ? {}
       : {
           [hidden]: dockerfileContent,
-          [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n`,
+          [`${hidden}.dockerignore`]: `${decodeText(ignored)}\n${hidden}*\n`,
         },
   };
 }
@@ -121,7 +121,7 @@ async function openDirectory(
 ): Promise<BuildContext> {
   const context = directoryContext(location, path, dockerfileContent);
   const { dockerfile } = context;
-  const { text } = decodeText(dockerfileContent);
+  const text = decodeText(dockerfileContent);
   const hash = createHash("sha256");
   const common = {
     dockerfile,

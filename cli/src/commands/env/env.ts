@@ -3,6 +3,7 @@ import { ENV_NAME } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
+import { withoutEnvComments } from "../../compose/env-file.ts";
 import type { Context } from "../../context.ts";
 import { ALL_PREVIEWS } from "../../environments/file.ts";
 import { environmentOption } from "../../environments/option.ts";
@@ -41,7 +42,7 @@ export function set(command: Command, bind: Bind): void {
         const values =
           o.fromFile === undefined
             ? new Map([[name, await readValue(name, target)]])
-            : valuesOfFile(inputName(o.fromFile), readTextFile(o.fromFile), names);
+            : valuesOfFile(inputName(o.fromFile), readTextFile(o.fromFile, withoutEnvComments()), names);
         const body = { Set: [...values].map(([Name, Value]) => ({ Name, Value })), Author: author() };
         await context.client.call("POST /creel/stacks/:name/env", { params: { name: stack }, body });
         context.print(`Set ${[...values.keys()].join(", ")} for ${target}: run creel up to apply`);

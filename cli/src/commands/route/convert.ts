@@ -1,10 +1,12 @@
 // Translates a project's Traefik labels into Creel route labels, and prints them as a compose file.
 
 import { invalid } from "@creel/shared/errors";
+import { findFence, invalidAt } from "@creel/shared/text";
 import type { Command } from "commander";
 import { parse, stringify } from "yaml";
 import { type Bind, examples } from "../../command.ts";
 import type { Service } from "../../compose/model.ts";
+import { withoutYamlComments } from "../../compose/yaml/comments.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { readTextFile } from "../../options/files.ts";
@@ -52,7 +54,9 @@ export function convert(command: Command, bind: Bind): void {
 }
 
 function middlewaresIn(context: Context, path: string): [string, string][] {
-  const text = readTextFile(path);
+  const text = readTextFile(path, withoutYamlComments);
+  const fence = findFence(text);
+  if (fence) throw invalidAt(path, fence);
   let document: { services?: unknown } | null;
   try {
     document = parse(text, { merge: true, logLevel: "error" });

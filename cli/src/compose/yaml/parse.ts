@@ -1,4 +1,4 @@
-import { lookalike } from "@creel/shared/text";
+import { findFence, lookalike } from "@creel/shared/text";
 import {
   type Alias,
   type Document,
@@ -32,6 +32,8 @@ export function parseYaml(file: string, text: string, problems: Problems): Node 
     problems.add({ file, line: 1, column: 1 }, "", `larger than ${MAX_BYTES >> 20} MiB`);
     return undefined;
   }
+  const fence = findFence(text);
+  if (fence) return problems.add({ file, line: fence.line, column: fence.column }, "", fence.message);
   const lines = new LineCounter();
   const customTags = TAGS.flatMap((tag) => [
     { tag, collection: "map" as const },

@@ -59,7 +59,7 @@ export function readSecrets(
       const secrets = names.map((name) => secretNamed(view, spec, name));
       if (secrets.includes(undefined)) throw invalid("it does not exist");
       return parse(
-        secrets.map((secret) => decodeText(value(secret!) ?? new Uint8Array()).text).join("\n"),
+        secrets.map((secret) => decodeText(value(secret!) ?? new Uint8Array())).join("\n"),
         secrets[0]!.id,
       );
     } catch (thrown) {

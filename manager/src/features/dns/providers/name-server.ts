@@ -3,6 +3,7 @@ import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect, isIPv6, type Socket } from "node:net";
 import { withTimeout } from "@creel/shared";
+import { decodeText } from "@creel/shared/text";
 import packet, { type DecodedPacket, type Packet } from "dns-packet";
 import { missing, type ProviderContext, TIMEOUT_MS, variable } from "./provider.ts";
 import { sign, type TsigKey, withLength } from "./tsig.ts";
@@ -16,7 +17,7 @@ const setting = (context: ProviderContext, name: string): string | undefined =>
 /** Reads the TSIG key from a file in `tsig-keygen` format, or else from the variables. */
 function keyOf(context: ProviderContext): TsigKey | undefined {
   const file = setting(context, "TSIG_FILE");
-  const text = file ? readFileSync(file, "utf8") : "";
+  const text = file ? decodeText(readFileSync(file)) : "";
   const [name, secret, algorithm = "hmac-sha1"] = ["key", "secret", "algorithm"].map(
     (word) =>
       new RegExp(`^[ \\t]*${word}\\s+"?([^\\s";]+)`, "m").exec(text)?.[1] ??

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { Clock } from "@creel/shared";
 import { canonicalAddress } from "@creel/shared/public-address";
+import { textOf } from "@creel/shared/text";
 import type { Proxies } from "../../../cluster/outbound.ts";
 import type { Web } from "../../sites/web.ts";
 import type { AddressType } from "../addresses.ts";
@@ -63,7 +64,7 @@ export class RateLimited extends Error {
 export function variable({ environment }: ProviderContext, ...names: string[]): string | undefined {
   for (const name of names) {
     const file = environment[`${name}_FILE`];
-    const value = environment[name] || (file && readFileSync(file, "utf8").trim());
+    const value = environment[name] || (file && textOf(readFileSync(file), file).trim());
     if (value) return value;
   }
   return undefined;
