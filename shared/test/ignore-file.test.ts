@@ -25,6 +25,9 @@ describe(".dockerignore", () => {
       });
   });
 
+  it("is rejected if a file with a byte-order mark was appended", () =>
+    void throws(() => parseIgnoreFile("a\n\uFEFFsecret.env\n"), /line 2 has an invisible byte-order mark/));
+
   for (const pattern of ["a[", "[]", "[z-a]", "[a-]", "b\\"])
     it(`is rejected with the invalid pattern ${pattern}`, () =>
       void throws(() => parseIgnoreFile(pattern), /\.dockerignore: syntax error in pattern .* on line 1/));

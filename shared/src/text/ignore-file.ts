@@ -16,6 +16,10 @@ export function parseIgnoreFile(data: Uint8Array | string, name = ".dockerignore
     if (pattern === "") continue;
     const unparsable = (message: string) =>
       new CreelError("dockerfile_invalid", { message: `failed to parse ${name}: ${message}` });
+    if (pattern.includes("\uFEFF"))
+      throw unparsable(
+        `line ${i + 1} has an invisible byte-order mark (U+FEFF), as when files are joined: retype the line`,
+      );
     if (pattern === "!") throw unparsable(`illegal exclusion pattern: "!"`);
     const exception = pattern.startsWith("!");
     const clean = cleanPattern(exception ? trim(pattern.slice(1)) : pattern);
