@@ -210,8 +210,7 @@ describe("a build node with a real engine", function () {
     ],
     ["does not have the label", { spec: {} }],
     ["must be true or false", { spec: { labels: { "creel.build": "yes" } } }],
-    ["needs Creel 0.6.0", { description: { featureLevel: 4 } }],
-    ["is arm64", { description: { featureLevel: 5, platform: { architecture: "aarch64" } } }],
+    ["is arm64", { description: { platform: { architecture: "aarch64" } } }],
     ["cannot reach", { manager: { addr: "127.0.0.1:1" } }],
   ];
   for (const [reason, change] of unusable)

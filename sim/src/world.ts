@@ -1,5 +1,6 @@
 import type { Manager, NewCluster, StoreView } from "@creel/manager";
 import { newId, type Random, seededRandom } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { Cluster, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { pino } from "pino";
 import { Coverage } from "./coverage.ts";
@@ -167,6 +168,7 @@ export class World {
       availability: 0,
       cluster: Cluster.fromPartial({
         id: clusterId,
+        featureLevel: FEATURE_LEVEL,
         spec: {
           name: "default",
           taskHistoryLimit: 2,

@@ -47,6 +47,8 @@ export interface WorkerOptions {
   onContested?: () => void;
   /** The managers' addresses have changed. */
   onManagers?: (addrs: string[]) => void;
+  /** The cluster's version. Called before any assignment that depends on it. */
+  onClusterLevel?: (level: number) => void;
   /** The managers have changed this node's role. */
   onRole?: (role: NodeRole) => void;
   /** The root certificates that this node has to trust (PEM). */
@@ -177,6 +179,7 @@ export function startWorker(options: WorkerOptions): Worker {
         return applyAssignments(targets, assignments);
       },
       onManagers: (addrs) => options.onManagers?.(addrs),
+      onClusterLevel: (level) => options.onClusterLevel?.(level),
       onRole: (role) => options.onRole?.(role),
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
       onPlugins: (plugins) => options.onPlugins?.(plugins),

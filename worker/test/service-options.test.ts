@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
-import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { containerSpec } from "../src/tasks/spec.ts";
 
@@ -13,9 +12,8 @@ function containerWith(container: object): object {
 }
 
 describe("the table of a service's options", () => {
-  for (const { name, stored, type, choice, feature } of SERVICE_OPTIONS)
+  for (const { name, stored, type, choice } of SERVICE_OPTIONS)
     it(`${name} is applied by this release's workers`, () => {
-      assert.ok(!feature || feature.level <= FEATURE_LEVEL, "no node has its feature level");
       assert.notDeepEqual(containerWith({ [stored]: choice?.values[0] ?? STORED[type] }), containerWith({}));
     });
 });

@@ -1,11 +1,10 @@
 // Plans which containers hand over their writable layers. A layer is only valid on top of its original image.
 
 import type { MigrationDraft } from "@creel/manager";
-import { nodesWithout } from "@creel/shared/features";
 import type { DockerContainer } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf } from "@creel/shared/image-reference";
-import { DOCKER_ORIGINS, EXACT_MIGRATION, uploadedFiles } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, uploadedFiles } from "@creel/shared/kinds/docker";
 import { hostnameSource, mountsApiSocket } from "@creel/shared/policy";
 
 const MAX_NAMED = 3;
@@ -61,7 +60,6 @@ export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
 export function planReturnOfLayers(draft: MigrationDraft): void {
   const { view, plan, lines, risks } = draft;
   const origin = view.of(DOCKER_ORIGINS).get(draft.stack)?.plan;
-  const isSupported = nodesWithout(EXACT_MIGRATION, view.nodes()).length === 0;
   const uploaded = new Set<string>();
   plan.images = origin?.images ?? [];
   for (const planned of plan.containers) {
@@ -79,17 +77,16 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
     const skipReason =
       ((!digest || digest !== digestOf(spec.task.container.image)) && "its image has changed") ||
       (task?.nodeId !== nodeId && "it runs on another node") ||
-      ((!path || !isSupported) && "this node cannot copy them");
+      (!path && "this node cannot copy them");
     const uploads = uploadedFiles(spec, container).filter((each) => !uploaded.has(each.path));
     for (const each of uploads) uploaded.add(each.path);
-    if (isSupported)
-      planned.layer = {
-        replica: replica ?? `${spec.name}.${slot}`,
-        imageId,
-        uploads,
-        hostname: earlier?.hostname ?? "",
-        path: skipReason ? "" : path,
-      };
+    planned.layer = {
+      replica: replica ?? `${spec.name}.${slot}`,
+      imageId,
+      uploads,
+      hostname: earlier?.hostname ?? "",
+      path: skipReason ? "" : path,
+    };
     if (!skipReason)
       lines.add(
         "copy the files that the containers have written outside their volumes, and keep Docker's earlier layers beside them as *.replaced-TIME",
@@ -99,7 +96,5 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
         `Docker will not have the files that ${replica} has written outside its volumes, if any: ${skipReason}`,
       );
   }
-  for (const path of uploaded)
-    if (isSupported) lines.add(`update ${path} if Creel's version differs`);
-    else risks.add(`Docker will not have Creel's version of ${path}`);
+  for (const path of uploaded) lines.add(`update ${path} if Creel's version differs`);
 }

@@ -11,10 +11,8 @@ import type { MigrationDraft } from "@creel/manager";
 import { messageOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { isWithin } from "@creel/shared/data-files";
-import { nodesWithout } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { EXACT_MIGRATION } from "@creel/shared/kinds/docker";
 import { hasSchedule } from "@creel/shared/schedule";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { type ContainerInspect, differingKeys } from "./differences.ts";
@@ -30,12 +28,6 @@ const stateOf = ({ inspect }: Container): ContainerInspect["State"] =>
 /** Completes the draft of a migration from Docker. */
 export function reviewMigration(draft: MigrationDraft): void {
   if (draft.plan.containers.length === 0) return;
-  if (nodesWithout(EXACT_MIGRATION, draft.view.nodes()).length > 0) {
-    draft.risks.add(
-      "until all nodes run 0.6.0, settings are not compared with Docker's, jobs run again, and files outside volumes stay behind: run creel cluster upgrade",
-    );
-    return;
-  }
   for (const service of draft.content.services) {
     const { spec } = service;
     if (!draft.plan.source.services[spec.name]) continue;

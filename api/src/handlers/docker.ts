@@ -8,12 +8,10 @@ import {
   ToDockerSchema,
 } from "@creel/shared/api/docker";
 import type { DeployBody } from "@creel/shared/api/stacks";
-import { requireFeatures } from "@creel/shared/features";
 import { Migrate } from "@creel/shared/gen/cluster/v1/control.ts";
 import { FromDocker } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { MIGRATING, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -53,9 +51,8 @@ interface ReadStack {
 
 /** Migrations from and to a dockerd on the nodes. */
 export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deployer: Deployer): void {
-  async function open(node: string | null | undefined, isGroup = false) {
+  async function open(node: string | null | undefined) {
     const view = await cluster.view({ linearizable: true });
-    requireFeatures([isGroup ? MIGRATING_GROUPS : MIGRATING], view.nodes());
     const nodeId = node ? findNode(view, node, cluster.local().id).id : "";
     return { nodeId, docker: (await cluster.requireManager()).features.docker };
   }
@@ -117,7 +114,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
     const projects = [body.Project || request.params.name, ...connected.map(({ Stack }) => Stack)];
     if (new Set(projects).size < projects.length || projects.includes(request.params.name, 1))
       throw invalid("each project and each stack can be in a migration only once");
-    const { docker, nodeId } = await open(body.Node, connected.length > 0);
+    const { docker, nodeId } = await open(body.Node);
     return await readStacks(request, bodies, async (stacks) => {
       const wanted = stacks.map(
         ({ deploy: { stack, content = StackContent.fromPartial({}) }, source }, i) => ({
@@ -148,7 +145,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
   rest.add("POST /creel/stacks/:name/to-docker", "admin:stack", async (request) => {
     const [stack, body] = [validStackName(request.params.name), readTo(request.body ?? {})];
     const options = { withConnected: Boolean(body.WithConnected), checksSites: !body.SkipSiteCheck };
-    const { docker, nodeId } = await open(body.Node, options.withConnected);
+    const { docker, nodeId } = await open(body.Node);
     const planned = await docker.planReturn(stack, { nodeId, project: body.Project ?? "" }, options);
     planned.drafts.forEach(planReturnOfLayers);
     if (body.DryRun) return toResponse(planned);

@@ -6,12 +6,11 @@ import {
   type RemoveStackBody,
   RemoveStackSchema,
 } from "@creel/shared/api/procedures";
-import { nodesWithout } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RemoveStack, Procedure as StoredProcedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { WithMeta } from "@creel/shared/kind";
-import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
 import { hostnameOf } from "@creel/shared/node-name";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { orphanWarning, validStackName } from "@creel/shared/stack";
@@ -35,16 +34,6 @@ const TASKS_MS = 5 * 60_000;
 export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): void {
   const currentView = () => cluster.view({ linearizable: true });
 
-  /** Clients interpret this error's status as an older daemon, and then do the work themselves. */
-  async function viewIfSupported(): Promise<ClusterView> {
-    const view = await currentView();
-    const outdated = nodesWithout(RUNNING_PROCEDURES, view.nodes()).map(hostnameOf);
-    if (outdated.length === 0) return view;
-    throw new CreelError("unsupported", {
-      message: `these managers need an upgrade first: ${outdated.join(", ")}`,
-    });
-  }
-
   async function start(kind: ControlRequest["kind"]): Promise<Procedure> {
     // concurrent requests conflict over the next number
     const { id } = await retryOutOfSequence(() => cluster.control({ kind }));
@@ -59,8 +48,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   rest.add("POST /creel/stacks/:name/remove", "deploy:stack", async ({ params, body }) => {
     const request = readRemoval(body ?? {});
     const value = fromRemoval(params.name, request);
-    const orphans = orphansOf(await viewIfSupported(), value, request);
-    // as a list of names, which a leader of the previous release understands too
+    const orphans = orphansOf(await currentView(), value, request);
     if (value.volumes) value.volumes.kept = [...value.volumes.kept, ...orphans];
     return await start({ $case: "removeStack", value });
   });
@@ -71,7 +59,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
     async (request) => {
       const body = readRemoval(request.body ?? {});
       const removal = fromRemoval(request.params.name, body);
-      const [view, caller] = [await viewIfSupported(), callerOf(request)];
+      const [view, caller] = [await currentView(), callerOf(request)];
       if (caller.role !== "admin") limitRemoval(new Scope(caller, view), removal);
       if (!removal.volumes) return { Volumes: [], Orphans: [], Warnings: [] };
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
@@ -89,7 +77,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
 
   rest.add("POST /creel/nodes/:id/drain", "admin:node", async ({ params, body }) => {
     const { MoveVolumes, Wait, Retire, Successor, BalancerWait, DnsWait, Timeout } = readDrain(body ?? {});
-    const view = await viewIfSupported();
+    const view = await currentView();
     const nodeNamed = (name: string) => findNode(view, name, cluster.local().id);
     const node = nodeNamed(params.id);
     const mayHaveTraffic = Retire || node.spec.availability !== Availability.AVAILABILITY_DRAIN;

@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
 import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import type { ServiceNotes } from "@creel/shared/api/services";
-import { nodesWithout, RUN_STATES } from "@creel/shared/features";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -158,8 +157,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   rest.add("POST /creel/services/:id/restart", "deploy:service", async (request, reply) => {
     const view = await currentView();
     const { id } = findService(view, request.params.id);
-    const keepsContainers =
-      flag(request.query, "keepContainers") && nodesWithout(RUN_STATES, view.nodes()).length === 0;
+    const keepsContainers = flag(request.query, "keepContainers");
     await cluster.control({
       kind: keepsContainers
         ? { $case: "changeRunState", value: { id, action: "restart" } }

@@ -11,7 +11,6 @@ import {
   StackValueSchema,
 } from "@creel/shared/api/stacks";
 import { buildCandidates } from "@creel/shared/build-node";
-import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -113,8 +112,6 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     stack: string = stackOf(request),
   ): Promise<T> {
     const view = await currentView();
-    // an older leader would drop the field
-    if (body.Now) requireFeatures([CANCELLING], view.nodes());
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env, stack);

@@ -1,7 +1,6 @@
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { CreelError, messageOf } from "@creel/shared";
-import { requireSupported } from "@creel/shared/features";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { ApiContext } from "../context.ts";
@@ -38,7 +37,6 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
         text(query, "node"),
         cluster.local().id,
       );
-      requireSupported([node]);
       return await whenConnected(
         (await cluster.requireManager()).connectToVolume(node.id, name),
         hostnameOf(node),

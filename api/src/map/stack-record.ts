@@ -9,7 +9,6 @@ import type {
 } from "@creel/shared/api/stack-records";
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
-import { CREATED_PATHS, connectedOldNodes, nodesWithout } from "@creel/shared/features";
 import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
@@ -17,7 +16,6 @@ import { digestOf } from "@creel/shared/image-reference";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { createdPaths, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -87,14 +85,13 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
     ...(source && { Source: { Files: source.files, Folder: source.folder, Repository: source.repository } }),
     Paths: paths.map(toPath),
     Sent: [...newest.values()].flatMap((files) => toListing(view, files) ?? []),
-    OutdatedNodes: connectedOldNodes(view.nodes()).map(hostnameOf),
+    OutdatedNodes: [],
     MigratedImages: withMigratedImages(view, stack),
     Recording: true,
   };
 }
 
 export function toOtherStacks(view: ClusterView, stack: string): StackPaths["Others"] {
-  if (nodesWithout(CREATED_PATHS, view.nodes()).length > 0) return undefined;
   return view
     .of(STACK_RECORDS)
     .list()

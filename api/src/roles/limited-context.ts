@@ -1,7 +1,6 @@
 import { createBuilder } from "@creel/builder";
 import type { FeatureApis } from "@creel/manager";
 import { CreelError } from "@creel/shared";
-import { requireSupported } from "@creel/shared/features";
 import type { Guard } from "../access/access.ts";
 import type {
   BuildNode,
@@ -200,9 +199,6 @@ function checkEnter(scope: Scope, taskId: string): void {
   const task = scope.view.task(taskId);
   if (!task) throw new CreelError("no_such_task", { id: taskId });
   scope.checkOwns("enter the service", scope.view.service(task.serviceId)?.spec);
-  // in releases before 0.3.0, a connection to one task could reach other tasks that had open connections
-  const node = scope.view.node(task.nodeId);
-  if (node) requireSupported([node]);
   const granted = unlistedInTask(scope, task.spec);
   if (granted.length > 0)
     throw scope.refuse(`enter the service ${task.serviceName}: an admin has given it ${granted.join(", ")}`);

@@ -23,7 +23,10 @@ import { fetchDriverSecret } from "./secret-drivers.ts";
 
 /** The parts of a member that its worker uses. */
 interface WorkerContext
-  extends Pick<WorkerOptions, "storage" | "onManagers" | "onRole" | "onTrustedRoots" | "onContested"> {
+  extends Pick<
+    WorkerOptions,
+    "storage" | "onManagers" | "onClusterLevel" | "onRole" | "onTrustedRoots" | "onContested"
+  > {
   identity: LiveIdentity;
   /** Its `managers` change while the worker runs. */
   state: MembershipState;
@@ -105,6 +108,7 @@ export function startMemberWorker(
     claimedAt: state.claimedAt,
     onContested: member.onContested,
     onManagers: member.onManagers,
+    onClusterLevel: member.onClusterLevel,
     onRole: member.onRole,
     onTrustedRoots: member.onTrustedRoots,
     onPlugins: (wanted) => plugins.want(wanted),

@@ -264,6 +264,7 @@ export class Member {
       lostAddress: () => this.#lostAddress(),
       isOwnManager: (addr) => this.#isOwnManager(addr),
       onManagers: (addrs) => this.#setManagers(addrs),
+      onClusterLevel: (level) => this.#setClusterLevel(level),
       onContested: () => this.onContested(),
       onRole: (role) => this.#setRole(role),
       onTrustedRoots: (roots) => this.#setTrustedRoots(roots),
@@ -378,6 +379,12 @@ export class Member {
     const current = addrs.map((addr) => (this.#isOwnManager(addr) ? this.state.addresses.advertise : addr));
     if (current.join() === this.state.managers.join()) return;
     this.state.managers = current;
+    this.#save();
+  }
+
+  #setClusterLevel(level: number): void {
+    if (level === this.state.clusterLevel) return;
+    this.state.clusterLevel = level;
     this.#save();
   }
 

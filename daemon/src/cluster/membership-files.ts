@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError, messageOf, Semaphore } from "@creel/shared";
 import { writeDurably, writeDurablySync } from "@creel/shared/durable-file";
+import { FEATURE_LEVEL, formatOfLevel, OLDEST_PEER_LEVEL } from "@creel/shared/features";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Identity } from "@creel/shared/tls";
@@ -12,6 +13,7 @@ import type { NodeAddresses } from "./addresses.ts";
 import { seal, unseal } from "./sealing.ts";
 
 const FORMAT = 1;
+const NEWEST_FORMAT = formatOfLevel(FEATURE_LEVEL);
 
 /** A node's settings in a cluster, as stored in state.json. */
 export interface MembershipState extends NodeIdentityState {
@@ -19,6 +21,8 @@ export interface MembershipState extends NodeIdentityState {
   dataPathPort: number;
   /** Managers' addresses, host:port. */
   managers: string[];
+  /** The cluster's version. It sets the format of the file, so that an older release refuses to start as a member. */
+  clusterLevel?: number;
 }
 
 /** A node's certificate and keys, as stored in identity.json. */
@@ -89,7 +93,7 @@ export class MembershipFiles {
   }
 
   writeState(state: MembershipState): void {
-    this.#write("state.json", { format: FORMAT, ...state });
+    this.#write("state.json", { ...state, format: formatOfLevel(state.clusterLevel ?? OLDEST_PEER_LEVEL) });
   }
 
   /** Written as one file, so that certificate and keys always match. */
@@ -153,8 +157,8 @@ export class MembershipFiles {
     } catch (error) {
       return damaged(path, messageOf(error));
     }
-    if (found.format > FORMAT)
-      throw new CreelError("data_format_newer", { path, found: found.format, known: FORMAT });
+    if (found.format > NEWEST_FORMAT)
+      throw new CreelError("data_format_newer", { path, found: found.format, known: NEWEST_FORMAT });
     return found;
   }
 

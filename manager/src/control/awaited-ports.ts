@@ -16,7 +16,7 @@ export function withAwaitedPorts(id: string, spec: ServiceSpec, view: StoreView)
     const singlePortSpec = { ...spec, endpoint: { ...endpoint, ports: [port] } };
     const clash = findPortClash(view.services(), id, singlePortSpec, {
       ingressOnly: false,
-      nodes: view.nodes(),
+      view,
     });
     const owner = clash && view.serviceByName(clash.service);
     if (!clash || stackOf(owner) !== stack) return port;

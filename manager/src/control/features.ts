@@ -1,61 +1,57 @@
-// Version-skew checks for clusters whose nodes run different releases.
+// The one place that refuses a request because of the nodes' releases.
 
-import {
-  connectedOldNodes,
-  type Feature,
-  featuresOfCluster,
-  featuresOfService,
-  POOL_CHANGES,
-  requireFeatures,
-  requireSupported,
-} from "@creel/shared/features";
+import { CreelError } from "@creel/shared";
+import { type Feature, featuresOfService, isEnabled, isTooOld } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { StoreView } from "../state/store/mod.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { tooOldError } from "@creel/shared/version";
+import { nodesToUpgrade } from "../state/cluster-version.ts";
+import { isReady, type StoreView } from "../state/store/mod.ts";
 
-type RequestName = NonNullable<ControlRequest["kind"]>["$case"];
-
-/** Always allowed, so that the operator can drain, demote or remove an outdated node. */
-const NODE_REQUESTS: RequestName[] = ["updateNode", "removeNode"];
-/** Requests that affect workers and their proxies. */
-const WORKLOAD_REQUESTS: RequestName[] = [
-  "createService",
-  "updateService",
-  "createNetwork",
-  "deploy",
-  "openPreview",
-  "setMaintenance",
-];
-
-/** Rejects a request that an outdated node could silently ignore in part. */
-export function checkOldNodes({ kind }: ControlRequest, view: StoreView): void {
-  if (!kind || NODE_REQUESTS.includes(kind.$case)) return;
-  const affectsWorkers = WORKLOAD_REQUESTS.includes(kind.$case);
-  requireSupported(connectedOldNodes(view.nodes()).filter(({ manager }) => manager || affectsWorkers));
+/** Rejects a request that the cluster's version does not support. `needs`: the feature that introduced its kind. */
+export function checkFeatures(request: ControlRequest, view: StoreView, needs?: Feature): void {
+  checkLeaderRelease(request, view);
+  requireFeatures([...(needs ? [needs] : []), ...featuresOfRequest(request, view)], view);
 }
 
-/** Rejects a request that introduces a feature which some nodes lack. */
-export function checkFeatures(request: ControlRequest, view: StoreView): void {
-  const features = featuresOfRequest(request, view);
-  if (features.length > 0) requireFeatures(features, view.nodes());
+/** Throws `nodes_outdated`, which names the nodes to upgrade, if one of the features is off. */
+export function requireFeatures(features: Feature[], view: StoreView): void {
+  const missing = features.find((feature) => !isEnabled(feature, view));
+  if (!missing) return;
+  const nodes = nodesToUpgrade(view).map(hostnameOf).sort().join(", ");
+  // The leader raises the version in its next round.
+  if (nodes === "") throw new CreelError("out_of_sequence");
+  throw new CreelError("nodes_outdated", { what: missing.what, nodes });
 }
 
-/** The features that the request uses and the existing object does not. */
+/**
+ * A manager that was upgraded by hand can follow a leader of an unsupported release, which would ignore parts of its requests. Only
+ * such a leader keeps nodes ready that are too old. Changes of nodes stay possible, so that the operator can demote or remove one.
+ */
+function checkLeaderRelease({ kind }: ControlRequest, view: StoreView): void {
+  if (kind?.$case === "updateNode" || kind?.$case === "removeNode") return;
+  const old = view.nodes().filter((node) => node.manager && isReady(node) && isTooOld(node, view));
+  if (old.length > 0) throw tooOldError(old.map(hostnameOf));
+}
+
 function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
-  const added = (after: Feature[], before: Feature[]) => after.filter((each) => !before.includes(each));
   switch (kind?.$case) {
     case "createService":
-      return featuresOfService(kind.value.spec);
-    case "updateService": {
-      const existing = view.service(kind.value.id);
-      const spec = kind.value.rollback ? existing?.previousSpec : kind.value.spec;
-      return added(featuresOfService(spec), featuresOfService(existing?.spec));
-    }
-    case "updateCluster":
-      return [
-        ...added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec)),
-        ...(kind.value.addressPool ? [POOL_CHANGES] : []),
-      ];
+      return added(kind.value.spec, undefined);
+    case "updateService":
+      return kind.value.rollback ? [] : added(kind.value.spec, view.service(kind.value.id));
+    case "deploy":
+      return (kind.value.content?.services ?? []).flatMap(({ spec }) =>
+        added(spec, view.serviceByName(spec.name)),
+      );
     default:
       return [];
   }
+}
+
+/** The features that the spec uses and the existing service does not. The previous release may have stored it without effect. */
+function added(spec: ServiceSpec | undefined, existing: Service | undefined): Feature[] {
+  const before = featuresOfService(existing?.spec);
+  return featuresOfService(spec).filter((feature) => !before.includes(feature));
 }

@@ -2,8 +2,9 @@ import { CreelError, invalid } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { PUBLIC_ADDRESS_LABEL, parsePublicAddresses } from "@creel/shared/public-address";
-import { requireLevelOfManager } from "../cluster/membership/feature-level.ts";
+import { requireClusterLevel } from "../cluster/membership/feature-level.ts";
 import { forgetVolumesOn } from "../state/locations/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
@@ -22,7 +23,7 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
     throw invalid(`${PUBLIC_ADDRESS_LABEL} must be a comma-separated list of IP addresses, or none`);
   if (isManager(existing) && spec.role === NodeRole.NODE_ROLE_WORKER) checkDemotion(existing, context);
   if (!isManager(existing) && spec.role === NodeRole.NODE_ROLE_MANAGER)
-    requireLevelOfManager(existing, levelOf(existing), context.view);
+    requireClusterLevel(hostnameOf(existing), levelOf(existing), context.view);
   return {
     actions: [
       { kind: { $case: "putNode", value: { node: { ...existing, spec }, ifVersion: request.version } } },

@@ -51,7 +51,7 @@ type Kind = NonNullable<ControlRequest["kind"]>;
 export interface Handler<T> {
   /** Checks the request against the state, and returns the actions that carry it out. */
   propose(request: T, context: RequestContext): Proposal;
-  /** The feature that all managers must support, if a supported older release lacks this request. */
+  /** The feature that introduced this kind of request, if the previous release lacks it. */
   needs?: Feature;
   /** Whether to retry the request after a version conflict. */
   retries?: boolean;

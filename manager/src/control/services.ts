@@ -13,7 +13,7 @@ import { withMovedPorts } from "../orchestration/loops/readiness/moved-ports.ts"
 import { unfitOf } from "../orchestration/scheduler/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
-  checkPortClash,
+  findPortClash,
   isIngress,
   listenersOn,
   portName,
@@ -189,7 +189,7 @@ function checkPublishedPorts(id: string, spec: ServiceSpec, view: StoreView): vo
   }
   // without ports, a request does not depend on the other services, and need not wait for their changes
   if (!spec.endpoint?.ports.length) return;
-  const clash = checkPortClash(view.services(), id, spec, view.nodes());
+  const clash = findPortClash(view.services(), id, spec, { ingressOnly: false, view });
   if (clash) throw new CreelError("published_port_taken", clash);
   checkListeners(id, spec, view);
 }

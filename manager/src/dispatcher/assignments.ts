@@ -33,10 +33,6 @@ const specBytes = encodedSize(TaskSpec);
 export class AssignmentTracker {
   readonly nodeId: string;
   readonly data = new SecretTracker();
-  /** False for a node that is too old. It gets whole balancers, so that its sites stay up until it is upgraded. */
-  takesBackendChanges = false;
-  /** False for a node that is too old. It gets all its tasks and routes in one message. */
-  takesPages = false;
   readonly page = new PageSize();
   /** Whether to withhold the task's stop from the node while the task drains. */
   keepsRunning: (task: TaskRecord) => boolean = () => false;
@@ -99,7 +95,7 @@ export class AssignmentTracker {
   /** The changes for this node since the last call; undefined if there are none. */
   next(view: StoreView, endpoints: Endpoints, routing?: Routing): Assignments | undefined {
     const message = Assignments.fromPartial({ sequence: this.#sequence + 1, full: this.#full });
-    message.routing = routing && this.#routing.next(routing, this.takesPages ? this.page : undefined);
+    message.routing = routing && this.#routing.next(routing, this.page);
     if (this.#routing.continues) message.routingContinues = true;
     if (this.#full)
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
@@ -164,7 +160,7 @@ export class AssignmentTracker {
         return own + (isShared ? 0 : spec);
       },
     );
-    for (const { task, desired } of this.takesPages && fitting.length < unsent.length ? fitting : unsent) {
+    for (const { task, desired } of fitting.length < unsent.length ? fitting : unsent) {
       this.#unsent.delete(task.id);
       addTask(message, task, desired, view);
     }
@@ -199,10 +195,9 @@ export class AssignmentTracker {
   }
 
   #diffEndpoints(networks: Map<string, AssignedNetwork>, endpoints: Endpoints, message: Assignments): void {
-    const backendChanges = this.takesBackendChanges ? message.backendChanges : undefined;
     for (const id of networks.keys()) {
       const table = endpoints.table(id);
-      const delta = table?.delta(this.nodeId, this.#endpoints.get(id), backendChanges);
+      const delta = table?.delta(this.nodeId, this.#endpoints.get(id), message.backendChanges);
       if (!table || !delta) continue;
       this.#endpoints.set(id, table.version);
       message.endpoints.push(delta);

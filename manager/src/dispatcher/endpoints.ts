@@ -1,5 +1,4 @@
 import { type Millis, minOf } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import {
   type Network,
   type Node,
@@ -159,8 +158,6 @@ export class Endpoints {
     for (const [id, { before, after }] of changes.nodes) {
       this.#setNode(id, after, view);
       this.#setAttachments(before, after, view);
-      if (before && after && levelOf(before) !== levelOf(after))
-        for (const { serviceId } of view.recordsOnNode(id)) services.add(serviceId);
       const hasOtherTunnel = before?.dataPathAddr !== after?.dataPathAddr || !hasSameKey(before, after);
       if (hasOtherTunnel || isDown(before) !== isDown(after)) {
         for (const task of view.recordsOnNode(id)) {

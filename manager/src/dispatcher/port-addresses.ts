@@ -1,6 +1,5 @@
 // Tells the nodes on which addresses they serve a service's published ports, and how IPv6 visitors reach its tasks.
 
-import { levelOf, VISITOR_PATHS } from "@creel/shared/features";
 import type { PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { isIngress, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 
@@ -22,10 +21,8 @@ export function withAddresses(ports: PublishedPort[], tasks: TaskRecord[], view:
   });
 }
 
-function acceptsIpv6Visitors({ taskNetworks, nodeId }: TaskRecord, view: StoreView): boolean {
-  const node = view.node(nodeId);
-  const hasIpv6 = taskNetworks.some(({ networkId }) => view.network(networkId)?.spec?.ipv6);
-  return hasIpv6 && node !== undefined && levelOf(node) >= VISITOR_PATHS.level;
+function acceptsIpv6Visitors({ taskNetworks }: TaskRecord, view: StoreView): boolean {
+  return taskNetworks.some(({ networkId }) => view.network(networkId)?.spec?.ipv6);
 }
 
 /** Returns whether a port's number is on several addresses of the routing mesh. */

@@ -1,5 +1,4 @@
 import { CreelError, type Millis, messageOf } from "@creel/shared";
-import { ANNOUNCED_SHUTDOWNS, nodesWithout } from "@creel/shared/features";
 import type { Hello, ShutdownNotice, ShutdownReply } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import {
   type NodeDescription,
@@ -28,6 +27,7 @@ const MASS_LOSS_GRACE_PERIODS = 12;
 /** A node that has been silent for this many periods when another times out counts as lost together with it. */
 const SILENT_PERIODS = 1.5;
 const SHUTDOWN = "orderly shutdown";
+const TOO_OLD = "its release of Creel is too old";
 
 export interface PresenceOptions extends Pick<CoreContext, "replica" | "clock" | "logger"> {
   batcher: Batcher;
@@ -126,6 +126,14 @@ export class Presence {
     this.onHeartbeat(nodeId);
   }
 
+  /** The node's release is too old for a session. It is down, and its description says why. */
+  async refuse(nodeId: string, description: NodeDescription | undefined): Promise<void> {
+    const node = this.#options.replica.view().node(nodeId);
+    if (node?.description?.featureLevel !== description?.featureLevel)
+      await this.write(nodeId, undefined, description);
+    await this.#markDown(nodeId, TOO_OLD);
+  }
+
   /** The node has applied its assignments, and reported which of its tasks have ended. */
   async confirm(nodeId: string, addr: string): Promise<void> {
     if (!this.#unconfirmed.has(nodeId)) return;
@@ -146,8 +154,7 @@ export class Presence {
     const view = replica.view();
     const node = view.node(nodeId);
     const isLastNode = view.nodes().filter(isReady).length === 1;
-    const isSupported = nodesWithout(ANNOUNCED_SHUTDOWNS, view.nodes()).length === 0;
-    if (!isReady(node) || isLastNode || !isSupported) return { remainingTasks: 0, isIgnored: true };
+    if (!isReady(node) || isLastNode) return { remainingTasks: 0, isIgnored: true };
     this.onHeartbeat(nodeId);
     if (!isShuttingDown(node))
       await this.write(nodeId, {

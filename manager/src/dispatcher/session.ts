@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, elapsed, invalid, type Logger, type Millis, messageOf } from "@creel/shared";
+import { clusterLevel } from "@creel/shared/features";
 import type {
   AgentMessage,
   AttachmentReport,
@@ -12,6 +13,7 @@ import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import type { CoreContext } from "../cluster/context.ts";
 import { errorStatus } from "../cluster/grpc/unary-method.ts";
+import { nodeTooOldError } from "../cluster/membership/feature-level.ts";
 import { withRequiredPorts } from "../orchestration/loops/readiness/readiness.ts";
 import type { Batcher } from "../state/replica/batcher.ts";
 import type { StoreView } from "../state/store/mod.ts";
@@ -86,13 +88,14 @@ export class Session {
     return this.#unacknowledged === 0 ? undefined : this.#sentAt;
   }
 
-  /** Sends the session's first message, and repeats it if the heartbeat period has changed. */
+  /** Sends the session's first message, and repeats it if the heartbeat period or the cluster's version has changed. */
   sendWelcome(view: StoreView): void {
     this.#term ??= this.#context.replica.status().term;
     const value = {
       heartbeatPeriod: heartbeatPeriodOf(view),
       clusterId: view.cluster().id,
       term: this.#term,
+      clusterLevel: view.cluster().featureLevel,
     };
     this.sendSetting({ $case: "welcome", value });
   }
@@ -166,8 +169,7 @@ export class Session {
     const { replica, presence, draining, onReady } = this.#context;
     this.#refuseReplacedMachine(hello);
     this.#state = "joining";
-    this.tracker.takesBackendChanges = hello.takesBackendChanges ?? false;
-    this.tracker.takesPages = hello.takesPages ?? false;
+    await this.#refuseOldRelease(hello);
     this.tracker.data.setHeld(hello.heldData);
     const running = new Set(hello.tasks?.running);
     // never revoke a stop that the node has already begun
@@ -177,6 +179,14 @@ export class Session {
     this.#state = "open";
     this.sendWelcome(replica.view());
     onReady();
+  }
+
+  /** Throws if the node is older than the cluster's version. It would misread its assignments, and could remove tasks that it should keep. */
+  async #refuseOldRelease({ description }: Hello): Promise<void> {
+    const { replica, presence } = this.#context;
+    if (!description || description.featureLevel >= clusterLevel(replica.view().cluster())) return;
+    await presence.refuse(this.nodeId, description);
+    throw nodeTooOldError(description.hostname, replica.view());
   }
 
   /** Throws if the operator has made another machine the node. The leader's own may have been restored from a backup. */

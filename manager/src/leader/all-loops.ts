@@ -2,6 +2,7 @@ import type { Features } from "../feature.ts";
 import { allocator } from "../orchestration/loops/allocator/allocator.ts";
 import { awaitedPorts } from "../orchestration/loops/awaited-ports/awaited-ports.ts";
 import { caRotation } from "../orchestration/loops/ca-rotation/ca-rotation.ts";
+import { clusterVersion } from "../orchestration/loops/cluster-version.ts";
 import { global } from "../orchestration/loops/global/global.ts";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { hostNames } from "../orchestration/loops/identity/host-names.ts";
@@ -44,5 +45,6 @@ export function allLoops(features: Features, { isDryRun = false } = {}): NamedLo
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper },
     { name: "CA rotation", run: caRotation },
+    { name: "cluster version", run: clusterVersion },
   ];
 }

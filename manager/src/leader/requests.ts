@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, type ErrorCode, elapsed, isCreelError, retryOutOfSequence, sleep } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import {
   type ControlReply,
   type ControlRequest,
@@ -12,7 +11,7 @@ import type { CoreContext } from "../cluster/context.ts";
 import { unaryMethod } from "../cluster/grpc/unary-method.ts";
 import { updateCluster } from "../control/cluster.ts";
 import { coreProposalFor } from "../control/core-requests.ts";
-import { checkFeatures, checkOldNodes } from "../control/features.ts";
+import { checkFeatures } from "../control/features.ts";
 import type { Handler, Proposal, RequestContext } from "../control/proposal.ts";
 import { SpecVersions } from "../control/spec-versions.ts";
 import { checkWrites } from "../control/writes.ts";
@@ -89,7 +88,7 @@ export class Control {
     const { replica, peers, clock, features } = this.#options;
     const leader = replica.leaderAddr();
     if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
-    // check here too: an older leader would drop unknown fields, and store objects without validating them
+    // check here too: a leader of the previous release would drop unknown fields
     checkSupported(request, { view: replica.view(), clock }, features);
     const role = NodeRole.NODE_ROLE_MANAGER;
     using peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
@@ -180,10 +179,7 @@ function checkSupported(
   { view, clock }: Pick<RequestContext, "view" | "clock">,
   features: Features,
 ): void {
-  checkOldNodes(request, view);
-  const needs = handlerOf(request, features)?.needs;
-  if (needs) requireFeatures([needs], view.nodes());
-  else checkFeatures(request, view);
+  checkFeatures(request, view, handlerOf(request, features)?.needs);
   if (request.kind?.$case !== "writeObjects") return;
   const checks = features.flatMap(({ writes }) => writes ?? []);
   checkWrites(request.kind.value.writes, checks, { view, clock });

@@ -1,4 +1,5 @@
 import { type Clock, invalid, newId, type Random } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { Availability, Cluster, ClusterSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import { DEFAULT_CERT_LIFE_MS, issueCertificate, newRoot } from "../cluster/ca/certificates.ts";
@@ -44,6 +45,7 @@ export async function newCluster(
   const root = await newRoot(clusterId, clock.now(), random);
   const rootPem = Buffer.from(root.certificate);
   const cluster = Cluster.fromPartial({
+    featureLevel: FEATURE_LEVEL,
     id: clusterId,
     spec,
     rootCa: {

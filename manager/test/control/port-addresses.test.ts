@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { featuresOfService, PORT_ADDRESSES } from "@creel/shared/features";
 import type { Node, PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { checkPortClash } from "../../src/state/store/mod.ts";
+import { findPortClash } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import {
   aNetwork,
@@ -17,8 +16,11 @@ import {
 const on = (hostIp: string, mode = "ingress"): PortConfig => ({ ...aPort(80, 8080, mode), hostIp });
 const publishing = (name: string, ...ports: PortConfig[]): ServiceSpec =>
   aServiceSpec(name, 1, { endpoint: { mode: "vip", ports } });
-const clash = (a: PortConfig, b: PortConfig, nodes: Node[] = [aNode("n1")]) =>
-  checkPortClash([aService("a", publishing("a", a))], "", publishing("b", b), nodes);
+const clash = (a: PortConfig, b: PortConfig) =>
+  findPortClash([aService("a", publishing("a", a))], "", publishing("b", b), {
+    ingressOnly: false,
+    view: new Sim().view,
+  });
 
 function oldNode(): Node {
   const node = aNode("old");
@@ -45,20 +47,17 @@ describe("one port number", () => {
       assert.equal(sim.live("a").length + sim.live("b").length, isRefused ? 1 : 2);
     });
 
-  it("on two addresses needs 0.7.0 on every node, also in the store", () => {
-    assert.throws(() => clash(on("127.0.0.1"), on("10.0.0.1"), [oldNode()]), { code: "nodes_outdated" });
-    const needs = (...ports: PortConfig[]) =>
-      featuresOfService(publishing("a", ...ports)).includes(PORT_ADDRESSES);
-    assert.deepEqual(
-      [needs(on("::1")), needs(on("127.0.0.1"), on("10.0.0.1")), needs(on("127.0.0.1"))],
-      [true, true, false],
-    );
-    for (const node of [aNode("n1"), oldNode()]) {
+  for (const [title, node, isVersioned, stored] of [
+    ["is stored", aNode("n1"), false, 2],
+    ["is refused in a log from when a node could not tell them apart", oldNode(), false, 1],
+    ["is stored beside such a node once the cluster has a version", oldNode(), true, 2],
+  ] as const)
+    it(`on two addresses ${title}`, () => {
       const sim = new Sim();
+      if (isVersioned) sim.cluster();
       sim.apply(putNode(node), putNetwork(aNetwork("w0", "ingress", true)));
       for (const [name, address] of Object.entries({ a: "127.0.0.1", b: "10.0.0.1" }))
         sim.apply(putService(aService(name, publishing(name, on(address)))));
-      assert.equal(sim.view.services().length, node.id === "old" ? 1 : 2);
-    }
-  });
+      assert.equal(sim.view.services().length, stored);
+    });
 });

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -95,16 +94,6 @@ describe("the leader's checks of written objects", () => {
       restore("files", "n1"),
     );
     assert.deepEqual([sim.refusals, sim.view.of(ALERT_RECEIVERS).size], [[], 0]);
-  });
-
-  it("accept an email receiver only once all managers can send email", () => {
-    const url = "smtp://mail.example?from=a@mail.example&to=b@mail.example";
-    const email = ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id: "email", url, format: "email" }));
-    const old = Node.fromPartial({ manager: {}, description: { hostname: "old", featureLevel: 4 } });
-    const view = { of: sim.view.of.bind(sim.view), nodes: () => [old] };
-    assert.throws(() => proposalFor(write([email]), { view } as RequestContext), /by email.*old/s);
-    request(email);
-    assert.equal(sim.view.of(ALERT_RECEIVERS).size, 1);
   });
 
   it("reject operations that do not match the volumes' current state", () => {

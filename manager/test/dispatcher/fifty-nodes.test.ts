@@ -63,7 +63,6 @@ describe("fifty nodes with 5,000 tasks that publish ports", () => {
     endpoints.apply(fullChange(sim.view.index, sim.now), sim.view);
     sim.onApply = (view, changed) => endpoints.apply(changed, view);
     const tracker = new AssignmentTracker("n7");
-    tracker.takesBackendChanges = true;
     const next = () => tracker.next(sim.view, endpoints) ?? assert.fail("nothing is sent");
     const sizeOf = (message: Assignments) => Assignments.encode(message).finish().length;
     assert.ok(sizeOf(next()) < 2e6, "a message may have 64 MB");

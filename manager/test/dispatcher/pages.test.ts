@@ -62,7 +62,6 @@ describe("assignments that are larger than a message", () => {
     entries.clear();
     routing.version = 0;
     tracker = new AssignmentTracker("n1");
-    tracker.takesPages = true;
   });
 
   it("send each task once, and name those that stay in the first message", () => {
@@ -117,12 +116,5 @@ describe("assignments that are larger than a message", () => {
     assert.ok(pages.slice(0, -1).every(({ routingContinues }) => routingContinues));
     const { routingContinues, routing: last } = pages.at(-1)!;
     assert.deepEqual([routingContinues, last!.full, last!.remove], [undefined, true, ["0"]]);
-  });
-
-  it("stay whole for a node before 0.7.0, which would remove the tasks that are missing", () => {
-    tracker.takesPages = false;
-    const ids = ["a", "b", "c"].flatMap((id) => service(id, { labels: LARGE }));
-    const messages = all();
-    assert.deepEqual([messages.length, sentIds(messages)], [1, ids]);
   });
 });

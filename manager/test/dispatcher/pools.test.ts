@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { SetNodeStatus } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { BackendChange } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Backend, Balancer } from "@creel/shared/gen/engine/v1/network.ts";
@@ -200,19 +199,6 @@ describe("the label creel.balance", () => {
       sim.live("w").map(({ id }) => id),
       tasks,
     );
-  });
-
-  it("is refused while any node runs 0.6.0, unless it asks for round robin", () => {
-    const sim = new Web("80", publishing("8080:80"));
-    const { id, description } = sim.view.nodes().find(({ manager }) => !manager) ?? assert.fail();
-    const value = SetNodeStatus.fromPartial({ nodeId: id, description: { ...description, featureLevel: 5 } });
-    sim.apply({ kind: { $case: "setNodeStatus", value } });
-    for (const method of ["sticky", "local"])
-      assert.throws(() => sim.deploy("80", labelled(method)), {
-        code: "nodes_outdated",
-        message: /creel\.balance/,
-      });
-    sim.deploy("80", labelled("round-robin"));
   });
 
   it("cannot combine two methods, and is reported without a virtual IP", () => {

@@ -37,7 +37,7 @@ class Cluster extends Sim {
 }
 
 describe("the ports that nodes are sent", () => {
-  it("lead IPv6 visitors to tasks that have IPv6 on a node of 0.7.0", () => {
+  it("lead IPv6 visitors to tasks that have IPv6", () => {
     const cluster = new Cluster();
     const flags = (ports: PublishedPort[]) => ports.map(({ ipv6Backends }) => ipv6Backends ?? false);
     assert.deepEqual(flags(cluster.publish("a", "four", {})), [false]);
@@ -45,11 +45,6 @@ describe("the ports that nodes are sent", () => {
       true,
       false,
     ]);
-    const { status, description } = cluster.view.node("n1")!;
-    for (const featureLevel of [5, 6]) {
-      cluster.setNode("n1", status, { ...description!, featureLevel });
-      assert.equal(flags(cluster.sent("a"))[0], featureLevel === 6);
-    }
   });
 
   it("are closed on an older node that would fail on their address, or mix two services", () => {

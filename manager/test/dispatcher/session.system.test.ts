@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { fromGrpc } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import {
   type AgentMessage,
   DispatcherClient,
   type DispatcherMessage,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NetworkSpec, NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { connect, LiveIdentity } from "@creel/shared/tls";
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 import { TestAgent } from "../harness/agent.ts";
@@ -192,5 +193,21 @@ describe("dispatcher sessions", () => {
       const value = { id: live.current().nodeId, force: true };
       await cluster.nodes[0]!.manager.control({ kind: { $case: "removeNode", value } });
     }
+  });
+
+  it("gives a node that returns with an older release no assignments, until it is upgraded", async () => {
+    const agent = agents[2]!;
+    const node = () => view().node(agent.live.current().nodeId)!;
+    agent.featureLevel = FEATURE_LEVEL - 1;
+    agent.reconnect();
+    await until("the node to be down", () => node().status?.state === NodeState.NODE_STATE_DOWN);
+    const [batches, { version }] = [agent.batches.length, node().meta!];
+    const refusals = () => agent.errors.filter((code) => code === "node_too_old").length;
+    await until("repeated refusals", () => refusals() >= 3);
+    assert.deepEqual([agent.batches.length, node().meta!.version], [batches, version]);
+    assert.equal(node().description?.featureLevel, FEATURE_LEVEL - 1);
+
+    agent.featureLevel = FEATURE_LEVEL;
+    await until("the node to be ready", () => node().status?.state === NodeState.NODE_STATE_READY);
   });
 });

@@ -56,7 +56,7 @@ describe("projects that migrate together", () => {
   function planned(...drafts: MigrationDraft[]): MigrationDraft[] {
     planGroup(drafts);
     planSpace(drafts);
-    planDiscovery(drafts, true);
+    planDiscovery(drafts);
     return drafts;
   }
   const blockersOf = (drafts: MigrationDraft[]): string =>

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { NodeProblem } from "@creel/shared/gen/cluster/v1/node_problems.ts";
-import { Node, NodeDescription, type NodeStatus, type Place } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeDescription, type NodeStatus, type Place } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
@@ -9,7 +9,7 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { type FailoverGroup, failoverGroups } from "../../src/features/failover/policy.ts";
 import { Sim } from "../support/sim.ts";
-import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 export const MINUTE = 60_000;
 export const PROTECTED = { "creel.failover": "5m", "creel.standby": "1m" };
@@ -79,13 +79,6 @@ export class FailoverCluster extends Sim {
     const { status, description } = this.view.node("n1") ?? assert.fail();
     const places = { places: [{ name: "", condition }] };
     this.setNode("n1", status, NodeDescription.fromPartial({ ...description, places }));
-  }
-
-  addOlderManager(): void {
-    const { description, ...node } = aNode("older");
-    this.apply(
-      putNode(Node.fromPartial({ ...node, manager: {}, description: { ...description, featureLevel: 4 } })),
-    );
   }
 
   /** Marks n1 down. `answersPings` is the result of a later test from another node. */

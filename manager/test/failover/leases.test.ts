@@ -269,12 +269,6 @@ describe("a failover lease", () => {
         [15_000, 15_000, 30_000, 45_000],
       );
     });
-
-    it("it records no such time while a manager has an older release", async () => {
-      cluster.addOlderManager();
-      await leader.renew();
-      assert.equal(cluster.lease.activeUntil, undefined);
-    });
   });
 
   describe("is revoked", () => {

@@ -178,10 +178,4 @@ describe("creel failover promote", () => {
     assert.throws(() => promotionOf(cluster.view, "db", false), /add --accept-loss/);
     assert.equal(promotionOf(cluster.view, "db", true).Snapshot, undefined);
   });
-
-  it("is refused while a manager has an older release", () => {
-    const cluster = new FailoverCluster();
-    cluster.addOlderManager();
-    assert.throws(() => promotionOf(cluster.view, "db", false), /promoting a standby copy/);
-  });
 });

@@ -46,6 +46,7 @@ export class TestAgent {
   readonly errors: string[] = [];
   /** Whether it stops tasks as soon as they are assigned with a final state. */
   stops = true;
+  featureLevel = FEATURE_LEVEL;
   managers: string[];
   role: NodeRole | undefined;
   batches: Assignments[] = [];
@@ -91,6 +92,11 @@ export class TestAgent {
   }
 
   /** Disconnects without a goodbye, like a machine without power. */
+  /** Opens a new session. */
+  reconnect(): void {
+    this.#stream?.cancel();
+  }
+
   stop(): void {
     this.#stopped = true;
     clearInterval(this.#heartbeat);
@@ -124,7 +130,7 @@ export class TestAgent {
           engineLabels: {},
           listeners: [],
           routedSubnets: [],
-          featureLevel: FEATURE_LEVEL,
+          featureLevel: this.featureLevel,
           engineId: "",
           volumesCreatedAt: [],
           ipv6: true,
@@ -186,7 +192,8 @@ export class TestAgent {
     for (const { network } of assignments.setNetworks) {
       if (!this.received.has(network!.id)) this.received.set(network!.id, new ReceivedNetwork());
     }
-    for (const request of assignments.endpoints) this.received.get(request.networkId)?.apply(request);
+    for (const request of assignments.endpoints)
+      this.received.get(request.networkId)?.apply(request, assignments.backendChanges);
     for (const task of assignments.setTasks) this.tasks.set(task.id, task);
     this.#send({ $case: "ack", value: { sequence: assignments.sequence } });
     this.#report(assignments.setTasks);

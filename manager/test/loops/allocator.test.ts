@@ -1,8 +1,18 @@
 import assert from "node:assert/strict";
-import { Node, NodeDescription, type PortConfig, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type PortConfig, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fullNetworks } from "../../src/diagnostics/status/full-networks.ts";
 import { Sim } from "../support/sim.ts";
-import { aNetwork, aNode, aPort, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
+import {
+  aNetwork,
+  aNode,
+  aPort,
+  aService,
+  aServiceSpec,
+  aTaskSpec,
+  putNetwork,
+  putNode,
+  putService,
+} from "../support/specs.ts";
 
 function onNetwork(target: string) {
   return { task: aTaskSpec({ networks: [{ target, aliases: ["alias"] }] }) };
@@ -46,20 +56,19 @@ describe("allocator", () => {
     assert.deepEqual(ports(), [30_003, 30_002]);
   });
 
-  it("opens new ports on IPv6, but those from an earlier release only on request", () => {
+  it("opens new ports on IPv6, but stored ones without the field only on request", () => {
     const sim = new Sim();
-    sim.apply(putNode(Node.fromPartial({ ...aNode("n1"), manager: {} })));
-    const runLevel = (featureLevel: number) =>
-      sim.setNode("n1", undefined, NodeDescription.fromPartial({ featureLevel }));
     const publish = (name: string, ...ports: PortConfig[]) => {
       sim.service(name, aServiceSpec(name, 0, { endpoint: { mode: "vip", ports } }));
       sim.settle();
       return sim.view.service(name)?.ports.map(({ ipv6 }) => ipv6 === true);
     };
     sim.apply(putNetwork(aNetwork("w0", "ingress", true)));
-    runLevel(4);
+    const ports = [aPort(80, 8080)];
+    sim.apply(
+      putService({ ...aService("old", aServiceSpec("old", 0, { endpoint: { mode: "vip", ports } })), ports }),
+    );
     assert.deepEqual(publish("old", aPort(80, 8080)), [false]);
-    runLevel(5);
     assert.deepEqual(publish("old", aPort(80, 8080), aPort(81)), [false, false]);
     assert.deepEqual(publish("old", aPort(80, 8081)), [false]);
     assert.deepEqual(publish("old", { ...aPort(80, 8081), ipv6: true }), [true]);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { ManagerInfo, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { write } from "@creel/shared/kind";
 import { HOST_NAMES } from "@creel/shared/kinds/host-names";
 import { AssignmentTracker } from "../../src/dispatcher/assignments.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
-import { aNode, putNode } from "../support/specs.ts";
 
 const DATA = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
 const db = (image = "db:1", container: object = DATA) => service("db", image, { container });
@@ -163,16 +163,14 @@ describe("the host name of a replica", () => {
     assert.notEqual(names[0], names[1]);
   });
 
-  it("is preserved by an upgrade without a restart, and outlives the service", () => {
-    const cluster = new Cluster();
-    const manager = aNode("m", { manager: ManagerInfo.fromPartial({}) });
-    manager.spec.role = NodeRole.NODE_ROLE_MANAGER;
-    cluster.apply(putNode({ ...manager, description: { ...manager.description!, featureLevel: 4 } }));
-    cluster.up([db()]);
+  it("is taken from a container that ran without a record, and outlives the service", () => {
+    const cluster = deployed(db());
+    const { id, containerId, serviceId, group } = cluster.running("db")[0]!;
+    cluster.apply(write([HOST_NAMES.remove(group.serviceName)]));
     assert.equal(hostname(cluster), "");
-    const { id, containerId, serviceId } = cluster.running("db")[0]!;
 
-    cluster.setNode("m", manager.status, { ...cluster.view.node("m")!.description!, featureLevel: 5 });
+    const { nodeId } = cluster.running("db")[0]!;
+    cluster.setNode(nodeId, { ...cluster.view.node(nodeId)!.status!, since: cluster.now });
     cluster.up([db()]);
     assert.equal(cluster.running("db")[0]!.id, id);
     cluster.up([db("db:2")]);

@@ -1,10 +1,5 @@
 import assert from "node:assert/strict";
-import {
-  ManagerInfo,
-  type ServiceSpec,
-  TaskState,
-  UpdateConfig,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type ServiceSpec, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { fullChange, isFinished, type TaskRecord } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
@@ -127,13 +122,4 @@ describe("the address of a replica", () => {
       assert.notEqual(sim.address, addressOf(sim.first));
       assert.equal(sim.view.service("web")?.updateStatus?.state, "completed");
     });
-
-  it("is not shared while a manager of 0.6.0 could become the leader", () => {
-    const sim = new Replica();
-    const node = aNode("old", { manager: ManagerInfo.fromPartial({}) });
-    sim.apply(putNode({ ...node, description: { ...node.description!, featureLevel: 5 } }));
-    sim.service("web", sim.spec("web:2", "n1"));
-    sim.run(20_000);
-    assert.notEqual(sim.address, addressOf(sim.first));
-  });
 });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { featuresOfService, requireFeatures } from "@creel/shared/features";
-import { Availability, ManagerInfo, NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { whyService } from "../../src/diagnostics/why/service.ts";
@@ -140,20 +139,5 @@ describe("service affinity", () => {
     assert.deepEqual([error?.kind, error?.text.endsWith("both name db")], ["error", true]);
     const [unused] = policyOf({ name: "agent", labels, mode: { $case: "global", value: {} } }).issues;
     assert.match(unused?.text ?? "", /runs on every node, so creel.affinity.near has no effect/);
-  });
-
-  it("needs 0.7.0 on the managers, but not on workers", () => {
-    const sim = new Shop().add("web", 1, { near: "db" });
-    const features = featuresOfService(sim.view.service("web")?.spec);
-    const old = {
-      ...aNode("old"),
-      description: NodeDescription.fromPartial({ hostname: "old", featureLevel: 5 }),
-    };
-    requireFeatures(features, [old]);
-    const manager = { ...old, manager: ManagerInfo.fromPartial({}) };
-    assert.throws(() => requireFeatures(features, [manager]), {
-      code: "managers_outdated",
-      message: /service affinity/,
-    });
   });
 });

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { FEATURE_LEVEL, OLDEST_PEER_LEVEL } from "@creel/shared/features";
 import {
   Availability,
   Node,
@@ -45,8 +44,6 @@ function arrange({
   return [requirements, info];
 }
 
-const feature = (level: number) => ({ what: "a feature", level });
-const tooOld = { featureLevel: OLDEST_PEER_LEVEL - 1 };
 const constraints = (...all: string[]) => ({ spec: { placement: { constraints: all } } });
 const platform = (architecture: string) => ({
   spec: { placement: { platforms: [{ os: "linux", architecture }] } },
@@ -67,10 +64,6 @@ const twoPerNode = { spec: { placement: { maxReplicas: 2 } } };
 const TABLE: [string, Scene, string?][] = [
   ["is active", {}],
   ["is paused", { availability: Availability.AVAILABILITY_PAUSE }, "ready"],
-  ["has just the release that the task needs", { needs: { features: [feature(FEATURE_LEVEL)] } }],
-  ["lacks one of its features", { needs: { features: [feature(1), feature(FEATURE_LEVEL + 1)] } }, "release"],
-  ["is too old for new tasks", { node: tooOld }, "release"],
-  ["is too old, but has run this task", { node: tooOld, needs: { hasRunOn: () => true } }],
   ["lacks one of its plugins", { needs: { plugins: ["Volume/local", "Volume/nas"] } }, "plugin"],
   ["has its plugins", { needs: { plugins: ["Volume/local"] } }],
   ["can encrypt its network", { needs: { encrypted: true } }],

@@ -8,7 +8,6 @@ import { DASHBOARD_LOGINS, DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import { USERS } from "@creel/shared/kinds/users";
 import { selfSignedCa, serialNumber, signLeaf } from "../../src/cluster/ca/certificates.ts";
 import { exportKey, newKeys, x509 } from "../../src/cluster/ca/signing-keys.ts";
-import { requireLevelOfManager } from "../../src/cluster/membership/feature-level.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { loginWarnings } from "../../src/features/dashboard/warnings.ts";
 import { listRoutes } from "../../src/features/sites/list.ts";
@@ -130,20 +129,6 @@ describe("the dashboard's route", () => {
       [`route/${HOST}/`],
     );
     assert.match(listRoutes(cluster.view)[1]!.Error!, /\(dashboard\) has this host/);
-  });
-
-  it("needs managers of feature level 6, but no such workers", () => {
-    const setLevel = (id: string, featureLevel: number) =>
-      cluster.setNode(id, undefined, { ...cluster.view.node(id)!.description!, featureLevel });
-    setLevel("w", 5);
-    setLevel("m3", 5);
-    assert.throws(() => cluster.put(address()), /publishing the dashboard.*m3/s);
-    setLevel("m3", 6);
-    cluster.put(address());
-    assert.throws(
-      () => requireLevelOfManager(cluster.view.node("w")!, 5, cluster.view),
-      /publishing the dashboard/,
-    );
   });
 
   it("has at most 10 logins of a user, and each passkey once", () => {

@@ -44,7 +44,6 @@ class Site extends Cluster {
     for (const { id, status, description } of this.view.nodes())
       this.setNode(id, status, {
         ...description!,
-        featureLevel: 3,
         port: 2377,
         proxyKey: hasProxy ? id : "",
       });

@@ -54,15 +54,6 @@ describe("the rules of routes", () => {
     assert.equal(sites.sent("b.example/").rules, undefined);
   });
 
-  it("reject any http2 label while a node runs 0.4.0, which would drop the service's routes", () => {
-    const sites = new Sites();
-    const { status, description } = sites.view.node("w") ?? assert.fail();
-    sites.setNode("w", status, { ...(description ?? assert.fail()), featureLevel: 3 });
-    for (const http2 of ["true", "false"])
-      assert.throws(() => sites.add("a", { hosts: "a.example", http2 }), { code: "nodes_outdated" });
-    sites.add("a", { hosts: "a.example" });
-  });
-
   it("do not resolve to a same-named service that another stack or an admin creates later", () => {
     const sites = new Sites();
     const asked = () => sites.sent("a.example/").rules?.forwardAuth?.serviceId;

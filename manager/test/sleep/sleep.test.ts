@@ -101,14 +101,6 @@ describe("a service with a minimum of 0", () => {
     await sim.asleep("web");
   });
 
-  it("wakes when a node joins whose proxy is too old to request a wake", async () => {
-    const sim = await sleeping(site("web"));
-    const { status, description } = sim.view.node("c") ?? assert.fail();
-    sim.setNode("c", status, description && { ...description, featureLevel: 2 });
-    await sim.pass(5 * IDLE_MS);
-    assert.deepEqual(sim.log, ["web starts", "web runs"]);
-  });
-
   it("is not woken when its rule scales it down to one replica", async () => {
     const three = { mode: { $case: "replicated", value: { replicas: 3 } } } as const;
     const sim = await deployed(site("web", "web:1", { "creel.scale.max": "3" }, three));

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CancelDeployments } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded, MANUAL_CHANGES } from "@creel/shared/kinds/deployment";
-import { putNode } from "../support/specs.ts";
 import { Cluster, service } from "./cluster.ts";
 
 const shop = (version: number, migration = `migrate:${version}`) => [
@@ -126,26 +125,6 @@ describe("behind a migration that hangs", () => {
       [sim.finish(), sim.versions],
       ["completed failed cancelled completed", "web:3 worker:3"],
     );
-  });
-
-  it("nothing is cancelled while a manager is too old", () => {
-    const sim = Shop.hung();
-    const node = sim.view.node("a") ?? assert.fail();
-    sim.apply(
-      putNode(
-        Node.fromPartial({
-          ...node,
-          id: "old",
-          manager: {},
-          description: { ...node.description, featureLevel: 3 },
-        }),
-      ),
-    );
-    assert.throws(() => sim.cancel(), { code: "managers_outdated" });
-    assert.throws(() => sim.start(shop(3), { immediate: true }), { code: "managers_outdated" });
-    sim.start(undefined);
-    sim.short.add("hangs");
-    assert.equal(sim.finish(), "completed completed completed");
   });
 });
 

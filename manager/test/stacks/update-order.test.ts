@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
-import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
@@ -50,16 +49,10 @@ function web(image: string, { mounts = [], ports = [[80, 80]], order = "", repli
 }
 
 /** Deploys one version after the other. Returns the planned order, and whether a replica ever ran in both versions. */
-function release(
-  current: Version,
-  next: Version,
-  featureLevel = FEATURE_LEVEL,
-): { planned: string; overlapped: boolean } {
+function release(current: Version, next: Version): { planned: string; overlapped: boolean } {
   const sim = new Cluster();
   sim.request("createNetwork", { spec: NetworkSpec.fromPartial({ name: "ingress", ingress: true }) });
   sim.settle();
-  const { status, description } = sim.view.node("c")!;
-  sim.setNode("c", status, { ...description!, featureLevel });
   const [before, after] = [web("web:1", current), web("web:2", next)];
   sim.up([before], { immediate: true });
   const stack = contextIn([after] as Parameters<typeof contextIn>[0], "s_web", sim.view);
@@ -143,14 +136,6 @@ describe("the order of a release", () => {
           ],
         },
       ).overlapped,
-    );
-  });
-
-  it("is stop-first for a new port while a node runs 0.6.0", () => {
-    const { planned, overlapped } = release({}, { ports: [[80, 81]] }, 5);
-    assert.deepEqual(
-      [planned, overlapped],
-      ["stop-first: has a new port, and a node is older than 0.7.0", false],
     );
   });
 });

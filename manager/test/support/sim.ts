@@ -98,7 +98,10 @@ export class Sim {
     this.apply({
       kind: {
         $case: "putCluster",
-        value: { cluster: Cluster.fromPartial({ id: "c", spec: { taskHistoryLimit } }), ifVersion: 0 },
+        value: {
+          cluster: Cluster.fromPartial({ id: "c", featureLevel: FEATURE_LEVEL, spec: { taskHistoryLimit } }),
+          ifVersion: 0,
+        },
       },
     });
   }

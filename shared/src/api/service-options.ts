@@ -21,8 +21,6 @@ interface Row {
   role: "deployer" | "admin";
   /** The option grants root on a node: with any value (`true`), or with the given value. */
   givesRoot?: true | string;
-  /** For an option that a supported older release lacks. See `Feature`. */
-  feature?: { what: string; level: number };
 }
 
 const HOST_ACCESS = "(requires swarm update --host-access)";

@@ -429,11 +429,15 @@ export const ERRORS = {
     ...PRECONDITION,
     text: "the data of volume {name} is missing on this node: the volume was removed, or created again",
   },
-  managers_outdated: {
+  nodes_outdated: {
     ...PRECONDITION,
-    text: "{what} needs a newer release of Creel on these managers: {nodes}",
+    text: "{what} needs a newer release of Creel on these nodes: {nodes}",
+    hint: "run creel cluster upgrade, and remove the nodes that will not return with creel node rm",
   },
-  nodes_outdated: { ...PRECONDITION, text: "{what} needs a newer release of Creel on these nodes: {nodes}" },
+  node_too_old: {
+    ...PRECONDITION,
+    text: "Creel on {node} is too old for this cluster: install {version} or newer there",
+  },
   release_too_old: {
     ...PRECONDITION,
     text: "Creel on {nodes} is older than {oldest}, the oldest release that works with this one: first run creel cluster upgrade MACHINE... with the client of {oldest}, and then again with the current client",

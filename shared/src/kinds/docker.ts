@@ -7,23 +7,12 @@ import {
   SecondWriter,
 } from "../gen/creel/cluster/v1/docker.ts";
 import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
-import type { Feature } from "../release/features.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 /** The original container state of each stack that was migrated from Docker. */
 export const DOCKER_ORIGINS: Kind<DockerOrigin> = defineKind("docker-origin", DockerOrigin);
 /** Docker's containers that write to the databases of services. */
 export const SECOND_WRITERS: Kind<SecondWriter> = defineKind("second-writer", SecondWriter);
-
-/** The feature level at which nodes can inspect their local dockerd. */
-export const MIGRATING: Feature = { what: "a migration from or to Docker", level: 4, everywhere: true };
-
-/** The feature level for migrating several stacks together, including their proxy and site checks. */
-export const MIGRATING_GROUPS: Feature = {
-  what: "a migration of connected projects",
-  level: 5,
-  everywhere: true,
-};
 
 /** The networks that Docker creates itself. */
 export const PREDEFINED_NETWORKS: string[] = ["bridge", "host", "none", "ingress", "docker_gwbridge"];
@@ -32,9 +21,6 @@ export const PREDEFINED_NETWORKS: string[] = ["bridge", "host", "none", "ingress
 export function stacksOf(subject: string, { plan, deploymentId, connected }: Migration): MigratedStack[] {
   return [{ stack: subject, plan, deploymentId }, ...connected];
 }
-
-/** The feature level at which nodes report Docker's `inspect` output and transfer writable layers. */
-export const EXACT_MIGRATION: Feature = { what: "migrating a container's files", level: 5, everywhere: true };
 
 /**
  * A container's writable file mounts that the client uploads for the service. Among writable mounts, only files have a digest.

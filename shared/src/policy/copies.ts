@@ -112,8 +112,5 @@ function overlapConflict(current: Version, next: Version, contested: Mount[]): s
   const isCalled = copies.wantsStartFirst || (next.discoveryMs > 0 && next.data.written.length === 0);
   if (!next.servesVisitors && !(role.kind === "server" && role.clients !== "visitors" && isCalled))
     return "has no port or route to keep serving";
-  const isNew = (port: Port) => current.ports.every(({ targetPort }) => targetPort !== port.targetPort);
-  return stack.hasOldNodes && next.ports.some(isNew)
-    ? "has a new port, and a node is older than 0.7.0"
-    : undefined;
+  return undefined;
 }

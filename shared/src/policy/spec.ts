@@ -4,7 +4,6 @@ import { MAC_ADDRESS } from "../docker/interface-options.ts";
 import { joinedServices, STACK_LABEL } from "../docker/stack.ts";
 import type {
   ContainerSpec,
-  Node,
   PortConfig,
   Service,
   ServiceSpec,
@@ -34,8 +33,6 @@ export interface StackContext {
   dependsOn?: Dependency[];
   /** Another service runs in its namespaces. */
   isJoined?: boolean;
-  /** A node has one list of backends for all ports, and would send a new port's connections to old tasks. */
-  hasOldNodes?: boolean;
   /** It has `restart: "no"` and one replica, and exposes no port. */
   looksOneOff: boolean;
 }
@@ -44,7 +41,7 @@ export interface StackContext {
 export function contextIn(
   stack: StackService[],
   name: string,
-  cluster?: { nodes(): Node[]; services(): Service[] },
+  cluster?: { services(): Service[] },
 ): StackContext | undefined {
   const own = stack.find(({ spec }) => spec.name === name);
   if (!own) return undefined;
@@ -56,7 +53,6 @@ export function contextIn(
     isJoined: [...stack, ...(cluster?.services() ?? [])].some(({ spec }) =>
       joinedServices(spec.task.container).includes(name),
     ),
-    hasOldNodes: cluster?.nodes().some(({ description }) => description && description.featureLevel < 6),
     looksOneOff: own.mayKeepRunning,
   };
 }

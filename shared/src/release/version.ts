@@ -4,8 +4,8 @@ import { CreelError } from "../errors/error.ts";
 /** The version of this release. Cargo.toml repeats it, which a test checks. */
 export const VERSION: string = manifest.version;
 
-/** The oldest release whose nodes work with this release's nodes and client. It accepts all earlier ones as peers. */
-export const OLDEST_PEER = "0.4.0";
+/** The oldest release whose nodes work with this release's nodes and client. */
+export const OLDEST_PEER = "0.7.0";
 
 /** Whether a node's version is known to be older than {@link OLDEST_PEER}. */
 export function isVersionTooOld(version: string | undefined): boolean {

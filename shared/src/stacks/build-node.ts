@@ -1,7 +1,6 @@
 import { hostnameOf } from "../cluster/node-name.ts";
 import { Availability, type Node, NodeState } from "../gen/creel/cluster/v1/objects.ts";
 import { architectureOf } from "../host/architecture.ts";
-import { BUILD_NODES, levelOf } from "../release/features.ts";
 import { compareIds } from "../util/ids.ts";
 
 /** With the value `true`, the builds of `creel up` run on this node. */
@@ -27,7 +26,6 @@ function problemOf(node: Node, manager: Node | undefined): string | undefined {
     return `its label ${BUILD_NODE_LABEL} must be true or false`;
   if (node.status?.state !== NodeState.NODE_STATE_READY) return "it is down";
   if (node.spec.availability === Availability.AVAILABILITY_DRAIN) return "it is drained";
-  if (levelOf(node) < BUILD_NODES.level) return "it needs Creel 0.6.0 or newer";
   // an image's platform must not depend on whether the build node is up
   const [own, wanted] = [node, manager].map((each) =>
     architectureOf(each?.description?.platform?.architecture ?? ""),

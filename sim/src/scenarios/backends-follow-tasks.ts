@@ -13,28 +13,18 @@ const web = (replicas: number): ServiceSpec =>
 
 /** The leader sends only backend changes, so a node that misses one would stay out of date. */
 export const backendsFollowTasks: Scenario = {
-  name: "every node has a service's backends after lost and repeated changes, restarts and new leaders, also beside an older release",
+  name: "every node has a service's backends after lost and repeated changes, restarts and new leaders",
   async run() {
     const world = new World(3, { managers: 3, workers: 3 });
-    const [older, repeating, losing] = [
-      world.machine("node4"),
-      world.machine("node5"),
-      world.machine("node6"),
-    ];
+    const [repeating, losing] = [world.machine("node5"), world.machine("node6")];
     const seen = { changes: 0, lost: 0 };
     let isLosing = false;
-    // If either side runs an older release, the leader does not learn that the node accepts incremental changes.
-    world.rpc.fromAgent = (machine, { kind }) =>
-      machine === older.name && kind?.$case === "hello"
-        ? { kind: { ...kind, value: { ...kind.value, takesBackendChanges: undefined } } }
-        : { kind };
     world.rpc.toAgent = (machine, message) => {
       const { kind } = message;
       // a stream that loses a message loses all later ones
       if (machine === losing.name && isLosing) return [];
       if (kind?.$case !== "assignments" || kind.value.backendChanges.length === 0) return [message];
       seen.changes++;
-      if (machine === older.name) world.fail("a node of an older release gets changes of backends");
       if (machine !== losing.name || seen.lost >= 3)
         return machine === repeating.name ? [message, message] : [message];
       seen.lost++;

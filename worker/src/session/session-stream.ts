@@ -34,6 +34,8 @@ export interface SessionHandlers {
   assign(assignments: Assignments): Promise<void>;
   /** The managers' addresses have changed. */
   onManagers(addrs: string[]): void;
+  /** The cluster's version, if the leader has stored one. */
+  onClusterLevel?(level: number): void;
   onRole(role: NodeRole): void;
   onTrustedRoots(roots: string): void;
   onPlugins?(plugins: ClusterPlugin[]): void;
@@ -189,8 +191,9 @@ export class SessionStream {
     }
   }
 
-  /** The leader confirms the session, or changes the heartbeat period of an established one. */
-  #welcome({ heartbeatPeriod, term }: Welcome): void {
+  /** The leader confirms the session, or changes the heartbeat period or the cluster's version. */
+  #welcome({ heartbeatPeriod, term, clusterLevel }: Welcome): void {
+    if (clusterLevel !== undefined) this.#options.handlers.onClusterLevel?.(clusterLevel);
     this.#term = term;
     this.#heartbeatMs = heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
     this.#closeAfter(MAX_SILENT_PERIODS * this.#heartbeatMs);

@@ -9,6 +9,7 @@ import {
   type Random,
   systemClock,
 } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { CaClient, type CaServer, CaService, type IssueReply } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { type Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -112,7 +113,12 @@ async function requestWithToken(addr: string, root: string, options: JoinOptions
   const { key, csr } = await newCertificateRequest();
   using client = openClient(CaClient, addr, oneWayTlsCredentials(root, { role: NodeRole.NODE_ROLE_MANAGER }));
   const { availability } = options;
-  const request = { csr: Buffer.from(csr), token: options.token.trim(), availability };
+  const request = {
+    csr: Buffer.from(csr),
+    token: options.token.trim(),
+    availability,
+    featureLevel: FEATURE_LEVEL,
+  };
   const reply = await callsTo(client, addr).issue(request);
   return { identity: identityFrom(reply, key), dataPathPort: reply.dataPathPort };
 }

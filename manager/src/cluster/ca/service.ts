@@ -1,5 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { CreelError, invalid, type Millis, newId } from "@creel/shared";
+import { OLDEST_PEER_LEVEL } from "@creel/shared/features";
 import type {
   CaServer,
   IssueReply,
@@ -18,6 +19,7 @@ import { type Identity, issuerOf, roleName } from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 import type { CoreContext } from "../context.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
+import { requireClusterLevel } from "../membership/feature-level.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { DEFAULT_CERT_LIFE_MS, type issueCertificate, newCertificateRequest } from "./certificates.ts";
 import { authenticateRecertify, checkLatestCertificate } from "./expired.ts";
@@ -107,6 +109,7 @@ export class CertificateAuthority {
     const { replica, random, logger } = this.#context;
     replica.requireLeader();
     const role = roleForToken(request.token, this.#root(), this.#context.clock.now());
+    requireClusterLevel("this machine", request.featureLevel ?? OLDEST_PEER_LEVEL, replica.view());
     const id = newId(random);
     const reply = await issueFor(replica.view().cluster(), { nodeId: id, role }, request.csr, this.#context);
     await replica.commit([

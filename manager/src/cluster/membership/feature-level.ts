@@ -1,24 +1,14 @@
 import { CreelError } from "@creel/shared";
-import {
-  featuresOfCluster,
-  featuresOfService,
-  OLDEST_PEER_LEVEL,
-  SHARED_DASHBOARD,
-} from "@creel/shared/features";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { dashboardOf } from "@creel/shared/kinds/dashboard";
-import { hostnameOf } from "@creel/shared/node-name";
-import { tooOldError } from "@creel/shared/version";
+import { clusterLevel, versionOfLevel } from "@creel/shared/features";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Throws if a prospective manager's feature level is too low to preserve all of the stored state. */
-export function requireLevelOfManager(node: Node, level: number, view: StoreView): void {
-  if (level < OLDEST_PEER_LEVEL) throw tooOldError([hostnameOf(node)]);
-  const unsupported = [
-    ...featuresOfCluster(view.cluster().spec),
-    ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
-    ...(dashboardOf(view) ? [SHARED_DASHBOARD] : []),
-  ].find((feature) => feature.level > level);
-  const nodes = hostnameOf(node);
-  if (unsupported) throw new CreelError("managers_outdated", { what: unsupported.what, nodes });
+/** The error for a node whose release is older than the cluster's version. */
+export function nodeTooOldError(name: string, view: StoreView): CreelError {
+  const version = versionOfLevel(clusterLevel(view.cluster()));
+  return new CreelError("node_too_old", { node: name, version });
+}
+
+/** Throws if a release of this level cannot be a node of the cluster. */
+export function requireClusterLevel(name: string, level: number, view: StoreView): void {
+  if (level < clusterLevel(view.cluster())) throw nodeTooOldError(name, view);
 }

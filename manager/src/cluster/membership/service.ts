@@ -10,13 +10,14 @@ import {
   type RemovalCheckRequest,
 } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 import type { RaftServer } from "node-raft-server";
 import type { CoreContext } from "../context.ts";
 import { peerHost } from "../grpc/addresses.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
-import { requireLevelOfManager } from "./feature-level.ts";
+import { requireClusterLevel } from "./feature-level.ts";
 import { effectiveRole } from "./roles.ts";
 
 /** Adds managers to the Raft group and removes them. Only the leader serves these requests. */
@@ -78,7 +79,7 @@ export class Membership {
     if (node.spec?.role !== NodeRole.NODE_ROLE_MANAGER) {
       throw new CreelError("permission_denied", { role: "demoted manager", method: "Membership/Join" });
     }
-    requireLevelOfManager(node, request.featureLevel ?? 0, replica.view());
+    requireClusterLevel(hostnameOf(node), request.featureLevel, replica.view());
     const id = newRaftId(random, raft);
     this.joining.add(id);
     this.rejoining.add(nodeId);

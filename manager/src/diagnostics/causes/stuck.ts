@@ -74,7 +74,7 @@ export function awaitedPortText(view: StoreView, { id, spec }: Service): string 
   if (!spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return "";
   const clash = findPortClash(view.services(), id, withRequestedPorts(spec), {
     ingressOnly: false,
-    nodes: view.nodes(),
+    view,
   });
   return clash
     ? `port ${clash.port} is published by service ${clash.service}: one of them needs another port`

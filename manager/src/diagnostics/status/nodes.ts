@@ -6,7 +6,7 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeText } from "@creel/shared/places";
-import { tooOldError } from "@creel/shared/version";
+import { nodeTooOldError } from "../../cluster/membership/feature-level.ts";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { diskProblems } from "../../state/locations/places.ts";
 import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../../state/store/mod.ts";
@@ -58,7 +58,22 @@ export function detectNodeProblems(context: DiagnosticContext): DetectedProblem[
     if (hasLeft(node) || isSwitchedOff) return [];
     const Subject = nodeSubject(node);
     const problems: DetectedProblem[] = [];
-    if (!isReady(node)) {
+    if (isTooOld(node, view)) {
+      problems.push({
+        // the problems of its tasks name this id as their cause
+        ID: nodeDownId(node.id),
+        Kind: "node-too-old",
+        Severity: "critical",
+        Subject,
+        Summary: `${Subject.Name} runs a release of Creel that is too old`,
+        since: node.status?.since || now,
+        alertDelay: ALERT_DELAY_MS,
+        causes: () => [
+          nodeTooOldError(Subject.Name, view).message,
+          "until then it counts as down, although its containers may keep running",
+        ],
+      });
+    } else if (!isReady(node)) {
       const state = isDown(node) ? "is down" : "has not connected yet";
       const isExpected = isRebooting(node, now);
       problems.push({
@@ -80,21 +95,6 @@ export function detectNodeProblems(context: DiagnosticContext): DetectedProblem[
             ).reverse(),
           ];
         },
-      });
-    }
-    if (isReady(node) && isTooOld(node)) {
-      problems.push({
-        ID: `release/${node.id}`,
-        Kind: "node-too-old",
-        Severity: "critical",
-        Subject,
-        Summary: `${Subject.Name} runs an unsupported release of Creel`,
-        since: node.status?.since ?? now,
-        alertDelay: ALERT_DELAY_MS,
-        causes: () => [
-          tooOldError([Subject.Name]).message,
-          "its tasks keep running, but its volumes are not backed up, and services cannot be changed",
-        ],
       });
     }
     return [...problems, ...detectDiskProblems(view, node)];

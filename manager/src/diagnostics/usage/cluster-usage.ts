@@ -1,6 +1,5 @@
 import { type Clock, maxOf } from "@creel/shared";
 import type { ClusterStats, MissingNode, Usage, UsageHistory } from "@creel/shared/api/usage";
-import { nodesWithout, WEEK_OF_METRICS } from "@creel/shared/features";
 import { type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -84,14 +83,10 @@ export class ClusterUsage {
     const start = (Math.floor(this.#clock.now() / 1000 / step) - count) * step;
     const nodes = view.nodes().filter(({ id }) => nodeId === "" || id === nodeId);
     const request = { series, step, count };
-    const outdated = resolution === RESOLUTIONS[2] ? nodesWithout(WEEK_OF_METRICS, nodes) : [];
     const [{ responses, missing }, Load] = await Promise.all([
       this.#usage.callAll(nodes, (calls) => calls.history(request)),
       nodeId === "" ? this.#loadHistory(view, request) : undefined,
     ]);
-    for (const { node } of responses)
-      if (outdated.includes(node))
-        missing.push({ Node: hostnameOf(node), Reason: "its release keeps only 6 hours" });
     const Values = columnsOf(responses, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
     return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
   }

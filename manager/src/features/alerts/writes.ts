@@ -1,6 +1,5 @@
 import { conflict, invalid } from "@creel/shared";
 import type { AlertFormat } from "@creel/shared/api/alerts";
-import { EMAIL_ALERTS, requireFeatures } from "@creel/shared/features";
 import { ALERT_RECEIVERS, ALERT_SILENCES, MAX_SILENCE_DAYS } from "@creel/shared/kinds/alerts";
 import { parseSmtpUrl } from "@creel/shared/smtp-url";
 import { type WriteCheck, writable } from "../../control/writes.ts";
@@ -13,10 +12,8 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 /** Validates users' writes of receivers and silences. */
 export const ALERT_WRITES: WriteCheck[] = [
   writable(ALERT_RECEIVERS, ({ id, url, format }, _, { view }) => {
-    if (format === "email") {
-      parseSmtpUrl(url);
-      requireFeatures([EMAIL_ALERTS], view.nodes());
-    } else if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ""))
+    if (format === "email") parseSmtpUrl(url);
+    else if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ""))
       throw invalid(
         "a receiver's URL must begin with https:// or http://, or for email with smtp:// or smtps://",
       );

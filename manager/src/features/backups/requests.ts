@@ -1,7 +1,6 @@
 // Checks requests for backups, restores and moves, and makes their operations.
 
 import { CreelError, conflict, isNonEmpty, type Millis, type NonEmpty } from "@creel/shared";
-import { requireSupported } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
@@ -98,7 +97,6 @@ export function moveOf(
         `volume ${each.name} cannot be copied from ${each.hostname} (${each.state}): creel backup restore ${each.name} uses its backup`,
       );
   }
-  requireSupported([view.node(instance.nodeId)!]);
   if (nodes.toNodeId === instance.nodeId) throw conflict(`volume ${name} is on ${instance.hostname} already`);
   const toNodeId = nodes.toNodeId ?? chooseTarget(view, all, now);
   requireTarget(view, toNodeId, all, now);

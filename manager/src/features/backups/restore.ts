@@ -3,13 +3,6 @@
 import { posix } from "node:path";
 import { CreelError, conflict, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
-import {
-  type Feature,
-  nodesWithout,
-  PROMOTION,
-  requireFeatures,
-  requireSupported,
-} from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { createdPaths, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { classifyPath } from "@creel/shared/mount-kinds";
@@ -35,9 +28,6 @@ import { chooseTarget, requireTarget } from "./targets.ts";
 import { formatVolumeName, isLost, type VolumeInstance } from "./volume-instance.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
-
-/** Older managers replay WAL only into the first volume of a restore. */
-const SEVERAL_REPLAYS: Feature = { what: "restoring several databases together", level: 4 };
 
 /** `promotes`: the operator wants the service on its standby node, with its latest data. */
 export type RestoreRequest = RestoreVolumeRequest & { promotes?: boolean };
@@ -140,7 +130,6 @@ function operationOf(
   time: Millis = 0,
 ): Operation {
   const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
-  if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
   if (!request.AcceptLoss && fromNodeId) rejectIfStillServing(view, volumes, fromNodeId);
   if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
   return Operation.fromPartial({
@@ -162,7 +151,7 @@ function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""):
     (each) => each.nodeId === fromNodeId && each.state === "present" && isLost(view, each),
   );
   const wantsNewest = !request.Snapshot && !request.To;
-  return hasFailed && wantsNewest && nodesWithout(PROMOTION, view.nodes()).length === 0 ? "tried" : undefined;
+  return hasFailed && wantsNewest ? "tried" : undefined;
 }
 
 /** A node that is marked down may still be serving the original. */
@@ -221,8 +210,7 @@ export function checkRestore(
     );
   const node = view.node(toNodeId);
   const isInPlace = toNodeId === replaced?.nodeId && isReady(node) && !placeBlockingRestore(node, name);
-  if (node && isInPlace) requireSupported([node]);
-  else requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
+  if (!isInPlace) requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
 }
 
 /** Where these volumes are, or are being restored. */

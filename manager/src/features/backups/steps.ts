@@ -1,5 +1,4 @@
 import { CreelError } from "@creel/shared";
-import { requireSupported } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeVolumesServer,
@@ -31,7 +30,6 @@ export async function runVolumeStep(
   kind: Step["kind"],
   { onProgress, signal, timeoutMs = STEP_TIMEOUT_MS, ...fields }: StepOptions = {},
 ): Promise<StepResult> {
-  requireSupported([node]);
   const addr = nodeAddress(node);
   using peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
   const request = { operationId: "", version: 0, repository: undefined, kind, ...fields };

@@ -1,7 +1,6 @@
 // Chooses and validates the target node of a volume move or restore.
 
 import { conflict, type Millis, type NonEmpty } from "@creel/shared";
-import { isTooOld } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -50,7 +49,6 @@ function rejectionReason(
 ): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
-  if (isTooOld(node)) return `${name} needs a newer release of Creel`;
   const [place] = volumes.flatMap((volume) => placeBlockingRestore(node, volume.name) ?? []);
   if (place) return placeText(place, name);
   const taken = volumes.find((volume) =>

@@ -1,5 +1,4 @@
 import { invalid } from "@creel/shared";
-import { CLONE_REPORTS, requireFeatures } from "@creel/shared/features";
 import { type CloneReport, type ClonesServer, ClonesService } from "@creel/shared/gen/cluster/v1/clones.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -28,7 +27,6 @@ export function serveClones({ server, replica, peers, clock, stopped }: CoreCont
     }),
     report: unaryMethod(replica, async (report, call) => {
       replica.requireLeader();
-      requireFeatures([CLONE_REPORTS], replica.view().nodes());
       const from = { nodeId: server.identityOf(call).nodeId, addr: peerHost(call.getPeer()) };
       const change = recordOf(replica.view(), from, report, Math.floor(clock.now()));
       if (change) await replica.commit([write([change])]);

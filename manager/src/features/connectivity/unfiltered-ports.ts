@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Logger, messageOf } from "@creel/shared";
 import type { Risk } from "@creel/shared/api/status";
-import { IPV6_FIREWALLS, levelOf, nodesWithout } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ForwardedPort,
@@ -52,7 +51,7 @@ export function unfilteredPortsWatch(peers: NodeConnector): Controller {
   /** Undefined if the node does not answer. */
   async function inspect(view: StoreView, node: Node, logger: Logger): Promise<ForwardedPort[] | undefined> {
     const ports = ipv6PortsOf(view, node.id);
-    if (ports.length === 0 || levelOf(node) < IPV6_FIREWALLS.level) return [];
+    if (ports.length === 0) return [];
     try {
       using peer = openNode<NodeFirewallServer>(peers, NodeFirewallService, node, TIMEOUT_MS);
       return (await peer.calls.inspectIpv6({ ports })).ports;
@@ -72,7 +71,6 @@ export function unfilteredPortsWatch(peers: NodeConnector): Controller {
       if (stored.list().length === 0 && view.services().every(({ ports }) => ports.length === 0))
         return undefined;
       checkedAt = clock.now();
-      if (nodesWithout(IPV6_FIREWALLS, view.nodes()).length > 0) return checkedAt + INTERVAL_MS;
       const ready = view.nodes().filter(isReady);
       const found = await Promise.all(
         ready.map(async (node) => [node.id, await inspect(view, node, logger)] as const),

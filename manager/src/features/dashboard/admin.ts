@@ -1,7 +1,6 @@
 import { CreelError, compareIds, invalid, newId, retryOutOfSequence } from "@creel/shared";
 import type { Invitation, Login, PublishedDashboard } from "@creel/shared/api/shared-dashboard";
 import { timeText } from "@creel/shared/cron";
-import { requireFeatures, SHARED_DASHBOARD } from "@creel/shared/features";
 import { DashboardLogin, SharedDashboard } from "@creel/shared/gen/cluster/v1/dashboard.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import {
@@ -42,8 +41,6 @@ export function dashboardAdmin({ replica, control, clock, random }: ManagerConte
         );
       const dashboard = await retryOutOfSequence(async () => {
         const view = await replica.linearizableView();
-        // an older leader would only say that it does not know the kind
-        requireFeatures([SHARED_DASHBOARD], view.nodes());
         const stored = dashboardOf(view);
         const next = SharedDashboard.fromPartial({
           id: DASHBOARD_ID,

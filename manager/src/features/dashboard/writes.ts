@@ -1,5 +1,4 @@
 import { CreelError, conflict, invalid } from "@creel/shared";
-import { requireFeatures, SHARED_DASHBOARD } from "@creel/shared/features";
 import { DASHBOARD_LOGINS, DASHBOARDS, dashboardOf, userOfLogin } from "@creel/shared/kinds/dashboard";
 import { validPolicyOf } from "@creel/shared/policy";
 import { type WriteCheck, writable } from "../../control/writes.ts";
@@ -14,7 +13,6 @@ const MAX_LOGINS_OF_USER = 10;
 /** Validates writes of the dashboard's address, and of logins. */
 export const DASHBOARD_WRITES: WriteCheck[] = [
   writable(DASHBOARDS, (next, stored, { view }) => {
-    requireFeatures([SHARED_DASHBOARD], view.nodes());
     if (stored && stored.host !== next.host)
       throw conflict(
         `the dashboard is published on ${stored.host}, and its passkeys work only there: run creel dashboard unpublish first`,

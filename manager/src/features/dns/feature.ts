@@ -1,4 +1,3 @@
-import { DNS_RECORDS } from "@creel/shared/kinds/dns";
 import type { ManagerFeature } from "../../feature.ts";
 import { DnsController } from "./controller.ts";
 import { dnsProblems, explainRecords } from "./describe.ts";
@@ -11,7 +10,7 @@ import { holdForDns } from "./withdrawal.ts";
 /** A and AAAA records that follow the healthy nodes. */
 export const dns = {
   requests: {
-    publishHost: { propose: publishHost, needs: DNS_RECORDS, retries: true },
+    publishHost: { propose: publishHost, retries: true },
     unpublishHost: { propose: unpublishHost },
   },
   holdStep: holdForDns,

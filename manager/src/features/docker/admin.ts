@@ -2,13 +2,12 @@
 
 import { invalid } from "@creel/shared";
 import type { DockerProject } from "@creel/shared/api/docker";
-import { nodesWithout } from "@creel/shared/features";
 import type { ConnectedProject, DockerQuery, MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { FromDocker, SiteSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { NetworkSpec, SecretSpec, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
-import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { factsIn } from "@creel/shared/service-facts";
 import type { ManagerContext } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -93,14 +92,13 @@ export class DockerAdmin {
       );
     planGroup(drafts);
     planSpace(drafts);
-    const supportsGroups = nodesWithout(MIGRATING_GROUPS, this.#view.nodes()).length === 0;
-    planDiscovery(drafts, supportsGroups);
+    planDiscovery(drafts);
     const [first] = drafts;
     if (!first) throw invalid("the migration has no stack");
     const { plan, replicas, surveys } = first;
     const routes = drafts.flatMap((draft) => draft.routes);
     const search = { project: plan.source.project, pages: routes.map(({ host, path }) => host + path) };
-    if (checksSites && supportsGroups)
+    if (checksSites)
       for (const nodeId of new Set(replicas.map((each) => each.nodeId)))
         await this.#planSites(drafts, nodeId, search);
     return { drafts, connected: [...surveys.byNode.values()].flatMap(({ connected }) => connected) };

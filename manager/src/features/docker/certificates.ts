@@ -1,12 +1,11 @@
 // Imports the TLS certificates that a project's own reverse proxy serves.
 
 import { backoff, type Millis } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { AcmeCertificate, type SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
-import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller } from "../../orchestration/controllers/controller.ts";
@@ -70,10 +69,7 @@ export function adoptCertificates(): Controller {
       if (hosts.length === 0) return undefined;
       const task = view().recordsOfService(proxy.id).find(acceptsTraffic);
       const node = view().node(task?.nodeId ?? "");
-      const search =
-        node && levelOf(node) >= MIGRATING_GROUPS.level
-          ? { [node.id]: { hosts, containerIds: [], taskId: task?.id } }
-          : {};
+      const search = node ? { [node.id]: { hosts, containerIds: [], taskId: task?.id } } : {};
       const writes = certificateWrites(await servedCertificates(peers, view(), search, clock.now()), view());
       if (writes.length > 0) await propose([write(writes)]);
       return clock.now() + backoff(POLL_INTERVAL_MS.first, POLL_INTERVAL_MS.longest, ++polls);

@@ -4,7 +4,7 @@ import { Migration, type MigrationPlan } from "@creel/shared/gen/cluster/v1/dock
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { DOCKER_ORIGINS, MIGRATING, stacksOf } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, stacksOf } from "@creel/shared/kinds/docker";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { type Proposal, type RequestContext, withWrites } from "../../control/proposal.ts";
 import type { ManagerFeature } from "../../feature.ts";
@@ -94,7 +94,7 @@ function awaitsDocker(view: StoreView, stack: string): boolean {
 
 /** Coexistence with dockerd, and migration of its projects. */
 export const docker = {
-  requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
+  requests: { migrate: { propose: migrate, retries: true } },
   fitDeployment: (content, { stack }, view) => applyDiscovery(content, originOf(view, stack)),
   holdDeployment: awaitsDocker,
   loops: ({ isDryRun, checks }) =>

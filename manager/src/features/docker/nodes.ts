@@ -1,6 +1,5 @@
 // Queries the dockerd on each node.
 import { invalid, messageOf } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import {
   DockerQuery,
   DockerResult,
@@ -8,7 +7,6 @@ import {
   type DockerSurvey,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { MIGRATING } from "@creel/shared/kinds/docker";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isDown } from "../../state/store/mod.ts";
 import { runVolumeStep, type StepOptions } from "../backups/steps.ts";
@@ -34,7 +32,6 @@ export async function callDocker(
   return docker ?? DockerResult.fromPartial({});
 }
 
-/** Nodes of older releases are left out. */
 export async function surveyNodes(
   peers: NodeConnector,
   nodes: Node[],
@@ -54,8 +51,6 @@ export async function surveyNodes(
       return [];
     }
   };
-  const responses = await Promise.all(
-    nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(surveyNode),
-  );
+  const responses = await Promise.all(nodes.map(surveyNode));
   return { byNode: new Map(responses.flat()), errors };
 }

@@ -1,4 +1,3 @@
-import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ManagerFeature } from "../../feature.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { drainNode } from "./requests.ts";
@@ -6,7 +5,7 @@ import { DRAIN } from "./steps.ts";
 
 /** Drains and retirements of nodes. */
 export const drains = {
-  requests: { drainNode: { propose: drainNode, needs: RUNNING_PROCEDURES, retries: true } },
+  requests: { drainNode: { propose: drainNode, retries: true } },
   loops: ({ isDryRun, checks }) => (isDryRun ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
   controllers: (manager) => ({ retirements: procedureController(DRAIN, manager) }),
 } satisfies ManagerFeature;

@@ -31,8 +31,8 @@ import { nextStep } from "./next-step.ts";
 import {
   type FailoverGroup,
   failoverGroups,
+  hasEnoughManagers,
   hasNodeOrDiskFailed,
-  isFailoverOn,
   isLeaseOf,
   leaseOf,
   usesFailover,
@@ -168,5 +168,5 @@ export class FailoverController implements Controller {
 }
 
 function activeGroups(view: StoreView): FailoverGroup[] {
-  return isFailoverOn(view) ? failoverGroups(view) : [];
+  return hasEnoughManagers(view) ? failoverGroups(view) : [];
 }

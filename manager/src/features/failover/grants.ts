@@ -1,5 +1,4 @@
 import { elapsed, type Millis, messageOf } from "@creel/shared";
-import { nodesWithout, PROMOTION } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type GrantedLeases,
@@ -73,11 +72,7 @@ export class LeaseGranter {
     const { view, propose, signal, clock, logger } = this.#context;
     const open = (): Lease[] =>
       leasesOn(view(), nodeId).filter((lease) => isRenewable(view(), lease, task, clock.now()));
-    // A leader of an older release would not update `activeUntil`, leaving it stale.
-    const isRecorded = nodesWithout(PROMOTION, view().nodes()).length === 0;
-    const activeUntil = isRecorded
-      ? Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS)
-      : undefined;
+    const activeUntil = Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS);
     // Rewrite leases that are already extended too: the new version invalidates reports in flight.
     if (extend) {
       for (const { id } of open()) this.#lastCreeldAt.set(id, elapsed(clock));

@@ -1,6 +1,5 @@
 // The label creel.failover: which data fails over, and how much of it may be lost.
 
-import { FAILOVER, nodesWithout } from "@creel/shared/features";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
@@ -16,14 +15,9 @@ export interface FailoverGroup extends ColocationGroup {
   maxLossMs: number;
 }
 
-/** With fewer than three, losing a manager loses quorum: all leases would expire, and no leader could fail over. */
+/** Whether leases may exist. With fewer than three managers, losing one loses quorum: all leases would expire, and no leader could fail over. */
 export function hasEnoughManagers(view: StoreView): boolean {
   return view.nodes().filter(({ manager }) => manager).length >= 3;
-}
-
-/** Whether leases may exist. */
-export function isFailoverOn(view: StoreView): boolean {
-  return hasEnoughManagers(view) && nodesWithout(FAILOVER, view.nodes()).length === 0;
 }
 
 export function usesFailover(view: StoreView): boolean {

@@ -21,7 +21,7 @@ import { allInstances } from "../backups/inventory.ts";
 import { continuousOf } from "../backups/labels.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
 import { currentCopy, standbyGroupOf } from "../standby/groups.ts";
-import { type FailoverGroup, hasEnoughManagers, isFailoverOn, leaseOf } from "./policy.ts";
+import { type FailoverGroup, hasEnoughManagers, leaseOf } from "./policy.ts";
 
 /** docs/data/point-in-time-recovery.md */
 const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
@@ -86,7 +86,6 @@ export function clusterBlocker(view: StoreView): Blocker | undefined {
       cause: "the cluster has fewer than three managers",
       fix: "add managers: creel node promote, or creel node add --role manager",
     };
-  if (!isFailoverOn(view)) return { cause: "a node has an older release", fix: "run creel cluster upgrade" };
   const managers = view.nodes().filter(({ manager }) => manager).length;
   if (2 * (managers - lostManagers(view).length - 1) > managers) return undefined;
   return { cause: "the managers would lose their quorum with the next failure", fix: quorumAdvice(view) };

@@ -21,7 +21,13 @@ import {
 import { nodeName } from "../../state/task-texts.ts";
 import { formatToSecond } from "../backups/times.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
-import { type FailoverGroup, failoverGroups, hasNodeOrDiskFailed, isFailoverOn, leaseOf } from "./policy.ts";
+import {
+  type FailoverGroup,
+  failoverGroups,
+  hasEnoughManagers,
+  hasNodeOrDiskFailed,
+  leaseOf,
+} from "./policy.ts";
 import { blockerOf } from "./readiness.ts";
 import { lastFailoverRestore } from "./records.ts";
 import { servesWithoutCreeld } from "./revocation.ts";
@@ -57,7 +63,7 @@ function stateOf(view: StoreView, group: FailoverGroup, now: Millis): [FailoverS
   }
   const hasLongTerm = lease?.state === "held" && (lease.extended || isShuttingDown(node));
   if (isRebooting(node, now) || hasLongTerm) return ["waiting", EXTENDED_WAIT];
-  if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
+  if (!hasEnoughManagers(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
   if (!lease || lease.state === "pending")
     return [
       "blocked",

@@ -2,7 +2,6 @@
 
 import { invalid, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
-import { PROMOTION, requireFeatures } from "@creel/shared/features";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
@@ -25,7 +24,6 @@ export function requestFor({ instances: [{ name, series, hostname }] }: Failover
 
 /** The restore request of `creel failover promote`. */
 export function promotionOf(view: StoreView, name: string, AcceptLoss: boolean): RestoreRequest {
-  requireFeatures([PROMOTION], view.nodes());
   const [group, other] = standbyGroups(view).filter(({ instances }) =>
     instances.some((each) => each.name === name || each.services.some(({ spec }) => spec.name === name)),
   );

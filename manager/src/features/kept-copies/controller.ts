@@ -1,5 +1,4 @@
 import { type Millis, messageOf, minOf } from "@creel/shared";
-import { LINEAGE, nodesWithout } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
@@ -53,7 +52,7 @@ export class KeptCopyController implements Controller {
     for (const copy of view().list(KEPT_COPIES)) await attempt(copy.id, () => maintain(context, copy));
     const hasStandbys = view().nodes().length > 1;
     for (const node of view().nodes())
-      if (hasStandbys && canTakeSteps(node) && this.#surveyed.get(node.id) !== node.status?.since)
+      if (hasStandbys && isReady(node) && this.#surveyed.get(node.id) !== node.status?.since)
         await attempt(node.id, () => this.#survey(context, node));
     const expiries = view()
       .list(KEPT_COPIES)
@@ -66,8 +65,8 @@ export class KeptCopyController implements Controller {
     const { id, nodeId, name, originals, reason, time } = copy;
     const view = context.view();
     if (this.#absent.has(`${id} ${time}`)) return;
-    // an older node cannot tell whether a directory exists
-    const canMeasure = canTakeSteps(view.node(nodeId));
+    // a node that is down cannot tell whether a directory exists
+    const canMeasure = isReady(view.node(nodeId));
     const measured = canMeasure ? await measure(context, view, copy) : undefined;
     if (!measured && (canMeasure || isFolder(name))) return void this.#absent.add(`${id} ${time}`);
     // a later restore renames a volume that was left on its node
@@ -102,10 +101,6 @@ export class KeptCopyController implements Controller {
   }
 }
 
-function canTakeSteps(node: Node | undefined): boolean {
-  return node !== undefined && isReady(node) && nodesWithout(LINEAGE, [node]).length === 0;
-}
-
 /** Takes a copy's next step. Its write causes another run. */
 async function maintain(context: ControllerContext, copy: WithMeta<KeptCopy>): Promise<void> {
   const view = context.view();
@@ -127,7 +122,7 @@ async function changeOf(
   if (!isStillKept(view, copy)) return "forget";
   if (standby && !copy.isAccepted && isAccepted(view, copy)) return { isAccepted: true };
   if (ancestor && hasShrunkSince(view, copy)) return { ancestor: undefined };
-  if (!canTakeSteps(view.node(nodeId))) return undefined;
+  if (!isReady(view.node(nodeId))) return undefined;
   if (copy.isObsolete) return await removeData(context, view, copy).then(() => "forget");
   if (bytes < 0) {
     // its node moves a generation out of its standby copy at the next step on that

@@ -1,5 +1,3 @@
-// The steps on a kept copy's node.
-import { LINEAGE, requireFeatures } from "@creel/shared/features";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { type Measured, StandbyStep, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { NodeConnector } from "@creel/shared/tls";
@@ -38,6 +36,5 @@ async function run(
   step: Step["kind"],
 ): Promise<Measured | undefined> {
   const node = view.requireNode(nodeId);
-  requireFeatures([LINEAGE], [node]);
   return (await runVolumeStep(peers, node, step, { signal, timeoutMs: TIMEOUT_MS })).measured;
 }

@@ -1,6 +1,6 @@
 import { CreelError, conflict } from "@creel/shared";
 import { write, writeIfAny } from "@creel/shared/kind";
-import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
@@ -33,6 +33,6 @@ const history: Loop = (view, changed) => {
 
 /** Cancellation and history, shared by all kinds of procedures. */
 export const procedures = {
-  requests: { cancelProcedure: { propose: cancelProcedure, needs: RUNNING_PROCEDURES, retries: true } },
+  requests: { cancelProcedure: { propose: cancelProcedure, retries: true } },
   loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "procedure history", run: history }]),
 } satisfies ManagerFeature;

@@ -1,4 +1,3 @@
-import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ManagerFeature } from "../../feature.ts";
 import { stackOf } from "../../state/store/mod.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
@@ -7,7 +6,7 @@ import { REMOVAL } from "./steps.ts";
 
 /** The removal of stacks. */
 export const removals = {
-  requests: { removeStack: { propose: removeStack, needs: RUNNING_PROCEDURES, retries: true } },
+  requests: { removeStack: { propose: removeStack, retries: true } },
   checkService(spec, _existing, { view }) {
     checkNotBeingRemoved(view, stackOf({ spec }));
     return [];

@@ -1,7 +1,6 @@
 // Records the nodes to which visitors cannot connect, for `creel status` and alerts.
 import { maxOf } from "@creel/shared";
 import type { Risk } from "@creel/shared/api/status";
-import { EXPOSURE, nodesWithout } from "@creel/shared/features";
 import { portsText } from "@creel/shared/firewall";
 import type { ClosedPorts } from "@creel/shared/gen/cluster/v1/site_ports.ts";
 import { write } from "@creel/shared/kind";
@@ -36,8 +35,7 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
       const view = context.view();
       const isFirst = !isWatching;
       isWatching = routePorts(view).length > 0;
-      const canStore = nodesWithout(EXPOSURE, view.nodes()).length === 0;
-      const found = canStore ? await checkExposure(view, peers, logger) : [];
+      const found = await checkExposure(view, peers, logger);
       const stored = view.of(CLOSED_PORTS);
       const closed = found.filter(({ Cause }) => Cause);
       const puts = closed.flatMap(({ NodeID: id, Closed: ports, Cause: cause = "" }) => {

@@ -1,5 +1,3 @@
-// The published dashboard is a route like any other. Its service is made up here, and its tasks are the managers.
-import { nodesWithout, SHARED_DASHBOARD } from "@creel/shared/features";
 import type { SharedDashboard } from "@creel/shared/gen/cluster/v1/dashboard.ts";
 import { type Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ProxyBackends, ProxyRules } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -25,10 +23,9 @@ export function dashboardService(dashboard: SharedDashboard): Service {
 
 export const isDashboard = ({ id }: Service): boolean => id === DASHBOARD_ID;
 
-/** The managers that can serve the dashboard, and those of them that are up. */
+/** The managers, which serve the dashboard, and those of them that are up. */
 export function dashboardServers(view: StoreView): { all: Node[]; up: Node[] } {
-  const outdated = nodesWithout(SHARED_DASHBOARD, view.nodes());
-  const all = view.nodes().filter((node) => node.manager && !outdated.includes(node));
+  const all = view.nodes().filter((node) => node.manager);
   return { all, up: all.filter((node) => !isDown(node)) };
 }
 

@@ -1,10 +1,9 @@
 // The DNS providers of domains: for certificates by DNS-01, and for published records.
 
 import { CreelError, conflict, invalid } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import type { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { DNS_RECORDS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
+import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
 import { hostName } from "@creel/shared/policy";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -46,11 +45,8 @@ export function recordsDomainOf({ dnsDomains }: HttpSettings, host: string): Dns
 export function setDnsDomain(given: DnsDomain, { view }: RequestContext): Proposal {
   const domain = { ...given, name: domainName(given.name) };
   check(domain);
-  if (domain.recordsOnly) {
-    requireFeatures([DNS_RECORDS], view.nodes());
-    if (!recordProviderOf(domain))
-      throw invalid("only cloudflare, hetzner, rfc2136 and program can publish records");
-  }
+  if (domain.recordsOnly && !recordProviderOf(domain))
+    throw invalid("only cloudflare, hetzner, rfc2136 and program can publish records");
   const before = httpSettings(view);
   const others = before.dnsDomains.filter(({ name }) => name !== domain.name);
   if (others.length >= MAX_DOMAINS) throw invalid(`a cluster has at most ${MAX_DOMAINS} such domains`);

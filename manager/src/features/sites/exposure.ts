@@ -1,7 +1,6 @@
 // Checks whether visitors can connect to each node, by inspecting its firewall rules and probing it from another node.
 import { type Logger, messageOf, type PromiseClient } from "@creel/shared";
 import type { NodeExposure } from "@creel/shared/api/http-routes";
-import { EXPOSURE, levelOf } from "@creel/shared/features";
 import { firewallAdvice, portsText } from "@creel/shared/firewall";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -90,7 +89,7 @@ export async function checkExposure(
 
   const nodes = view
     .nodes()
-    .filter((node) => isReady(node) && levelOf(node) >= EXPOSURE.level)
+    .filter(isReady)
     .sort((a, b) => (hostnameOf(a) < hostnameOf(b) ? -1 : 1));
   const inspect = (node: Node): Promise<Inspected[]> =>
     callNode(node, async (calls) => ({ ...(await calls.inspect({ ports })), node }));

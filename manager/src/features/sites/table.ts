@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from "node:util";
-import { nodesWithout, OUT_OF_ROTATION_TASKS } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { DASHBOARDS } from "@creel/shared/kinds/dashboard";
@@ -151,21 +150,16 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const listed = listsOutOfRotation ? records.filter(acceptsTraffic) : serving;
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
   const ports = listed.every(isNew) ? {} : earlierPorts(service);
-  const supportsOutOfRotation =
-    listed.length > serving.length && nodesWithout(OUT_OF_ROTATION_TASKS, view.nodes()).length === 0;
-  const tasks = listed
-    // An older proxy would send visitors to any task that is listed. That is harmless for the old version.
-    .filter((task) => active.has(task) || !isNew(task) || supportsOutOfRotation)
-    .map(
-      (task): ProxyBackend => ({
-        id: task.id,
-        nodeId: task.nodeId,
-        onProbation: counting !== 0 && isNew(task),
-        ports: isNew(task) ? {} : ports,
-        version: task.specVersion,
-        ...(!active.has(task) && { standby: true, assetsOnly: task.id === keptTask }),
-      }),
-    );
+  const tasks = listed.map(
+    (task): ProxyBackend => ({
+      id: task.id,
+      nodeId: task.nodeId,
+      onProbation: counting !== 0 && isNew(task),
+      ports: isNew(task) ? {} : ports,
+      version: task.specVersion,
+      ...(!active.has(task) && { standby: true, assetsOnly: task.id === keptTask }),
+    }),
+  );
   const mode = service.spec?.mode;
   const hasReplicas = !service.stopped && (mode?.$case !== "replicated" || mode.value.replicas > 0);
   const awaited = hasReplicas || records.some(isWanted);

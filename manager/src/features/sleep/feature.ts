@@ -1,4 +1,3 @@
-import { WAKING } from "@creel/shared/features";
 import { ProxyActivity } from "../../diagnostics/proxies/activity.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { DemandWatch } from "./demand-watch.ts";
@@ -11,7 +10,7 @@ import { assessSleeper, sleepCauses } from "./why.ts";
 
 /** Scale to zero: idle services sleep until a request arrives. */
 export const sleep = {
-  requests: { wakeService: { propose: wakeService, needs: WAKING } },
+  requests: { wakeService: { propose: wakeService } },
   checkService: (spec, _existing, { view }) => checkSleep(spec, view),
   loops: (options) => [
     { name: "sleeping replicas", run: shrinkSleepers },

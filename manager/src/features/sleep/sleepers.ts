@@ -1,7 +1,6 @@
 // Which services may sleep, and which of them depend on which.
 
 import { invalid } from "@creel/shared";
-import { connectedOldNodes } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SleepPolicy } from "@creel/shared/policy";
 import { nameCandidates, policyOf } from "@creel/shared/policy";
@@ -32,7 +31,7 @@ function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service 
 
 /**
  * The services that may sleep, by id. Excludes services that a user stopped or scaled to 0, and services with a dependent that never
- * sleeps or does not exist. Empty while any node's proxy is too old to request a wake.
+ * sleeps or does not exist.
  */
 export const sleepersOf = perView((view): Map<string, Sleeper> => {
   const sleepers = new Map<string, Sleeper>();
@@ -57,8 +56,7 @@ export const sleepersOf = perView((view): Map<string, Sleeper> => {
     if (!isPreview(view, stack)) continue;
     for (const site of all.filter(isSite)) site.companions = all.filter((other) => other !== site);
   }
-  // the proxy of a node that is too old cannot wake a site
-  return sleepers.size > 0 && connectedOldNodes(view.nodes()).length > 0 ? new Map() : sleepers;
+  return sleepers;
 });
 
 /** Why a service that is meant to sleep with others never does; undefined if it may, or is not meant to. */

@@ -1,4 +1,3 @@
-import { CANCELLING, RUN_STATES } from "@creel/shared/features";
 import { withWrites } from "../../control/proposal.ts";
 import { changeRunState } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
@@ -29,8 +28,8 @@ export const stacks = {
       },
       retries: true,
     },
-    cancelDeployments: { propose: cancelDeployments, needs: CANCELLING, retries: true },
-    changeRunState: { propose: changeRunState, needs: RUN_STATES, retries: true },
+    cancelDeployments: { propose: cancelDeployments, retries: true },
+    changeRunState: { propose: changeRunState, retries: true },
     storeStackValue: { propose: storeStackValue },
     changeStackEnv: { propose: changeStackEnv },
     forgetStack: { propose: forgetStack },

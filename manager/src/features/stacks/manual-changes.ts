@@ -1,5 +1,3 @@
-// A deployment may be carried out long after it was requested. It must not override what a user has changed in between.
-import { CANCELLING, nodesWithout } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -16,7 +14,7 @@ export const CHANGED_MANUALLY =
 /** Records a user's change of a service for each deployment of its stack that has not ended. */
 export function recordManualChange(request: ControlRequest, actions: Action[], view: StoreView): Action[] {
   const service = changedService(request, actions, view);
-  if (!service || nodesWithout(CANCELLING, view.nodes()).length > 0) return [];
+  if (!service) return [];
   const writes = deploymentsOf(view, stackOf(service))
     .filter((each) => !hasEnded(each))
     .map(({ id }) =>

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { append, CreelError, conflict, invalid, messageOf } from "@creel/shared";
-import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deploy,
@@ -25,7 +24,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import { checkSpecLimits } from "../../control/spec-limits.ts";
-import { checkPortClash, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { findPortClash, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { checkDeploymentIsolation } from "../environments/isolation.ts";
 import { checkTarget } from "../environments/target.ts";
 import { checkNotBeingRemoved } from "../removals/requests.ts";
@@ -50,7 +49,6 @@ type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove"
 /** Validates and queues a deployment. Returns the last deployment instead if it is equivalent. */
 export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
   const { stack, author, timeout, probation, immediate } = request;
-  if (immediate) requireFeatures([CANCELLING], view.nodes());
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   checkNotBeingRemoved(view, stack);
   checkNotMigrating(view, stack);
@@ -98,14 +96,14 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     content: stored.id,
     state: "queued",
   });
-  const isFirst = preemptsQueue(view, deployment);
+  const isFirst = preemptsQueue(deployment);
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
   const { changes, steps, warnings } = diffDeployment({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (isSame && open.includes(last) && request.recreate.length === 0) {
-    const isAsUrgent = !isFirst || (preemptsQueue(view, last) && last.immediate === immediate);
+    const isAsUrgent = !isFirst || (preemptsQueue(last) && last.immediate === immediate);
     const hasSameScope = isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove]);
     const isOverridden = content.services.some((each) => isChangedManually(view, last, nameOf(each)));
     if (isAsUrgent && hasSameScope && !isOverridden) return { actions: [], id: last.id, warnings };
@@ -293,7 +291,7 @@ function checkPorts(view: StoreView, deployed: StackService[], remove: string[])
   const replaced = new Set([...deployed.map(nameOf), ...remove]);
   const after = view.services().filter((service) => !replaced.has(nameOf(service)));
   for (const { spec, origin } of deployed) {
-    const clash = checkPortClash(after, "", spec, view.nodes());
+    const clash = findPortClash(after, "", spec, { ingressOnly: false, view });
     const text = clash && messageOf(new CreelError("published_port_taken", clash));
     if (text)
       throw CreelError.withText(

@@ -44,7 +44,6 @@ const PERMANENT_ERROR_CODES = [
   "backup_damaged",
   "repository_missing",
   "repository_password_wrong",
-  "release_too_old",
 ] as const;
 
 /** The result of a backup, verification or prune. */

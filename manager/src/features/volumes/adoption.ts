@@ -1,4 +1,3 @@
-import { nodesWithout, PLACES } from "@creel/shared/features";
 import { write } from "@creel/shared/kind";
 import { REWINDS } from "@creel/shared/kinds/backups";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
@@ -21,7 +20,7 @@ export async function adopt(
   await control({ kind: { $case: "adoptVolume", value: { name, nodeId } } });
   const view = replica.view();
   const node = view.node(nodeId);
-  if (!node || !isReady(node) || nodesWithout(PLACES, [node]).length > 0) return;
+  if (!node || !isReady(node)) return;
   const serviceIds = isFolder(name) ? servicesWriting(view, name).map(({ id }) => id) : [];
   const step = { $case: "acceptPlace", value: { name, serviceIds } } as const;
   await runVolumeStep(peers, node, step, { timeoutMs: TIMEOUT_MS });

@@ -1,5 +1,4 @@
 import { CreelError, invalid, isNonEmpty } from "@creel/shared";
-import { PLACES, requireFeatures } from "@creel/shared/features";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -61,7 +60,6 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
 
 /** Only checks the request, since a directory's disk is recorded by its node. */
 function adoptDirectory(view: StoreView, path: string, node: Node): Proposal {
-  requireFeatures([PLACES], [node]);
   const services = servicesWriting(view, path);
   if (!placeOn(node, path)) {
     if (services.length === 0) throw invalid(`no service writes to ${path}`);

@@ -1,8 +1,6 @@
 import { Backoff, type Logger, type Millis, messageOf } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoopFailure } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { featuresOfActions } from "../../state/replica/features.ts";
 import { fullChange, type StoreView } from "../../state/store/mod.ts";
 import { putCluster } from "./actions.ts";
 import type { Loop, NamedLoop } from "./loop.ts";
@@ -54,9 +52,6 @@ export function isolateLoops(create: () => NamedLoop[], failures: FailureTracker
         const changes = loop ? changed : fullChange(view.index, view.time);
         loop ??= create()[position]!.run;
         const result = loop(view, changes, context);
-        // the proposal would fail, and with it the actions of the other loops
-        const features = featuresOfActions(result.actions);
-        if (features.length > 0) requireFeatures(features, view.nodes());
         failures.remove(name);
         backoff.reset();
         return result;

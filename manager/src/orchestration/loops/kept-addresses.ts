@@ -10,7 +10,6 @@
 // Two containers never use one address: a waiting task that would start beside the one it shares with is replaced instead.
 
 import { dropOldest, type Millis } from "@creel/shared";
-import { KEPT_ADDRESSES, nodesWithout } from "@creel/shared/features";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
@@ -73,10 +72,7 @@ export function keptAddress(
     const { startFirst } = updateSettings(service, updatePlanOf(view, service));
     return !startFirst || other.specVersion === task.specVersion;
   };
-  const mayShare = (): boolean => nodesWithout(KEPT_ADDRESSES, view.nodes()).length === 0;
-  return holders.length === 0 || (holders.every(endsFirst) && mayShare())
-    ? { address, holders: holders.length }
-    : undefined;
+  return holders.every(endsFirst) ? { address, holders: holders.length } : undefined;
 }
 
 /** Whether one of the other tasks may still use an address of this one. */

@@ -1,9 +1,7 @@
-import { isTooOld, levelOf } from "@creel/shared/features";
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostPortName } from "@creel/shared/host-ports";
 import { canEncrypt } from "@creel/shared/network-encryption";
 import { hasPlugin } from "@creel/shared/plugins";
-import { OLDEST_PEER } from "@creel/shared/version";
 import { blockingPlaces } from "../../state/locations/places.ts";
 import { acceptsTasks } from "../../state/store/mod.ts";
 import { meets } from "./constraints.ts";
@@ -37,18 +35,6 @@ export const filters: readonly Filter[] = [
     passes: (_, { node }) => acceptsTasks(node),
     short: (n) => `${n} ${n === 1 ? "node" : "nodes"} not available for new tasks`,
     detail: () => "down, paused or drained",
-  },
-  // A node that is too old could ignore parts of a new spec, but it must still restart the tasks that it has.
-  {
-    name: "release",
-    stable: false,
-    passes: ({ features, hasRunOn }, { node }) =>
-      isTooOld(node) ? hasRunOn(node.id) : features.every(({ level }) => level <= levelOf(node)),
-    short: onNodes("older release of Creel"),
-    detail: ({ features }) =>
-      features.length > 0
-        ? `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`
-        : `needs Creel ${OLDEST_PEER} or newer`,
   },
   {
     name: "plugin",

@@ -1,7 +1,5 @@
-import { isDeepStrictEqual } from "node:util";
 import { isDeviceKind } from "@creel/shared/devices";
-import { type Feature, featuresOfTask } from "@creel/shared/features";
-import { type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { HostPort } from "@creel/shared/host-ports";
 import { policyOf } from "@creel/shared/policy";
 import { isIngress, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
@@ -52,10 +50,6 @@ export interface Requirements extends Reservation {
   constraints: Constraint[] | undefined;
   /** Plugins that the node's engine needs, such as `Volume/nfs`, `Log/local` or `Network/overlay`. */
   plugins: string[];
-  /** Features of the spec that older releases would not run correctly. */
-  features: Feature[];
-  /** Whether the node has already been given a task of this service with the same spec. */
-  hasRunOn(nodeId: string): boolean;
   /** Whether one of its networks is encrypted. */
   encrypted: boolean;
   /** Whether one of its networks has IPv6, including the ingress network. */
@@ -82,16 +76,6 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     spec,
     constraints: constraintsOf(spec),
     plugins: pluginsOf(view, spec),
-    features: featuresOfTask(spec),
-    hasRunOn: (nodeId) =>
-      view
-        .recordsOnNode(nodeId)
-        .some(
-          (task) =>
-            task.serviceId === serviceId &&
-            task.state >= TaskState.TASK_STATE_ASSIGNED &&
-            isDeepStrictEqual(task.spec, spec),
-        ),
     encrypted: networks.some((network) => network?.encrypted),
     ipv6: networks.some((network) => network?.spec?.ipv6),
     ...reservationOf(template),

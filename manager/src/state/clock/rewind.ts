@@ -2,7 +2,6 @@
 // measured from a stored time would be too long by the same amount. The leader therefore rewinds the stored times.
 
 import { type Millis, maxOf } from "@creel/shared";
-import { CLOCK_STEPS, nodesWithout } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
@@ -48,7 +47,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
 ];
 
 export function needsRewind(view: StoreView, now: Millis): boolean {
-  return view.time - now >= MIN_STEP_MS && nodesWithout(CLOCK_STEPS, view.nodes()).length === 0;
+  return view.time - now >= MIN_STEP_MS;
 }
 
 /** The actions, for a single log entry, that shift stored times so that none of the events lies after `now`. */

@@ -11,7 +11,7 @@ import {
   sleep,
   withTimeout,
 } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
+import { clusterLevel } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Committed, LogIndex, RaftServer, RaftStatus } from "node-raft-server";
 import {
@@ -22,7 +22,6 @@ import {
   snapshotSlices,
   writtenKeys,
 } from "../store/mod.ts";
-import { featureLevelOf, featuresOfActions } from "./features.ts";
 
 const MAX_IN_FLIGHT = 6;
 const MAX_QUEUED = 1_000;
@@ -160,7 +159,7 @@ export class Replica {
     return this.#raft.status();
   }
 
-  /** Proposes one entry and resolves once it has been applied here. Rejects actions that some manager does not support. */
+  /** Proposes one entry and resolves once it has been applied here. */
   propose(actions: Action[]): Promise<ProposalResult> {
     const ended = Promise.withResolvers<void>();
     this.#inFlight.set(ended.promise, writtenKeys(actions));
@@ -171,12 +170,10 @@ export class Replica {
     let appended: Promise<LogIndex> | undefined;
     const result = this.#proposals.run(async () => {
       const start = this.#clock.now();
-      const features = featuresOfActions(actions);
-      if (features.length > 0) requireFeatures(features, this.view().nodes());
       const entry = Entry.encode({
         time: start,
         actions,
-        featureLevel: featureLevelOf(actions),
+        featureLevel: levelOfEntry(actions, this.view()),
       }).finish();
       appended = this.#raft.propose(entry);
       const index = await withTimeout(
@@ -370,4 +367,13 @@ export class Replica {
       }
     }
   }
+}
+
+/** The cluster's level once the entry is applied. A manager of an older release stops at the entry, rather than drop its fields. */
+function levelOfEntry(actions: Action[], view: StoreView): number {
+  return actions.reduce(
+    (level, { kind }) =>
+      kind?.$case === "putCluster" ? Math.max(level, clusterLevel(kind.value.cluster)) : level,
+    clusterLevel(view.cluster()),
+  );
 }

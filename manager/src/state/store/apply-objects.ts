@@ -109,7 +109,8 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   }
   const missing = findMissingReference(tx.tables, spec);
   if (missing) return missing;
-  const clash = findPortClash(others, service.id, spec, { ingressOnly: true, nodes: tx.tables.nodes });
+  const view = { cluster: () => tx.tables.cluster, nodes: () => tx.tables.nodes };
+  const clash = findPortClash(others, service.id, spec, { ingressOnly: true, view });
   if (clash) return deny("published_port_taken", clash);
 
   if (!existing) {

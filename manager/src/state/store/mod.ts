@@ -31,7 +31,7 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
-export { checkPortClash, findPortClash, isIngress, portName, taskPorts } from "./published-ports.ts";
+export { findPortClash, isIngress, portName, taskPorts } from "./published-ports.ts";
 export {
   isGlobal,
   isJob,

@@ -1,5 +1,10 @@
-import { nodesWithout, PORT_ADDRESSES, requireFeatures } from "@creel/shared/features";
-import type { Node, PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type {
+  Cluster,
+  Node,
+  PortConfig,
+  Service,
+  ServiceSpec,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { HostPorts } from "@creel/shared/host-ports";
 
 /** Whether the port is published through the routing mesh on every node; otherwise only where a task runs (host mode). */
@@ -9,7 +14,7 @@ export function isIngress(port: PortConfig): boolean {
 
 /** The part of the published ports that tasks are created with: host-mode ports, and whether to join the ingress network. */
 export function taskPorts(ports: PortConfig[]): { host: PortConfig[]; ingress: boolean } {
-  // ignore `ipv6`: earlier releases do not store it, so redeploying an unchanged file would otherwise replace the tasks
+  // ignore `ipv6`: stored ports may lack it, and redeploying an unchanged file would otherwise replace the tasks
   const host = ports.filter((port) => !isIngress(port)).map(({ ipv6: _, ...port }) => port);
   return { host, ingress: host.length < ports.length };
 }
@@ -20,27 +25,30 @@ export interface PortClash extends Record<string, string | number> {
   service: string;
 }
 
+interface NodesOfCluster {
+  cluster(): Cluster | undefined;
+  nodes(): Iterable<Node>;
+}
+
 /**
  * Finds a port of `spec` that another service already publishes on the same address. The routing mesh needs a port on every node, so an
  * ingress port clashes with any other; two host-mode ports do not clash, as the scheduler separates their tasks.
  *
- * `ingressOnly` ignores host-mode ports. The store has to: earlier releases apply entries in which an ingress port
- * meets a host-mode port, so refusing them would make the replicas of neighbouring releases differ. The leader therefore
- * checks all ports. For the same reason, and since such nodes would mix the two
- * services, a number belongs to all addresses while one of the `nodes` runs a release before 0.7.0.
+ * `ingressOnly` ignores host-mode ports. The store has to: logs contain entries in which an ingress port
+ * meets a host-mode port, and all managers must apply them alike. The leader therefore checks all ports.
  */
 export function findPortClash(
   services: Iterable<Service>,
   serviceId: string,
   spec: ServiceSpec,
-  { ingressOnly, nodes }: { ingressOnly: boolean; nodes: Iterable<Node> },
+  { ingressOnly, view }: { ingressOnly: boolean; view: NodesOfCluster },
 ): PortClash | undefined {
   const fixed = (spec.endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
   const ingress = new HostPorts(fixed.filter(isIngress));
   const all = ingressOnly ? ingress : new HostPorts(fixed);
   if (fixed.length === 0) return undefined;
   const clashes = (own: HostPorts, port: PortConfig): boolean =>
-    own.conflictsWith(port) || (own.hasNumber(port) && nodesWithout(PORT_ADDRESSES, [...nodes]).length > 0);
+    own.conflictsWith(port) || (own.hasNumber(port) && comparesNumbers(view));
   for (const other of services) {
     if (other.id === serviceId) continue;
     const requested = other.spec?.endpoint?.ports ?? [];
@@ -54,17 +62,13 @@ export function findPortClash(
   return undefined;
 }
 
-/** The clash that keeps a request from publishing its ports. Throws if only the release of some nodes is in the way. */
-export function checkPortClash(
-  services: Service[],
-  serviceId: string,
-  spec: ServiceSpec,
-  nodes: Node[],
-): PortClash | undefined {
-  if (!findPortClash(services, serviceId, spec, { ingressOnly: false, nodes })) return undefined;
-  const clash = findPortClash(services, serviceId, spec, { ingressOnly: false, nodes: [] });
-  if (!clash) requireFeatures([PORT_ADDRESSES], nodes);
-  return clash;
+/**
+ * Whether a port's number counts as taken on all addresses. 0.7.0 applies entries by this rule, so it holds for old logs and until
+ * the cluster has a stored version. Level 6 introduced one number on several addresses.
+ */
+function comparesNumbers(view: NodesOfCluster): boolean {
+  if (view.cluster()?.featureLevel !== undefined) return false;
+  return [...view.nodes()].some(({ description }) => description && description.featureLevel < 6);
 }
 
 /** The port with its protocol: `80/tcp`. */

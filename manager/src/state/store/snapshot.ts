@@ -1,4 +1,5 @@
 import { CreelError, type Millis } from "@creel/shared";
+import { clusterLevel, FEATURE_LEVEL, formatOfLevel } from "@creel/shared/features";
 import { Snapshot, type TaskSet } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inBatches } from "./batches.ts";
@@ -7,7 +8,7 @@ import { Tables } from "./tables.ts";
 import { type TaskGroup, type TaskRecord, TaskRow } from "./task-row.ts";
 import type { StoreView } from "./view.ts";
 
-const FORMAT = 1;
+const NEWEST_FORMAT = formatOfLevel(FEATURE_LEVEL);
 /** Objects per slice; encoding them takes well below 3 ms. */
 const MAX_OBJECTS = 128;
 
@@ -17,7 +18,7 @@ const MAX_OBJECTS = 128;
  */
 export function* snapshotSlices(view: StoreView): Generator<Uint8Array> {
   const cluster = view.cluster().id === "" ? undefined : view.cluster();
-  yield encode({ format: FORMAT, index: view.index, time: view.time, cluster });
+  yield encode({ format: formatOfLevel(clusterLevel(cluster)), index: view.index, time: view.time, cluster });
   for (const nodes of inBatches(view.nodes(), MAX_OBJECTS)) yield encode({ nodes });
   for (const services of inBatches(view.services(), MAX_OBJECTS)) yield encode({ services });
   for (const networks of inBatches(view.networks(), MAX_OBJECTS)) yield encode({ networks });
@@ -56,11 +57,11 @@ export function encodeSnapshot(view: StoreView): Uint8Array {
 /** Decodes a snapshot. */
 export function readSnapshot(bytes: Uint8Array): { tables: Tables; index: number; time: Millis } {
   const snapshot = Snapshot.decode(bytes);
-  if (snapshot.format !== FORMAT) {
+  if (snapshot.format < 1 || snapshot.format > NEWEST_FORMAT) {
     throw new CreelError("data_format_newer", {
       path: "the snapshot",
       found: snapshot.format,
-      known: FORMAT,
+      known: NEWEST_FORMAT,
     });
   }
   const tables = new Tables();

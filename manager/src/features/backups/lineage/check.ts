@@ -1,6 +1,5 @@
 // Compares data with its copies before any of them is overwritten or deleted. shared/src/data/lineage.ts has the table.
 import { retryOutOfSequence } from "@creel/shared";
-import { LINEAGE, nodesWithout } from "@creel/shared/features";
 import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
@@ -28,7 +27,7 @@ export interface CheckOptions {
 
 /**
  * Reads the lineage of one node's instances, by name. Keeps each standby copy that they do not descend from, and records
- * rewinds. Data that services only read has no lineage, and neither has data on an older node.
+ * rewinds. Data that services only read has no lineage.
  */
 export async function checkLineage(
   context: ControllerContext,
@@ -51,11 +50,8 @@ export async function checkLineage(
     known: evidence.map(({ generation }) => generation),
   }));
   const step = { $case: "lineage", value: { places, advance, isFinal } } as const;
-  const isOld = nodesWithout(LINEAGE, [node]).length > 0;
-  const result = isOld
-    ? undefined
-    : await runVolumeStep(peers, node, step, { signal, timeoutMs: TIMEOUT_MS });
-  const lineages = new Map(Object.entries(result?.lineages ?? {}));
+  const result = await runVolumeStep(peers, node, step, { signal, timeoutMs: TIMEOUT_MS });
+  const lineages = new Map(Object.entries(result.lineages));
   for (const { instance, evidence } of all) {
     const lineage = lineages.get(instance.name);
     const newer = evidence.filter(({ generation }) => lineage && isRewound(lineage, generation));

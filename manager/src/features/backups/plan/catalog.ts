@@ -1,6 +1,5 @@
 // Collects the snapshots and WAL available to a restore, and evidence of how recent the data was.
 import { elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
-import { type Feature, nodesWithout } from "@creel/shared/features";
 import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
@@ -11,7 +10,6 @@ import { writerOf } from "../recovery.ts";
 import type { Listing } from "../steps.ts";
 
 const UNREACHABLE_MS = 90_000;
-const TAILS: Feature = { what: "reading the WAL from its receiver", level: 4, everywhere: true };
 
 /** The result of requesting a WAL upload from a receiver. */
 export type ReceiverReport = { volume: string; receiver: Receiver } & (
@@ -78,7 +76,6 @@ async function flush(
       if (isInherited && !isReady(node)) return { ...about, state: "gone" };
       if (isCreelError(error, "remote_unreachable") && elapsed(clock) < end) continue;
       const failed = { ...about, state: "failed", error: messageOf(error) } as const;
-      if (nodesWithout(TAILS, view().nodes()).length > 0) return failed;
       // The upload failed, perhaps on a locked or full repository. A restore can still read the WAL from the receiver.
       return await nodes.request(view(), receiver, "look").then(
         ({ piece }): ReceiverReport => (piece ? { ...about, state: "readable", piece } : failed),

@@ -27,12 +27,12 @@ function isDiscovered({ task: { container } }: ServiceSpec): boolean {
 }
 
 /** Decides which services get Creel's socket. `isSupported`: all nodes have a release that can do so. */
-export function planDiscovery(drafts: MigrationDraft[], isSupported: boolean): void {
+export function planDiscovery(drafts: MigrationDraft[]): void {
   for (const draft of drafts)
     for (const [nodeId, { sockets, ownSocket }] of draft.surveys.byNode)
       for (const spec of draft.specs)
         for (const { source } of spec.task.container.mounts.filter((each) => sockets.includes(each.source))) {
-          if (!isSupported || !ownSocket || !isProxy(spec)) {
+          if (!ownSocket || !isProxy(spec)) {
             draft.risks.add(socketText(spec.name, source, draft.hostname(nodeId)));
             continue;
           }

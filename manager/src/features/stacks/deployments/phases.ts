@@ -81,7 +81,7 @@ function limitWait(round: Round, text: string): void {
  */
 function begin(round: Round): boolean {
   const { view, deployment, now } = round;
-  if (preemptsQueue(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
+  if (preemptsQueue(deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
   const { changes, steps } = diffDeployment(round, (id) => readValue(round, id));
   const manual = changes.find(
     ({ kind, name }) => kind === "service" && isChangedManually(view, deployment, name),

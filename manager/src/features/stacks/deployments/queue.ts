@@ -1,16 +1,12 @@
-// The queue of a stack's deployments.
-import { CANCELLING, nodesWithout } from "@creel/shared/features";
 import type { Deployment, DeploymentWait, StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { killCommand, runningJobs } from "../running-jobs.ts";
 
-const canCancel = (view: StoreView): boolean => nodesWithout(CANCELLING, view.nodes()).length === 0;
-
 /** Whether the deployment cancels the earlier ones instead of waiting for them. */
-export function preemptsQueue(view: StoreView, { immediate, rollbackTo }: Deployment): boolean {
-  return (immediate === true || rollbackTo > 0) && canCancel(view);
+export function preemptsQueue({ immediate, rollbackTo }: Deployment): boolean {
+  return immediate === true || rollbackTo > 0;
 }
 
 /** Why a queued deployment with these changes cannot start yet, if at all. */
@@ -19,8 +15,6 @@ export function waitOf(
   { stack, number }: Deployment,
   changes: StackChange[],
 ): DeploymentWait | undefined {
-  // Older releases cannot cancel or skip a job, so never wait for one in a mixed cluster.
-  if (!canCancel(view)) return undefined;
   const earlier = deploymentsOf(view, stack).filter((each) => each.number < number);
   const ahead = earlier.find((each) => !hasEnded(each) && !each.cancellation);
   const job = runningJobs(view, stack).find(

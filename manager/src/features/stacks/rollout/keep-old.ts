@@ -1,7 +1,6 @@
 // `creel.keep-old`: retains one old task after a deployment, so that long-open pages can still load their assets.
 
 import type { Millis } from "@creel/shared";
-import { nodesWithout, OUT_OF_ROTATION_TASKS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
@@ -20,16 +19,15 @@ import type { Round } from "../round.ts";
 
 /** The id of the task to keep when the probation has passed, or none. `outOfRotation`: the old tasks whose capacity nobody needs. */
 export function taskToKeep(
-  { view, deployment, warnings }: Round,
+  { deployment, warnings }: Round,
   service: Service,
   outOfRotation: TaskRecord[],
 ): string | undefined {
   if (policyOf(service.spec).keepOldMs === 0 || deployment.rollbackTo > 0) return undefined;
-  const skipReason =
-    (nodesWithout(OUT_OF_ROTATION_TASKS, view.nodes()).length > 0 && "upgrade all nodes") ||
-    (outOfRotation.length === 0 && "no old task was on standby");
-  if (!skipReason) return outOfRotation[0]?.id;
-  warnings.push(`service ${service.spec.name}: the label creel.keep-old is ignored: ${skipReason}`);
+  if (outOfRotation[0]) return outOfRotation[0].id;
+  warnings.push(
+    `service ${service.spec.name}: the label creel.keep-old is ignored: no old task was on standby`,
+  );
   return undefined;
 }
 

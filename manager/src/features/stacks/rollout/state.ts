@@ -1,7 +1,6 @@
 // Derives the stored step, rollout and update plan from a service's state. No other code changes a stored state.
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
-import { nodesWithout, OUT_OF_ROTATION_STOPS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -59,10 +58,5 @@ function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfw
 
 /** Whether the probation that ends now has kept all traffic from the old tasks. */
 function wasOutOfRotation({ round, phase }: Observation, { plan, phaseSince }: Rollout): boolean {
-  return (
-    phase === "probation" &&
-    plan.traffic === "new" &&
-    round.now - phaseSince >= MIN_OUT_OF_ROTATION_MS &&
-    nodesWithout(OUT_OF_ROTATION_STOPS, round.view.nodes()).length === 0
-  );
+  return phase === "probation" && plan.traffic === "new" && round.now - phaseSince >= MIN_OUT_OF_ROTATION_MS;
 }

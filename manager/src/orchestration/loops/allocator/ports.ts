@@ -1,4 +1,3 @@
-import { IPV6_PORTS, nodesWithout } from "@creel/shared/features";
 import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, portName, type StoreView } from "../../../state/store/mod.ts";
 
@@ -54,8 +53,7 @@ export class PortPool {
       ({ publishedPort, protocol }) => publishedPort === port.publishedPort && protocol === port.protocol,
     );
     if (existing) return existing.ipv6;
-    if (ports.some(({ ipv6 }) => ipv6 === undefined)) return undefined;
-    return nodesWithout(IPV6_PORTS, this.view.nodes()).length === 0 ? true : undefined;
+    return ports.some(({ ipv6 }) => ipv6 === undefined) ? undefined : true;
   }
 
   private take(protocol: string): number | undefined {

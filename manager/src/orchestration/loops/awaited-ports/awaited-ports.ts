@@ -12,7 +12,6 @@ export const awaitedPorts: Loop = (view) => ({
 function publish(view: StoreView, service: Service): Action | undefined {
   if (!service.spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return undefined;
   const spec = withRequestedPorts(service.spec);
-  if (findPortClash(view.services(), service.id, spec, { ingressOnly: false, nodes: view.nodes() }))
-    return undefined;
+  if (findPortClash(view.services(), service.id, spec, { ingressOnly: false, view })) return undefined;
   return putService({ ...service, spec }, service.updateStatus);
 }

@@ -1,7 +1,6 @@
 // Stable host names for stateful replicas. Servers such as RabbitMQ and MongoDB store their host name, and need it to find
 // their data.
 
-import { KEPT_HOST_NAMES, nodesWithout } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, Task, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
@@ -45,9 +44,8 @@ export const hostNames: Loop = (view, changed) => {
   return { actions: [...added, ...removed].map((each) => write([each])) };
 };
 
-/** Undefined while a replica may still get another name: from an older leader, or from a container that is being created. */
+/** Undefined while a replica may still get another name, from a container that is being created. */
 function firstRecord(view: StoreView, service: Service): ObjectWrite | undefined {
-  if (nodesWithout(KEPT_HOST_NAMES, view.nodes()).length > 0) return undefined;
   const inherited: Record<string, string> = {};
   for (const [replica, tasks] of slotsOf(view, service)) {
     const current = tasks.findLast((task) => isLive(task) && occupiesNode(task)) ?? lastRuns(tasks).at(-1);

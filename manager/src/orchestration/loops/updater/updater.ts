@@ -1,5 +1,4 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
-import { GUARDED_UPDATES, nodesWithout } from "@creel/shared/features";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   CauseKind,
@@ -43,7 +42,7 @@ export const updater: Loop = (view, changed, context) => {
     const service = view.service(id);
     if (!service || !(isReplicated(service) || isGlobal(service))) continue;
     const { actions, wakeAt } = advance(view, service, context);
-    results.push({ actions: actions.map((action) => withVersionGuard(view, service, action)), wakeAt });
+    results.push({ actions: actions.map((action) => withVersionGuard(service, action)), wakeAt });
   }
   return mergeResults(results);
 };
@@ -52,10 +51,10 @@ export const updater: Loop = (view, changed, context) => {
  * Makes the action conditional on the service's version. A new spec may be committed before this round's actions, and must not
  * inherit the previous spec's status or tasks.
  */
-function withVersionGuard(view: StoreView, { meta }: Service, action: Action): Action {
+function withVersionGuard({ meta }: Service, action: Action): Action {
   const { kind } = action;
   if (kind?.$case !== "setUpdateStatus" && kind?.$case !== "adoptTasks") return action;
-  if (nodesWithout(GUARDED_UPDATES, view.nodes()).length === 0) kind.value.ifVersion = meta?.version;
+  kind.value.ifVersion = meta?.version;
   return action;
 }
 
