@@ -11,15 +11,12 @@ import { root } from "./src/root.ts";
 /** The compiled .proto files of the last release. It is checked in, because shallow clones and archives have no history. */
 const BASELINE = "released.binpb";
 /** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
-const RENAMED = new Map([
-  ["NodeTrouble", "NodeProblem"],
-  ["Objection", "CheckFailure"],
-  ["SiteFault", "SiteFailureKind"],
-  ["SITE_FAULT_ERRORS", "SITE_FAILURE_ERRORS"],
-  ["SITE_FAULT_UNREACHABLE", "SITE_FAILURE_UNREACHABLE"],
-  ["StreamTrouble", "StreamProblem"],
-  ["Tidy", "CleanUp"],
-]);
+const RENAMED = new Map<string, string>([]);
+/** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
+const UNUSED = new Set<string>([]);
+
+const DELETED = /Previously present (?:RPC|message|enum) "([\w.]+)".* was deleted/;
+const BUF_FOUND_BREAKS = 100;
 
 /** Writes the baseline with the current names to a temporary file, so that renamed types are still compared field by field. */
 function writeRenamedBaseline(folder: string): string {
@@ -41,9 +38,13 @@ const { values, positionals } = parseArgs({
 const folder = positionals[0] ?? join(root, "proto");
 
 const { status, stdout, stderr } = spawnBuf(folder, ["breaking", "--against", writeRenamedBaseline(folder)]);
-if (status !== 0) {
+const breaks = stdout
+  .toString()
+  .split("\n")
+  .filter((line) => line !== "" && !UNUSED.has(DELETED.exec(line)?.[1] ?? ""));
+if (breaks.length > 0 || (status !== 0 && status !== BUF_FOUND_BREAKS)) {
   console.error(
-    `${stdout}${stderr}The check against the last release failed. proto/README.md says what may change.`,
+    `${breaks.map((line) => `${line}\n`).join("")}${stderr}The check against the last release failed. proto/README.md says what may change.`,
   );
   process.exitCode = 1;
 } else if (values.record) {

@@ -61,6 +61,12 @@ describe("the check of wire and storage formats", function () {
     assertFails(check(), /"added".* was deleted/);
   });
 
+  it("accepts a deleted field whose number is reserved", () => {
+    edit("announcements", FIELD, "reserved 1;");
+    const { status, stderr } = check();
+    assert.equal(status, 0, stderr);
+  });
+
   it("does not record a breaking change", () => {
     edit("announcements", FIELD, "");
     assertFails(check("--record"), /"managers".* was deleted/);
