@@ -22,7 +22,6 @@ const NOT_APPENDED: readonly ErrorCode[] = [
   "queue_full",
   "too_large",
   "disk_full",
-  "managers_outdated",
   "nodes_outdated",
 ];
 
