@@ -13,6 +13,7 @@ import { fileErrorText } from "../../error.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { ago, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { externalManagerAddresses } from "./addresses.ts";
 import { type GrantOptions, grantOptions, grantsOf } from "./grants.ts";
 
@@ -60,6 +61,7 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
     publicKeyEncoding: { type: "spki", format: "pem" },
     privateKeyEncoding: { type: "pkcs8", format: "pem" },
   });
+  if (grantsOf(o)) await requireSupportedRelease(client);
   const before = o.replace
     ? (await client.call("GET /creel/users")).find(({ Name }) => Name === name)
     : undefined;
@@ -75,8 +77,6 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
       Replace: o.replace,
     },
   });
-  if (grantsOf(o) && !user.Grants)
-    warn("The grants were ignored: this manager's version does not support them.");
   const lost = Object.entries<string[]>({ ...before?.Grants }).flatMap(([kind, all]) =>
     all.filter((each) => !user.Grants?.[kind as keyof Grants].includes(each)),
   );

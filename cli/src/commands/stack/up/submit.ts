@@ -171,14 +171,12 @@ function unreadyServiceIds({ warn }: Context, all: Service[], { services }: Prep
   return found.filter((each) => !optional.includes(each)).map(({ ID }) => ID);
 }
 
-/** Warns of the options that had no effect. */
+/** Warns if `--force-recreate` had no effect. */
 function warnOfIgnored(
   { warn }: Context,
-  { Now, Recreate }: DeployBody,
+  { Recreate }: DeployBody,
   { New, Deployment }: DeployResponse,
 ): void {
-  if (Now && !Deployment.Now && Deployment.State !== "completed")
-    warn("WARNING: --now is ignored until the managers are upgraded");
   const changes = New ? Deployment.Changes : [];
   for (const name of Recreate ?? [])
     if (!changes.some(({ Kind, Name }) => Kind === "service" && Name === name))
