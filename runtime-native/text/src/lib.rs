@@ -3,29 +3,38 @@
 use std::io;
 use std::path::Path;
 
-/// Decodes UTF-8, or UTF-16 with a byte-order mark. The mark is not part of the text.
+/// Decodes a file, and rejects NUL and invalid bytes with their line. The byte-order mark is not part of the text.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
-            let text = std::str::from_utf8(rest)
-                .map_err(|error| invalid(&rest[..error.valid_up_to()], "is not UTF-8"))?;
-            text.to_owned()
+    let (text, has_invalid_bytes) = decode_with_replacement(bytes);
+    if let Some((before, _)) = text.split_once('\0') {
+        return Err(invalid(
+            before,
+            "has a NUL character, as UTF-16 from PowerShell's >> does: save the file as UTF-8",
+        ));
+    }
+    match text.split_once(char::REPLACEMENT_CHARACTER) {
+        Some((before, _)) if has_invalid_bytes => {
+            Err(invalid(before, "is not valid UTF-8: save the file as UTF-8"))
         }
-    };
-    match text.split_once('\0') {
-        Some((before, _)) => Err(invalid(
-            before.as_bytes(),
-            "has a zero byte, as in UTF-16 without a byte-order mark",
-        )),
-        None => Ok(text),
+        _ => Ok(text),
     }
 }
 
 /// Reads and decodes a file.
 pub fn read(path: &Path) -> io::Result<String> {
     decode(&std::fs::read(path)?)
+}
+
+/// Reads a JSON or YAML file, and rejects a Markdown code fence that was copied along with it.
+pub fn read_document(path: &Path) -> io::Result<String> {
+    let text = read(path)?;
+    reject_fence(&text)?;
+    Ok(text)
+}
+
+/// Reads a file whose comments may have any encoding, such as certificates or resolv.conf. Invalid bytes become U+FFFD.
+pub fn read_lossy(path: &Path) -> io::Result<String> {
+    Ok(decode_with_replacement(&std::fs::read(path)?).0)
 }
 
 /// The start of `text`, with as many whole characters as fit into `max_bytes`.
@@ -37,21 +46,33 @@ pub fn prefix(text: &str, max_bytes: usize) -> &str {
     &text[..end]
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
-    const UNPAIRED: u16 = 0xd800;
-    let mut text = String::new();
-    for character in char::decode_utf16(bytes.chunks(2).map(|pair| pair.try_into().map_or(UNPAIRED, unit))) {
-        text.push(character.map_err(|_| invalid(text.as_bytes(), "is not UTF-16"))?);
+/// The WHATWG "decode" algorithm: UTF-8, or the encoding that a byte-order mark names. Also returns whether bytes were invalid.
+/// A file whose only line break is CR gets LF.
+fn decode_with_replacement(bytes: &[u8]) -> (String, bool) {
+    let (text, _, has_invalid_bytes) = encoding_rs::UTF_8.decode(bytes);
+    match text.contains('\n') {
+        true => (text.into_owned(), has_invalid_bytes),
+        false => (text.replace('\r', "\n"), has_invalid_bytes),
     }
-    Ok(text)
 }
 
-fn invalid(before: &[u8], problem: &str) -> io::Error {
-    let line = before.split(|byte| *byte == b'\n').count();
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("line {line} {problem}: save the file as UTF-8"),
-    )
+fn reject_fence(text: &str) -> io::Result<()> {
+    let mut at = 0;
+    for line in text.split_inclusive('\n') {
+        if line.starts_with("```") || line.starts_with("~~~") {
+            return Err(invalid(
+                &text[..at],
+                "is a Markdown code fence: remove the fences, and any text outside them",
+            ));
+        }
+        at += line.len();
+    }
+    Ok(())
+}
+
+fn invalid(before: &str, problem: &str) -> io::Error {
+    let line = before.split('\n').count();
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {problem}"))
 }
 
 #[cfg(test)]
@@ -77,8 +98,17 @@ mod tests {
             assert_eq!(decode(&bytes).unwrap(), marked[3..]);
         }
         let error = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
-        assert!(error(b"a\nGr\xfc\xdfe").starts_with("line 2 is not UTF-8"));
-        assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2 is not UTF-16"));
-        assert!(error(b"a\0b\0").starts_with("line 1 has a zero byte"));
+        assert!(error(b"a\nGr\xfc\xdfe").starts_with("line 2 is not valid UTF-8"));
+        assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2 is not valid"));
+        assert!(error(b"a\0b\0").starts_with("line 1 has a NUL"));
+        assert!(error(b"a\r\nb\0\r\0\n\0").starts_with("line 2 has a NUL"));
+        assert_eq!(decode("a\r\u{fffd}\r".as_bytes()).unwrap(), "a\n\u{fffd}\n");
+    }
+
+    #[test]
+    fn a_fence_is_rejected_unless_it_is_in_a_value() {
+        let error = reject_fence("{}\n```\n").unwrap_err().to_string();
+        assert!(error.starts_with("line 2 is a Markdown code fence"));
+        reject_fence("a: |\n  ```\n").unwrap();
     }
 }

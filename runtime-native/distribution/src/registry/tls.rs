@@ -128,9 +128,8 @@ fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> RegistryError {
 }
 
 fn read_pem(path: &Path) -> Result<Vec<u8>> {
-    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
-    // Comments around the certificates may have any encoding.
-    Ok(creel_text::decode(&bytes).map_or(bytes, String::into_bytes))
+    let text = creel_text::read_lossy(path).map_err(|error| unreadable(path, &error))?;
+    Ok(text.into_bytes())
 }
 
 /// As in dockerd, a file without a certificate is no error: other files may have the one that is needed.

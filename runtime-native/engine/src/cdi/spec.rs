@@ -90,11 +90,10 @@ impl Spec {
         if !file.is_file() || file.len() > MAX_SIZE {
             return Err(format!("it is not a file of at most {} MiB", MAX_SIZE >> 20));
         }
-        let text = fs::read_to_string(path).map_err(|e| e.to_string())?;
-        let text = text.trim_start_matches('\u{feff}');
+        let text = creel_text::read_document(path).map_err(|e| e.to_string())?;
         let mut value = match path.extension().is_some_and(|end| end == "json") {
-            true => serde_json::from_str(text).map_err(|e| e.to_string())?,
-            false => super::yaml::parse(text)?,
+            true => serde_json::from_str(&text).map_err(|e| e.to_string())?,
+            false => super::yaml::parse(&text)?,
         };
         remove_nulls(&mut value);
         let spec: Self = serde_json::from_value(value).map_err(|e| e.to_string())?;

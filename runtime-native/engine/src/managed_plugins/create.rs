@@ -62,7 +62,7 @@ fn unpack(content: &Content, stream: impl Read) -> Result<Value> {
     let invalid = |why: &dyn std::fmt::Display| {
         EngineError::invalid(format!("the plugin's config.json is invalid: {why}"))
     };
-    let text = creel_text::read(&config).map_err(|e| invalid(&e))?;
+    let text = creel_text::read_document(&config).map_err(|e| invalid(&e))?;
     let mut config: serde_json::Map<String, Value> = serde_json::from_str(&text).map_err(|e| invalid(&e))?;
     config.retain(|key, _| !key.eq_ignore_ascii_case("rootfs"));
     fs::rename(&rootfs, content.path("rootfs")).map_err(failed)?;

@@ -85,7 +85,7 @@ impl Found {
         if fs::metadata(&self.path).is_ok_and(|file| file.len() > MAX_SPEC) {
             return Err(format!("it has more than {MAX_SPEC} bytes"));
         }
-        let text = creel_text::read(&self.path).map_err(|e| e.to_string())?;
+        let text = creel_text::read_document(&self.path).map_err(|e| e.to_string())?;
         if self.path.extension().is_some_and(|extension| extension == "spec") {
             return parse_url(text.trim(), None);
         }

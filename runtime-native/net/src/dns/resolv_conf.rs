@@ -27,7 +27,7 @@ impl ResolvConf {
     pub(crate) fn of(servers: &[IpAddr], options: &[String], host: &Path) -> Self {
         let text = match !servers.is_empty() && !options.is_empty() {
             true => String::new(),
-            false => std::fs::read_to_string(host).unwrap_or_default(),
+            false => creel_text::read_lossy(host).unwrap_or_default(),
         };
         let mut conf = parse(&text);
         if !servers.is_empty() {
@@ -147,6 +147,14 @@ mod tests {
             "the local machine's"
         );
         assert_eq!((conf.timeout, conf.attempts), (Duration::from_secs(4), 2));
+    }
+
+    #[test]
+    fn a_comment_in_latin1_does_not_hide_the_servers() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"# B\xfcro\nnameserver 192.0.2.1\n").unwrap();
+        let conf = ResolvConf::of(&[], &[], file.path());
+        assert_eq!(conf.servers, [IpAddr::from([192, 0, 2, 1])]);
     }
 
     #[test]

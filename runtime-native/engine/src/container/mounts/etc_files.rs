@@ -51,7 +51,7 @@ impl EtcFiles<'_> {
 
     fn hosts(&self) -> String {
         let mut text = match self.host_network {
-            true => fs::read_to_string("/etc/hosts").unwrap_or_default(),
+            true => creel_text::read_lossy("/etc/hosts".as_ref()).unwrap_or_default(),
             false => {
                 "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\n\
                       ff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
@@ -126,7 +126,7 @@ impl EtcFiles<'_> {
 }
 
 fn host_resolv_conf() -> String {
-    fs::read_to_string(HOST_RESOLV_CONF).unwrap_or_default()
+    creel_text::read_lossy(HOST_RESOLV_CONF.as_ref()).unwrap_or_default()
 }
 
 /// Whether only the host itself can reach its DNS servers, as with systemd-resolved. Then the embedded one asks them for
