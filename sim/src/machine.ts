@@ -1,5 +1,6 @@
 import { announce, type Manager, type NewCluster, serveAnnouncements, startManager } from "@creel/manager";
 import { CreelError, type Logger, messageOf, type Random, seededRandom } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
@@ -436,7 +437,8 @@ export class Machine {
       using peer = peers.open<CaServer>(CaService, addr, { role: NodeRole.NODE_ROLE_MANAGER }, CALL_MS);
       try {
         const csr = Buffer.alloc(0);
-        const reply = await peer.calls.issue({ csr, token, availability: Availability.AVAILABILITY_ACTIVE });
+        const availability = Availability.AVAILABILITY_ACTIVE;
+        const reply = await peer.calls.issue({ csr, token, availability, featureLevel: FEATURE_LEVEL });
         const { nodeId, role, clusterId } = reply;
         return { nodeId, role, clusterId, certificate: "", key: "", root: "" };
       } catch (error) {
