@@ -45,7 +45,7 @@ import { startImageGc } from "./engine/image-gc.ts";
 import { sizeConntrackTable } from "./host/conntrack.ts";
 import { doctorRunner } from "./host/doctor.ts";
 import { writePidfile } from "./host/pidfile.ts";
-import { adoptLeftovers, isSystemService, launcherCommand, mountOrder, notifyReady } from "./host/systemd.ts";
+import { isSystemService, launcherCommand, mountOrder, notifyReady } from "./host/systemd.ts";
 import { creelCommit, creelVersion, engineId, storedEngineId } from "./installation.ts";
 import { renewerPidfile } from "./lifecycle/lease-renewer.ts";
 import { releaseUnusedMemory } from "./lifecycle/memory.ts";
@@ -88,7 +88,6 @@ export async function startDaemon(
     checkHosts(config);
     checkDataFormat(config.dataRoot);
     cleanups.push(writePidfile(config.pidfile));
-    await adoptLeftovers(config.engineBinary, logger);
     const launcher = launcherCommand(config.engineBinary);
     setProgramLauncher(launcher);
     let holdsLease = (): boolean => false;

@@ -160,7 +160,7 @@ describe("a build node with a real engine", function () {
     );
   }
   const copySteps = async ({ engine }: typeof manager) =>
-    (await engine.builds.diskUsage({ outdatedFilters: [], filter: undefined })).records.filter(
+    (await engine.builds.diskUsage({ filter: undefined })).records.filter(
       ({ description }) => /copy/i.test(description),
     ).length;
 

@@ -3,18 +3,35 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { createLogger, systemClock } from "@creel/shared";
-import { connectEngine } from "@creel/worker";
+import { promisify } from "node:util";
+import { Server, ServerCredentials } from "@grpc/grpc-js";
+import { EngineService, InfoReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import { OLDEST_PEER } from "@creel/shared/version";
+import { unary, createLogger, systemClock } from "@creel/shared";
+import { connectEngine, type EngineClient } from "@creel/worker";
 import { EngineSupervisor } from "../src/engine/engine-supervisor.ts";
 
 describe("the engine supervisor", () => {
-  it("reports why creel-engine cannot start", async () => {
-    const dir = mkdtempSync(join(tmpdir(), "ce-"));
-    const socket = join(dir, "engine.sock");
-    const client = connectEngine(socket);
+  let dir: string;
+  let client: EngineClient;
+  let server: Server;
+  const socket = (): string => join(dir, "engine.sock");
+
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), "ce-"));
+    client = connectEngine(socket());
+    server = new Server();
+  });
+  afterEach(() => {
+    client.close();
+    server.forceShutdown();
+    rmSync(dir, { recursive: true, force: true });
+  });
+
+  function newSupervisor(): EngineSupervisor {
     const options = {
       binary: fileURLToPath(new URL("../../build/native/creel-engine", import.meta.url)),
-      socket,
+      socket: socket(),
       dataRoot: join(dir, "data"),
       execRoot: join(dir, "run"),
       cgroupParent: "/creel",
@@ -29,12 +46,28 @@ describe("the engine supervisor", () => {
       logLevel: "info",
       hangLimitMs: () => 120_000,
     };
-    const supervisor = new EngineSupervisor(options, client, systemClock, createLogger("fatal"));
-    try {
-      await assert.rejects(supervisor.start(), /creel-engine did not start: .*nobody-has-this-name/);
-    } finally {
-      client.close();
-      rmSync(dir, { recursive: true, force: true });
-    }
+    return new EngineSupervisor(options, client, systemClock, createLogger("fatal"));
+  }
+
+  /** Stands in for a running engine of another release, which cannot be built here. */
+  async function serveAs(engineVersion: string): Promise<void> {
+    server.addService(EngineService, { info: unary(async () => InfoReply.fromPartial({ engineVersion })) });
+    await promisify(server.bindAsync.bind(server))(`unix:${socket()}`, ServerCredentials.createInsecure());
+  }
+
+  it("reports why creel-engine cannot start", async () => {
+    await assert.rejects(newSupervisor().start(), /creel-engine did not start: .*nobody-has-this-name/);
+  });
+
+  it("asks for a reboot if the running engine is older than the previous release", async () => {
+    await serveAs("0.0.1");
+    await assert.rejects(newSupervisor().start(), { code: "reboot_required" });
+  });
+
+  it("takes over from the previous release", async () => {
+    await serveAs(OLDEST_PEER);
+    const supervisor = newSupervisor();
+    await supervisor.start();
+    await supervisor.detach();
   });
 });

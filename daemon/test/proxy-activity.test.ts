@@ -6,12 +6,9 @@ import { NodeActivity } from "../src/proxy/activity.ts";
 /** Its timers never fire. */
 const clock: Clock = { now: () => 0, after: () => ({ cancel: () => {} }) };
 
-function proxy(counts: Partial<ServiceActivity>, countsActivity = true) {
-  const activity = async () => {
-    assert.ok(countsActivity, "a proxy of an earlier release is not asked");
-    return { web: ServiceActivity.fromPartial(counts) };
-  };
-  return { countsActivity, activity, demand: {} as Demand["sleeps"] };
+function proxy(counts: Partial<ServiceActivity>) {
+  const activity = async () => ({ web: ServiceActivity.fromPartial(counts) });
+  return { activity, demand: {} as Demand["sleeps"] };
 }
 
 describe("the requests of a node", () => {
@@ -21,11 +18,6 @@ describe("the requests of a node", () => {
       services: { web: ServiceActivity.fromPartial({ inFlight: 2, busy: 55, idle: 0, sleep: 0 }) },
       isComplete: true,
     });
-  });
-
-  it("are reported as incomplete while a proxy of an earlier release has connections", async () => {
-    const all = [proxy({}, false), proxy({ idle: 900 })];
-    assert.equal((await new NodeActivity(() => all, clock).report(["web"])).isComplete, false);
   });
 
   it("notify the leader as soon as there is new demand for a sleeping service", async () => {

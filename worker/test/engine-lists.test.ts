@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual, promisify } from "node:util";
-import { CreelError, toGrpc, unary } from "@creel/shared";
+import { CreelError, toGrpc } from "@creel/shared";
 import { Container, ListContainersReply } from "@creel/shared/gen/engine/v1/container.ts";
 import { type ContainersServer, ContainersService } from "@creel/shared/gen/engine/v1/engine.ts";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
@@ -59,12 +59,6 @@ describe("the engine's list of containers", () => {
   it("may be empty", async () => {
     serveInParts(encode([]));
     assert.deepEqual(await client.containers.list(ALL), { containers: [] });
-  });
-
-  it("comes in one message from an engine of an older release", async () => {
-    const containers = containersOf(3);
-    serve({ list: unary(async () => ({ containers })) });
-    assert.deepEqual(await client.containers.list(ALL), { containers });
   });
 
   describe("is an error, and not a shorter list", () => {

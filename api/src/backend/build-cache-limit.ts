@@ -13,7 +13,7 @@ export async function bytesToKeep(engine: EngineBackend, limits: CacheLimits): P
   const { reservedSpace, maxUsedSpace, minFreeSpace } = limits;
   if (minFreeSpace <= 0) return Math.max(0, reservedSpace, maxUsedSpace);
   const { bavail, bsize } = await statfs((await engine.engine.info({})).dataRoot);
-  const { size } = await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
+  const { size } = await engine.builds.diskUsage({ filter: undefined });
   const fitting = size + bavail * bsize - minFreeSpace;
   return Math.max(0, reservedSpace, maxUsedSpace > 0 ? Math.min(maxUsedSpace, fitting) : fitting);
 }

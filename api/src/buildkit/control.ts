@@ -48,7 +48,7 @@ export function controlService(shared: BuildkitContext): ControlServer {
     diskUsage: handlers.unary(async ({ filter }) => {
       const replies = await Promise.all(
         parseFilters(filter, context.clock.now()).map((each) =>
-          builds.diskUsage({ filter: each, outdatedFilters: [] }),
+          builds.diskUsage({ filter: each }),
         ),
       );
       const records = new Map(replies.flatMap((reply) => reply.records).map((record) => [record.id, record]));

@@ -37,7 +37,6 @@ export function toPruneRequests(request: PruneRequest, keepBytes: number, now: n
   const age = seconds > 0n && { unusedSinceSeconds: Math.floor(now / 1000) - Number(seconds) };
   return parseFilters(request.filter, now).map((filter) => ({
     filter: { ...filter, ...age },
-    outdatedFilters: [],
     all: request.all,
     keepBytes,
   }));

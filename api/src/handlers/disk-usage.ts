@@ -23,7 +23,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
     const needsContainers = wants("container") || wants("volume");
     const [images, containers, volumes, builds] = await Promise.all([
       wants("image")
-        ? engine.images.list({ all: false, filter: undefined, outdatedFilters: [], sizes: true })
+        ? engine.images.list({ all: false, filter: undefined, sizes: true })
         : undefined,
       needsContainers ? engine.containers.list({ all: true, labels: {} }) : { containers: [] },
       wants("volume") ? engine.volumes.list({ sizes: true }) : undefined,
@@ -71,5 +71,5 @@ async function sizeOf({ engine }: ApiContext, id: string) {
 }
 
 async function buildCache({ engine }: ApiContext) {
-  return await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
+  return await engine.builds.diskUsage({ filter: undefined });
 }

@@ -45,7 +45,6 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
         tag,
         message: text(query, "message"),
         config,
-        outdatedChanges: [],
         platform: text(query, "platform"),
       },
       { signal },

@@ -29,7 +29,7 @@ export function imageHandlers(rest: RestTable, context: ApiContext): void {
     const filter = { ...toImageFilter(parsed, now), untilSeconds: undefined };
     const until = untilNanos(parsed, now);
     const sizes = flag(query, "shared-size");
-    const found = (await images.list({ all: flag(query, "all"), filter, outdatedFilters: [], sizes })).images;
+    const found = (await images.list({ all: flag(query, "all"), filter, sizes })).images;
     return found
       .filter(({ createdNanos }) => until.every((time) => BigInt(createdNanos) < time))
       .sort((a, b) => (BigInt(b.createdNanos) > BigInt(a.createdNanos) ? 1 : -1))
@@ -43,7 +43,6 @@ export function imageHandlers(rest: RestTable, context: ApiContext): void {
     const reply = await images.prune({
       all,
       filter: toImageFilter(parsed, context.clock.now()),
-      outdatedFilters: [],
       keep: context.cluster.needs().images,
     });
     return { ImagesDeleted: removed(reply), SpaceReclaimed: reply.freedBytes };

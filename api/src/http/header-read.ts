@@ -23,7 +23,7 @@ export async function waitForHeaderRead(
       await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * TIMEOUT_MS });
       return;
     } catch {
-      // the engine may lack permission to inspect other processes, or be of an earlier release
+      // the engine may lack permission to inspect other processes
     }
   }
   if (request.headers["user-agent"]?.includes("docker-sdk-python")) await sleep(clock, GUESS_MS);

@@ -37,7 +37,6 @@ export function toPruneRequest(query: Query, now: number): Omit<PruneBuildsReque
     if (values.length > 1) throw invalid(`the filter "${key}" expects only one value`);
   return {
     filter: toCacheFilter(parsed, now),
-    outdatedFilters: [],
     all: flag(query, "all"),
   };
 }

@@ -157,7 +157,6 @@ describe("requests about the build cache", () => {
         parents: [],
         shared: undefined,
       },
-      outdatedFilters: [],
       all: false,
       keepBytes: 5,
     });

@@ -20,6 +20,7 @@ import {
   messageOf,
   sleep,
 } from "@creel/shared";
+import { isVersionTooOld, OLDEST_PEER } from "@creel/shared/version";
 import type { EngineClient } from "@creel/worker";
 import { livePid } from "../host/pidfile.ts";
 import type { BridgeSettings } from "./bridge-settings.ts";
@@ -111,6 +112,7 @@ export class EngineSupervisor {
   /** Starts creel-engine, or adopts a running one. After an upgrade the new version replaces it; containers keep running. */
   async start(): Promise<void> {
     const responding = await this.#isResponding();
+    if (responding) await this.#refuseUnsupported();
     if (responding && this.#isOutdated()) {
       this.#logger.info({}, "creel-engine is another version's; replacing it");
       await this.#shutDown();
@@ -153,6 +155,12 @@ export class EngineSupervisor {
       // any error means "not responding"
       () => false,
     );
+  }
+
+  /** This release cannot take over the networks of a much older engine, so that engine and its containers are left alone. */
+  async #refuseUnsupported(): Promise<void> {
+    const { engineVersion } = await this.#client.engine.info({}, { timeoutMs: START_TIMEOUT_MS });
+    if (isVersionTooOld(engineVersion)) throw new CreelError("reboot_required", { oldest: OLDEST_PEER });
   }
 
   /** Whether the running process uses a different binary than the installed one. */

@@ -33,17 +33,6 @@ export function launcherCommand(engineBinary: string): string[] {
   return isSystemService() ? [resolve(engineBinary), "unit-exec", CONTAINERS_UNIT] : [];
 }
 
-/** Moves such processes out of creeld's unit, where releases up to 0.6.0 start them. Call it before creeld starts any. */
-export async function adoptLeftovers(engineBinary: string, logger: Logger): Promise<void> {
-  if (!isSystemService()) return;
-  await run(engineBinary, "unit-adopt", CONTAINERS_UNIT).catch((error: unknown) =>
-    logger.warn(
-      { error: messageOf(error) },
-      `cannot move the engine and the shims to ${CONTAINERS_UNIT}, so systemctl kill creeld would kill the containers`,
-    ),
-  );
-}
-
 /**
  * Returns a function that makes a shutdown stop the containers before it unmounts a file system. systemd does not order `nofail`
  * mounts, and a permanent dependency would delay the boot while a disk is absent, so each mount gets a transient unit.

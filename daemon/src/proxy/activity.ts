@@ -4,7 +4,7 @@ import type { ProxyProcess } from "./process.ts";
 
 const MAX_WAIT_MS = 60_000;
 
-type Process = Pick<ProxyProcess, "activity" | "countsActivity" | "demand">;
+type Process = Pick<ProxyProcess, "activity" | "demand">;
 
 /** Reports each service's request activity to the leader. Retired proxies are included: they hold the oldest WebSockets. */
 export class NodeActivity {
@@ -18,12 +18,10 @@ export class NodeActivity {
   }
 
   async report(serviceIds: string[]): Promise<ActivityReport> {
-    const all = this.#processes();
-    const counting = all.filter(({ countsActivity }) => countsActivity);
     const services: ActivityReport["services"] = {};
-    for (const report of await Promise.all(counting.map((each) => each.activity(serviceIds))))
+    for (const report of await Promise.all(this.#processes().map((each) => each.activity(serviceIds))))
       for (const [id, activity] of Object.entries(report)) services[id] = sum(activity, services[id]);
-    return { services, isComplete: counting.length === all.length };
+    return { services, isComplete: true };
   }
 
   /** To be called when the demand of a process has changed. */

@@ -12,7 +12,7 @@ export interface LocalTask {
   /** The task's address on the node's bridge for outbound traffic. Empty if it has none. */
   address: string;
   hasHostNetwork: boolean;
-  /** Absent in entries adopted from the proxy of an earlier release. */
+  /** May be absent in entries that were adopted from a running proxy. */
   containerId?: string;
   pid: number;
   /** Whether the task has a health check and passes it. */

@@ -43,15 +43,13 @@ export type Ports = Record<"http" | "https" | "peers", number>;
 /** See `status` in runtime-native/proxy/src/control.rs. */
 export interface ProcessStatus {
   retired: boolean;
-  /** Absent in earlier releases. */
-  hasBalancer?: boolean;
-  countsActivity?: boolean;
+  hasBalancer: boolean;
   ports: { port: number; error: string }[];
   routes: RouteMetrics[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
-  /** Request counts of the tasks of services on probation. Not sent by earlier releases. */
-  visits?: ({ id: string } & Visits)[];
+  /** Request counts of the tasks of services on probation. */
+  visits: ({ id: string } & Visits)[];
 }
 
 /** A handle to one running creel-proxy, connected to its control socket. */
@@ -64,8 +62,6 @@ export class ProxyProcess {
   /** Whether the process must be replaced, because it received SIGTERM or is from another release. */
   isLeaving = false;
   closed = false;
-  /** Whether the process supports {@link activity}; earlier releases do not. */
-  countsActivity = false;
   /** For each scaled-to-zero service that has received a request, the sleep period in which it arrived. */
   demand: Demand["sleeps"] = {};
   onDemand: () => void = () => {};
@@ -179,11 +175,9 @@ export class ProxyProcess {
     const status = await this.#call<ProcessStatus>({ status: {} });
     this.ports = status.ports;
     this.retired ||= status.retired;
-    this.countsActivity = status.countsActivity === true;
     return status;
   }
 
-  /** Requires {@link countsActivity}: an older proxy closes the connection on this call. */
   activity(services: string[]): Promise<ActivityReport["services"]> {
     return this.#call({ activity: { services } });
   }

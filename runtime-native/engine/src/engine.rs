@@ -124,8 +124,8 @@ impl Engine {
         plugins.restore(containers.restore().await?).await;
         leases.release_inherited(|owner| containers.is_running(owner) || networks.has(owner));
         builds.limit_cache();
-        let store = images.store().clone();
-        tokio::task::spawn_blocking(move || store.upgrade_all_layers());
+        let (data_root, store) = (root.clone(), images.store().clone());
+        tokio::task::spawn_blocking(move || crate::migrations::run(&data_root, &store));
         Ok(Arc::new(Self {
             config,
             instance_id: ids::random_hex(16),

@@ -109,12 +109,6 @@ impl EngineError {
         Self::new(ErrorCode::Internal, text)
     }
 
-    /// Rejects a request in the form of an earlier release, whose meaning would be lost.
-    pub fn outdated_request() -> Self {
-        let text = "creeld and creel-engine are of different releases: restart creeld or, after a downgrade, creel-engine";
-        Self::new(ErrorCode::Unsupported, text)
-    }
-
     /// A failed system call; `what` says what was being done.
     pub fn io(what: impl std::fmt::Display, error: impl Into<std::io::Error>) -> Self {
         let error: std::io::Error = error.into();

@@ -30,6 +30,7 @@ pub mod lease_command;
 pub mod log_level;
 mod logs;
 mod managed_plugins;
+mod migrations;
 mod name_locks;
 mod network;
 mod option_values;

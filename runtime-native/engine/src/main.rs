@@ -21,9 +21,6 @@ fn main() -> ExitCode {
         Some(name @ "unit-exec") => {
             return exit_code(name, systemd_unit::exec(&arguments.collect::<Vec<_>>()));
         }
-        Some(name @ "unit-adopt") => {
-            return exit_code(name, systemd_unit::adopt(&arguments.collect::<Vec<_>>()));
-        }
         _ => {}
     }
     let config = match config::parse(lexopt::Parser::from_env()) {

@@ -66,15 +66,6 @@ pub async fn run(config: Config) -> Result<()> {
     // Calls that take longer are aborted.
     let _ = tokio::time::timeout(SHUTDOWN_GRACE, serve).await;
     let _ = tokio::time::timeout(SHUTDOWN_GRACE, engine.builds.steps_ended()).await;
-    let store = engine.images.store().clone();
-    if let Ok(Ok(Err(error))) = tokio::time::timeout(
-        SHUTDOWN_GRACE,
-        tokio::task::spawn_blocking(move || store.compact()),
-    )
-    .await
-    {
-        tracing::warn!(%error, "the journal of the images stays: an earlier release would miss its changes");
-    }
     let alone = engine.shutdown.includes_containers();
     match alone {
         true => tokio::time::timeout(LEAVE_HOST_TIMEOUT, engine.networks.leave_host()).await,

@@ -45,11 +45,7 @@ pub(crate) struct ImageCatalog {
 impl ImageCatalog {
     pub(crate) fn new(metadata: Metadata, mut configs: HashMap<Digest, Arc<ImageConfig>>) -> Self {
         let mut catalog = Self::default();
-        for (id, mut record) in metadata.images {
-            // Earlier releases generated manifests with Docker's layer types. Their digests still find the image.
-            if let Some(mended) = record.with_oci_layers() {
-                record.update(&id, mended);
-            }
+        for (id, record) in metadata.images {
             catalog.put_image(&id, Some((record, configs.remove(&id))));
         }
         for (name, id) in metadata.references {

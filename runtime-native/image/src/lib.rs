@@ -17,6 +17,7 @@ mod load;
 mod manifest;
 mod metadata;
 mod metadata_file;
+mod migrations;
 mod policy;
 mod progress;
 mod push;
@@ -28,7 +29,6 @@ mod store;
 mod stored_manifest;
 mod time;
 mod unsynced;
-mod upgrade;
 mod usage;
 mod verify;
 

@@ -91,11 +91,6 @@ impl MetadataFile {
         Ok((file, metadata))
     }
 
-    /// Whether `images.json` lacks changes.
-    pub(crate) fn has_journal(&self) -> bool {
-        self.end > 0
-    }
-
     /// Saves `metadata`, which differs from the saved one by `changes`. After a crash there is the old or the new one.
     pub(crate) fn save(&mut self, metadata: &Metadata, changes: &Changes) -> Result<()> {
         let rewrite = self.size < SMALL || self.end > self.size;
@@ -109,7 +104,7 @@ impl MetadataFile {
     }
 
     /// Replaces `images.json`, and empties the journal.
-    pub(crate) fn rewrite(&mut self, metadata: &Metadata) -> Result<()> {
+    fn rewrite(&mut self, metadata: &Metadata) -> Result<()> {
         let failed = |e| ImageError::path("write", &self.path, e);
         let bytes = serde_json::to_vec(metadata).map_err(|e| failed(io::Error::from(e)))?;
         if let Err(error) = write_atomic(&self.path, &bytes) {

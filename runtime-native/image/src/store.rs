@@ -11,6 +11,7 @@ use crate::content::ContentStore;
 use crate::error::{ImageError, Result};
 use crate::image::Image;
 use crate::metadata_file::MetadataFile;
+use crate::migrations::{self, Stored};
 use crate::reference::Reference;
 
 /// The maximum size of a configuration or manifest.
@@ -38,16 +39,23 @@ impl ImageStore {
         metadata
             .references
             .retain(|_, id| metadata.images.contains_key(id));
+        let read = |id: &Digest| (id.clone(), read_config(&content, id).map(|(config, _)| config));
+        let mut stored = Stored {
+            content: &content,
+            configs: metadata.images.keys().map(read).collect(),
+            metadata: &mut metadata,
+        };
+        migrations::run(&mut stored);
         let mut configs = HashMap::new();
         let mut damaged_steps = Vec::new();
-        for (id, record) in &metadata.images {
-            match read_stored_config(&content, id) {
-                Ok(config) => drop(configs.insert(id.clone(), Arc::new(config))),
-                Err(_) if record.step.is_some() => damaged_steps.push(id.clone()),
+        for (id, config) in stored.configs {
+            match config {
+                Ok(config) => drop(configs.insert(id, Arc::new(config))),
+                Err(_) if metadata.images[&id].step.is_some() => damaged_steps.push(id),
                 Err(error) => {
                     tracing::warn!(%id, %error, "an image's configuration is damaged");
                     // A configuration with the wrong digest is useless; the next load or pull replaces it.
-                    content.remove(id)?;
+                    content.remove(&id)?;
                 }
             }
         }
@@ -155,29 +163,9 @@ impl ImageStore {
         Ok(result)
     }
 
-    /// Moves the journal's changes into the metadata's main file, which is all that earlier releases read.
-    pub fn compact(&self) -> Result<()> {
-        if !self.file().has_journal() {
-            return Ok(());
-        }
-        let catalog = self.synced_catalog()?;
-        self.file().rewrite(&catalog.metadata)
-    }
-
     fn file(&self) -> MutexGuard<'_, MetadataFile> {
         self.file.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The configuration of an image that the store has. Earlier releases ignored keys in another case, whatever their values.
-fn read_stored_config(content: &ContentStore, id: &Digest) -> Result<ImageConfig> {
-    read_config(content, id)
-        .map(|(config, _)| config)
-        .or_else(|error| {
-            let bytes = content.read(id, MAX_DOCUMENT)?;
-            let config = serde_json::from_slice(&bytes).ok();
-            config.filter(|_| Digest::of(&bytes) == *id).ok_or(error)
-        })
 }
 
 /// Reads and verifies a configuration. Returns it with its size.

@@ -5,7 +5,6 @@ use crate::dns::Dns;
 use crate::firewall::watch;
 use crate::ingress::announcer;
 use crate::ingress::node_probe::{self, NodePath, Way};
-use crate::ingress::upgrade::restore_address;
 use crate::inspect::conntrack_limit;
 use crate::inspect::conntrack_usage::{self, ConntrackTable, Namespaces};
 use crate::inspect::host_listeners::{HostListener, host_listeners};
@@ -16,7 +15,6 @@ use crate::kernel::netns::{self, Netns};
 use crate::networks::spec::Spec;
 use crate::sandboxes::netns_pool::NetnsPool;
 use crate::sandboxes::sandbox::PreparedNetns;
-use crate::types::address::Family;
 use crate::types::error::{Context, Result};
 use crate::types::model::{
     BridgeSpec, DnsConfig, Endpoint, ExternalSpec, HostConfig, MacvlanSpec, OverlaySpec,
@@ -316,16 +314,6 @@ impl Host {
     /// the rules.
     pub fn release_firewall(&self) -> Result<()> {
         self.controller().release_firewall()
-    }
-
-    /// Called when the process ends and that of an earlier release follows, which needs the node's ingress address on its interface.
-    pub fn prepare_downgrade(&self) -> Result<()> {
-        let mut controller = self.controller();
-        controller.close_visitor_paths()?;
-        let interfaces = Family::ALL.map(|family| controller.host_ingress(family)).concat();
-        interfaces
-            .iter()
-            .try_for_each(|i| restore_address(&self.netns, &mut controller.links, i))
     }
 
     /// Removes all sandboxes, networks and packet rules: when the node leaves a cluster, or for uninstalling.

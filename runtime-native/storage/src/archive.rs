@@ -230,7 +230,7 @@ impl<'a> ArchiveWriter<'a> {
             let fields = ustar(&mut header)?;
             fill(&mut fields.name, &name);
             if name.len() > fields.name.len() {
-                // Creel up to 0.5.0 and other readers take a file for a directory if its truncated name ends with a slash.
+                // Some readers take a file for a directory if its truncated name ends with a slash.
                 if let [.., last @ b'/'] = &mut fields.name {
                     *last = 0;
                 }

@@ -17,7 +17,7 @@ use crate::driver::{
 };
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::layout::{Layout, Staged};
-use crate::repair::Mark;
+use crate::migrations::long_paths::Mark;
 use crate::tree::Usage;
 use crate::walk::{ClampTimes, Visitor};
 

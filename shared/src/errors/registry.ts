@@ -116,6 +116,11 @@ export const ERRORS = {
     text: "creel-engine is not responding on {socket}",
     hint: "creeld restarts it automatically; if this error persists, see engine.log in the data root",
   },
+  reboot_required: {
+    ...PRECONDITION,
+    text: "a release before {oldest} runs the containers here: reboot this machine to finish the upgrade",
+    hint: "they keep running until then. Instead of a reboot, you can stop creeld, run creeld --stop-containers, and start creeld",
+  },
   engine_unresponsive: {
     ...UNAVAILABLE,
     text: "creel-engine (process {pid}) has not responded for {seconds} s",

@@ -5,8 +5,6 @@ import {
   type handleUnaryCall,
   Metadata,
   type MethodDefinition,
-  type ServiceError,
-  status,
 } from "@grpc/grpc-js";
 import type { CreelError } from "../errors/error.ts";
 import { fromGrpc } from "../errors/grpc.ts";
@@ -84,10 +82,10 @@ function unary(client: Client, method: Method, request: unknown, options: CallOp
   });
 }
 
-/** Like `unary`, but receives the reply through the stream `parts`, if the server has it. A reply is complete or an error. */
+/** Like `unary`, but receives the reply through the stream `parts`. A reply is complete or an error. */
 function unaryInParts(parts: Method): typeof unary {
   return (client, method, request, options, translate) =>
-    new Promise<Buffer[] | undefined>((resolve, reject) => {
+    new Promise<Buffer[]>((resolve, reject) => {
       const call = client.makeServerStreamRequest(
         parts.path,
         parts.requestSerialize,
@@ -100,19 +98,12 @@ function unaryInParts(parts: Method): typeof unary {
       const cancel = () => call.cancel();
       call.on("data", ({ data }: { data: Buffer }) => received.push(data));
       // a failed call emits "error" before "end"
-      call.on("error", (error: ServiceError) => {
-        if (error.code === status.UNIMPLEMENTED) resolve(undefined);
-        else reject(translate(error));
-      });
+      call.on("error", (error) => reject(translate(error)));
       call.on("end", () => resolve(received));
       call.on("status", () => options.signal?.removeEventListener("abort", cancel));
       if (options.signal?.aborted) cancel();
       else options.signal?.addEventListener("abort", cancel);
-    }).then((received) =>
-      received
-        ? method.responseDeserialize(Buffer.concat(received))
-        : unary(client, method, request, options, translate),
-    );
+    }).then((received) => method.responseDeserialize(Buffer.concat(received)));
 }
 
 async function* serverStream(

@@ -15,7 +15,7 @@ export function latestListeners(
   let pending: Promise<void> | undefined;
 
   async function refresh(): Promise<void> {
-    // an engine of an earlier release that is still running does not know the call
+    // the next call tries again
     latest = await list().catch(() => latest ?? []);
     pending = undefined;
   }

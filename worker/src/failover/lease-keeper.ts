@@ -23,7 +23,7 @@ const RETRY_MS = 500;
 /** A grant with less time left is about to expire, so no task starts on it. */
 const RESERVE_MS = 15_000;
 const EXTEND_TIMEOUT_MS = 8_000;
-/** Attempts to clear removed leases: enough to span the extended term. Bounded because older engines always reject that. */
+/** Attempts to clear removed leases: enough to span the extended term. */
 const RELEASE_ROUNDS = leaseTermMs(true) / RENEW_MS;
 
 export interface LeaseKeeperPorts extends LeasePorts {

@@ -90,8 +90,6 @@ impl Builds {
     /// Opens the directories below the data root, and deletes what an earlier engine's builds have left.
     pub fn open(data_root: &Path, limit: Option<u64>, needed: Dependencies) -> Result<Self> {
         let root = data_root.join("build");
-        // Releases before 0.4.0 had the directories of builds there.
-        remove_stale_dirs(&root.join("running"), "")?;
         let running = data_root.join("tmp");
         remove_stale_dirs(&running, BUILD_PREFIX)?;
         create_private(&root)?;
@@ -208,7 +206,7 @@ fn create_private(path: &Path) -> Result<()> {
 }
 
 /// Unmounts and deletes the directories of builds that ended with an earlier engine.
-fn remove_stale_dirs(parent: &Path, prefix: &str) -> Result<()> {
+pub(crate) fn remove_stale_dirs(parent: &Path, prefix: &str) -> Result<()> {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     for build in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix)) {
         for entry in fs::read_dir(build.path()).into_iter().flatten().flatten() {

@@ -182,7 +182,7 @@ impl Builds {
         // Caches with another first content, owner or mode are other caches.
         let mut key = serde_json::json!([mount.id, from, mount.source_path]).to_string();
         if !from.is_empty() {
-            // Creel up to 0.5.0 may have filled such a cache from an incorrectly unpacked layer.
+            // A cache without this suffix may have been filled from a damaged layer.
             key += " v2";
         }
         if !matches!((mount.uid, mount.gid, mount.mode), (0, 0, 0 | 0o755)) {

@@ -29,10 +29,7 @@ struct CacheFilter {
 }
 
 impl CacheFilter {
-    fn new(filter: Option<BuildCacheFilter>, outdated: &[Vec<u8>]) -> Result<Self> {
-        if !outdated.is_empty() {
-            return Err(EngineError::outdated_request());
-        }
+    fn new(filter: Option<BuildCacheFilter>) -> Result<Self> {
         let wanted = filter.unwrap_or_default();
         let compile = |id: &String| {
             Regex::new(id)
@@ -101,14 +98,14 @@ fn choose(records: &[BuildCacheRecord], filter: &CacheFilter, all: bool, keep_by
 impl Builds {
     /// What the build cache contains. Blocks.
     pub fn disk_usage(&self, request: &BuildDiskUsageRequest) -> Result<BuildDiskUsageReply> {
-        let filter = CacheFilter::new(request.filter.clone(), &request.outdated_filters)?;
+        let filter = CacheFilter::new(request.filter.clone())?;
         let records = self.cache_records().into_iter().map(|(record, _)| record);
         Ok(reply(records.filter(|record| filter.matches(record)).collect()))
     }
 
     /// Removes entries of the build cache. Returns them. Blocks.
     pub fn prune(&self, request: &PruneBuildsRequest) -> Result<BuildDiskUsageReply> {
-        let filter = CacheFilter::new(request.filter.clone(), &request.outdated_filters)?;
+        let filter = CacheFilter::new(request.filter.clone())?;
         let (records, entries): (Vec<_>, Vec<_>) = self.cache_records().into_iter().unzip();
         let chosen = choose(&records, &filter, request.all, request.keep_bytes);
         let steps: Vec<Digest> = chosen

@@ -35,11 +35,7 @@ async fn next(engine: &Engine, reader: &mut Reader) -> Vec<proto::Event> {
 
 #[tonic::async_trait]
 impl engine_server::Engine for Service<Engine> {
-    async fn info(&self, request: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
-        // This is the first call of every creeld. Those of earlier releases do not name themselves.
-        let agent = request.metadata().get("user-agent");
-        let is_earlier = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"grpc-node-js"));
-        self.0.networks.set_downgrading(is_earlier);
+    async fn info(&self, _: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
         Ok(Response::new(info::info(&self.0)))
     }
 

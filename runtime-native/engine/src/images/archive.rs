@@ -62,9 +62,6 @@ impl Images {
     /// Creates an image from an archive of a root file system that the client writes to the socket named in the first
     /// message.
     pub fn import(self: &Arc<Self>, request: ImportRequest) -> Result<ProgressStream> {
-        if !request.outdated_changes.is_empty() {
-            return Err(EngineError::outdated_request());
-        }
         let reference = match (request.repo.as_str(), request.tag.as_str()) {
             ("", _) => None,
             (repo, "") => Some(repo.to_owned()),

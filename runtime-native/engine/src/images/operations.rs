@@ -13,7 +13,7 @@ use crate::proto;
 impl Images {
     /// The images that match the filters, newest first.
     pub fn list(&self, request: &proto::ListImagesRequest) -> Result<proto::ListImagesReply> {
-        let filter = filter_of(request.filter.clone(), &request.outdated_filters)?;
+        let filter = filter_of(request.filter.clone());
         let users = self.users.counts();
         let usage = match request.sizes {
             true => {
@@ -91,7 +91,7 @@ impl Images {
 
     /// Removes unused images.
     pub fn prune(&self, request: &proto::PruneImagesRequest) -> Result<proto::RemoveImageReply> {
-        let filter = filter_of(request.filter.clone(), &request.outdated_filters)?;
+        let filter = filter_of(request.filter.clone());
         let pruned = self
             .store
             .prune(&filter, request.all, &self.use_with(&request.keep))
@@ -194,12 +194,9 @@ impl Images {
     }
 }
 
-fn filter_of(filter: Option<proto::ImageFilter>, outdated: &[Vec<u8>]) -> Result<ImageFilter> {
-    if !outdated.is_empty() {
-        return Err(EngineError::outdated_request());
-    }
+fn filter_of(filter: Option<proto::ImageFilter>) -> ImageFilter {
     let filter = filter.unwrap_or_default();
-    Ok(ImageFilter {
+    ImageFilter {
         references: filter.references,
         dangling: filter.dangling,
         labels: filter.labels,
@@ -207,5 +204,5 @@ fn filter_of(filter: Option<proto::ImageFilter>, outdated: &[Vec<u8>]) -> Result
         before: filter.before,
         since: filter.since,
         until: filter.until_seconds,
-    })
+    }
 }

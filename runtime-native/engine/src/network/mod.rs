@@ -25,7 +25,6 @@ mod store;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 
 use creel_net::{Host, HostConfig, Ipv6Gateway, Subnet};
@@ -86,8 +85,6 @@ pub struct Networks {
     reaper: Reaper,
     /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
     tunnel_key: Vec<u8>,
-    /// Whether the running creeld is of a release whose engine has the ingress subnet in the node's main routing table.
-    is_downgrading: AtomicBool,
     known: RwLock<BTreeMap<String, Arc<Entry>>>,
     /// Locked while a network is created or removed.
     changing: tokio::sync::Mutex<()>,
@@ -167,7 +164,6 @@ impl Networks {
             settings,
             reaper,
             tunnel_key,
-            is_downgrading: AtomicBool::new(false),
             known: RwLock::new(known),
             changing: tokio::sync::Mutex::new(()),
         };
@@ -201,11 +197,6 @@ impl Networks {
     /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
     pub fn tunnel_key(&self) -> &[u8] {
         &self.tunnel_key
-    }
-
-    /// Notes whether the running creeld is of a release for whose engine the node has to be prepared.
-    pub fn set_downgrading(&self, is_downgrading: bool) {
-        self.is_downgrading.store(is_downgrading, Ordering::Relaxed);
     }
 
     /// Whether a network or a sandbox has this id.
@@ -279,13 +270,8 @@ impl Networks {
     /// When the engine stops, removes its rules from the host's firewall, unless containers keep running.
     pub async fn release_firewall(&self) {
         self.reaper.flush().await;
-        let (host, is_downgrading) = (self.host.clone(), self.is_downgrading.load(Ordering::Relaxed));
-        let release = move || {
-            if is_downgrading {
-                host.prepare_downgrade().map_err(net_error)?;
-            }
-            host.release_firewall().map_err(net_error)
-        };
+        let host = self.host.clone();
+        let release = move || host.release_firewall().map_err(net_error);
         if let Err(error) = blocking(release).await {
             tracing::warn!(%error, "cannot remove Creel's rules from the host's firewall");
         }

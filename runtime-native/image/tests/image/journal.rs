@@ -1,4 +1,4 @@
-//! The metadata of many images, on a full disk, and as earlier releases wrote it.
+//! The metadata of many images, and on a full disk.
 
 use std::fs;
 use std::io::Write;
@@ -8,7 +8,7 @@ use creel_image::{ErrorKind, ImageFilter, RemoveOptions};
 use creel_storage::Digest;
 
 /// Loads `app:0` and so on, each with the same layer of `bytes`.
-fn load(node: &Node, count: usize, bytes: usize) {
+pub fn load(node: &Node, count: usize, bytes: usize) {
     let names: Vec<_> = (0..count).map(|n| format!("app:{n}")).collect();
     let layers = [layer(&[("file", &"x".repeat(bytes))])];
     for name in &names {
@@ -32,11 +32,16 @@ fn remove(node: &Node, name: &str) {
 fn journaled_changes_survive_a_restart_and_a_torn_line_is_dropped() {
     let mut node = Node::new();
     load(&node, 60, 1);
-    node.store.compact().unwrap();
     let (main, journal) = (
         node.path().join("image/images.json"),
         node.path().join("image/journal"),
     );
+    // Changes fill the journal, until the main file is replaced.
+    let mut fillers = 0;
+    while fs::read(&journal).unwrap()[0] != 0 {
+        node.store.tag("app:0", &format!("filler:{fillers}")).unwrap();
+        fillers += 1;
+    }
     let whole = fs::read(&main).unwrap();
     remove(&node, "app:1");
     let before = names(&node);
@@ -56,12 +61,7 @@ fn journaled_changes_survive_a_restart_and_a_torn_line_is_dropped() {
     remove(&node, "app:3");
     let last = names(&node);
     node.reopen();
-    assert_eq!(names(&node), last);
-
-    node.store.compact().unwrap();
-    fs::remove_file(&journal).unwrap();
-    node.reopen();
-    assert_eq!((last.len(), names(&node)), (58, last));
+    assert_eq!((last.len(), names(&node)), (58 + fillers, last));
 }
 
 #[test]
@@ -108,20 +108,4 @@ fn images_are_removed_from_a_full_disk() {
         node.reopen();
         assert_eq!(names(&node), [""; 0]);
     }
-}
-
-#[test]
-fn a_generated_manifest_with_dockers_layer_type_is_replaced_and_still_found() {
-    const OCI: &str = "application/vnd.oci.image.layer.v1.tar";
-    const DOCKER: &str = "application/vnd.docker.image.rootfs.diff.tar";
-    let mut node = Node::new();
-    load(&node, 1, 1);
-    let right = node.store.manifest("app:0").unwrap().1.document;
-    let mixed = String::from_utf8(right.clone()).unwrap().replace(OCI, DOCKER);
-    let path = node.path().join("image/images.json");
-    fs::write(&path, fs::read_to_string(&path).unwrap().replace(OCI, DOCKER)).unwrap();
-    node.reopen();
-    assert_eq!(node.store.manifest("app:0").unwrap().1.document, right);
-    let pinned = format!("app@{}", Digest::of(mixed.as_bytes()));
-    assert_eq!(node.store.manifest(&pinned).unwrap().1.document, mixed.as_bytes());
 }

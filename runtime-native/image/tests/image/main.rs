@@ -7,6 +7,7 @@ mod fuzz;
 mod journal;
 mod lifecycle;
 mod load;
+mod migrations;
 mod policy;
 mod steps;
 mod tools;

@@ -21,7 +21,6 @@ use crate::controller::record_store::RecordStore;
 use crate::controller::visitors::VisitorPaths;
 use crate::dns::Dns;
 use crate::firewall::HostFirewall;
-use crate::ingress::upgrade::remove_address;
 use crate::kernel::conntrack::ConntrackFlusher;
 use crate::kernel::link::{Link, Links, Peer as LinkPeer};
 use crate::kernel::netns::Netns;
@@ -34,7 +33,6 @@ use crate::sandboxes::sandbox::Sandbox;
 use crate::tables::host_table::HostTable;
 use crate::tables::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
-use crate::types::address::Family;
 use crate::types::error::{Error, Kind, Result};
 use crate::types::model::{BridgeSpec, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
 use creel_failure::OrWarn;
@@ -121,11 +119,6 @@ impl Controller {
                 controller
                     .rebuild_sandbox(&id)
                     .or_warn("restore the path of IPv6 visitors");
-            }
-        }
-        for interface in Family::ALL.map(|family| controller.host_ingress(family)).concat() {
-            if let Err(error) = remove_address(&controller.netns, &mut controller.links, &interface) {
-                tracing::warn!(%error, "the ingress network's subnet stays in the node's routes");
             }
         }
         Ok(controller)

@@ -4,8 +4,10 @@
 use crate::controller::Controller;
 use crate::kernel::netns;
 use crate::networks::network::{Network, NetworkRecord};
+use crate::networks::overlay::host_interface_name;
+use crate::networks::spec::Spec;
 use crate::sandboxes::sandbox::{Sandbox, SandboxRecord};
-use crate::types::error::Result;
+use crate::types::error::{Error, Kind, Result};
 use std::path::Path;
 
 impl Controller {
@@ -31,6 +33,7 @@ impl Controller {
         for path in unreadable {
             tracing::warn!(path = %path.display(), "cannot read a network's record; the network is ignored");
         }
+        self.refuse_unsupported(&records)?;
         for record in records {
             let id = record.spec.id().to_string();
             match self.ensure_devices(&record.spec) {
@@ -41,6 +44,21 @@ impl Controller {
             }
         }
         self.update_tunnel()
+    }
+
+    /// Only releases before 0.7.0 route to the ingress network by the main table. Replacing their rules would break connections.
+    fn refuse_unsupported(&mut self, records: &[NetworkRecord]) -> Result<()> {
+        for record in records {
+            if let Spec::Overlay(overlay) = &record.spec
+                && overlay.ingress
+                && let Some(link) = self.links.get(&host_interface_name(overlay))?
+                && self.links.has_subnet_route(link.index, overlay.subnet)?
+            {
+                let text = "a release before 0.7.0 has set it up: reboot this machine to finish the upgrade";
+                return Err(Error::new(Kind::Unsupported, text));
+            }
+        }
+        Ok(())
     }
 
     fn restore_sandboxes(&mut self) -> Result<()> {

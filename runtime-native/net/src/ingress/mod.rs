@@ -4,4 +4,3 @@ pub(crate) mod announcer;
 pub(crate) mod node_probe;
 pub(crate) mod probe_listener;
 pub(crate) mod routes;
-pub(crate) mod upgrade;

@@ -19,13 +19,13 @@ use std::time::{Duration, Instant};
 pub(crate) const TRANSLATED: &str = "translated";
 /// The same for UDP flows, also in an overlay's namespace.
 pub(crate) const TRANSLATED_UDP: &str = "translated_udp";
-pub(crate) const GET: u16 = (1 << 8) | 1;
-pub(crate) const DELETE: u16 = (1 << 8) | 2;
+const GET: u16 = (1 << 8) | 1;
+const DELETE: u16 = (1 << 8) | 2;
 const GET_STATISTICS: u16 = (1 << 8) | 5;
 const ENTRIES: u16 = 1;
-pub(crate) const TUPLE_ORIGINAL: u16 = 1;
-pub(crate) const TUPLE_REPLY: u16 = 2;
-pub(crate) const STATUS: u16 = 3;
+const TUPLE_ORIGINAL: u16 = 1;
+const TUPLE_REPLY: u16 = 2;
+const STATUS: u16 = 3;
 const SEEN_REPLY: u32 = 1 << 1;
 const PROTOCOL_INFO: u16 = 4;
 const PROTOCOL_INFO_TCP: u16 = 1;
@@ -37,8 +37,8 @@ const TUPLE_PROTOCOL: u16 = 2;
 const PROTOCOL_NUMBER: u16 = 1;
 const PROTOCOL_SOURCE_PORT: u16 = 2;
 const PROTOCOL_DESTINATION_PORT: u16 = 3;
-pub(crate) const IP_SOURCE: u16 = 1;
-pub(crate) const IP_DESTINATION: u16 = 2;
+const IP_SOURCE: u16 = 1;
+const IP_DESTINATION: u16 = 2;
 const FILTER: u16 = 25;
 const FILTER_ORIGINAL: u16 = 1;
 const BY_PROTOCOL_NUMBER: u32 = 1 << 3;
@@ -325,7 +325,7 @@ fn flush(
     Ok(true)
 }
 
-/// Spares reading the kernel's whole table. False if the set is missing, as on the host and in the table of an earlier release.
+/// Spares reading the kernel's whole table. False if the set is missing, as on the host.
 fn is_unused(nft: &mut Nft, set: &str) -> bool {
     Family::ALL
         .into_iter()
@@ -434,12 +434,12 @@ fn udp_port(tuple: &[u8]) -> Option<u16> {
 }
 
 /// The transport protocol of a tuple.
-pub(crate) fn protocol(tuple: &[u8]) -> Option<u8> {
+fn protocol(tuple: &[u8]) -> Option<u8> {
     let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
     protocol.get(PROTOCOL_NUMBER)?.first().copied()
 }
 
-pub(crate) fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
+fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
     let ip = Attributes::parse(Attributes::parse(tuple).get(TUPLE_IP)?);
     match ip.get(which) {
         Some(bytes) => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),

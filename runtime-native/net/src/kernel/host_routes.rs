@@ -6,9 +6,9 @@ use crate::kernel::netlink::replies::{self, attribute};
 use crate::types::address::Subnet;
 use crate::types::error::{Context, Result};
 use netlink_packet_route::AddressFamily;
-use netlink_packet_route::RouteNetlinkMessage::{DelRoute, GetRoute};
+use netlink_packet_route::RouteNetlinkMessage::GetRoute;
 use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteMetric, RouteProtocol, RouteScope, RouteType,
+    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol, RouteScope, RouteType,
 };
 use std::net::Ipv4Addr;
 
@@ -97,18 +97,13 @@ impl Links {
         mtu.unwrap_or(ETHERNET_MTU)
     }
 
-    /// Deletes the routes that the kernel has added for the IPv4 addresses of a link.
-    pub(crate) fn delete_kernel_routes(&mut self, index: u32) -> Result<()> {
-        for mut route in self.routes(None)? {
-            if route.header.protocol != RouteProtocol::Kernel || link_of(&route) != Some(index) {
-                continue;
-            }
-            route.header.flags = RouteFlags::empty();
-            let m = Message::route(DelRoute(route), 0);
-            self.socket
-                .request(m)
-                .context(|| format!("delete a route of link {index}"))?;
-        }
-        Ok(())
+    /// Whether the main table has the route that the kernel adds for a link's address in this subnet.
+    pub(crate) fn has_subnet_route(&mut self, index: u32, subnet: Subnet) -> Result<bool> {
+        Ok(self.routes(None)?.any(|route| {
+            route.header.table == libc::RT_TABLE_MAIN
+                && route.header.protocol == RouteProtocol::Kernel
+                && route.header.destination_prefix_length == subnet.prefix
+                && link_of(&route) == Some(index)
+        }))
     }
 }

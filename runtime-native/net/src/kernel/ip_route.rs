@@ -6,8 +6,7 @@ use crate::kernel::netlink::replies::{self, attribute};
 use crate::types::address::{Family, Mac, Subnet};
 use crate::types::error::{Context, Result};
 use netlink_packet_route::RouteNetlinkMessage::{
-    DelAddress, DelNeighbour, DelRoute, DelRule, GetAddress, GetRule, NewAddress, NewNeighbour, NewRoute,
-    NewRule,
+    DelNeighbour, DelRoute, DelRule, GetAddress, GetRule, NewAddress, NewNeighbour, NewRoute, NewRule,
 };
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope};
 use netlink_packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
@@ -55,14 +54,6 @@ impl Links {
             .context(|| format!("add the address {address}/{prefix} to link {index}"))
     }
 
-    /// Deletes an address of a link.
-    pub(crate) fn delete_address(&mut self, index: u32, address: IpAddr, prefix: u8) -> Result<()> {
-        let m = Message::route(DelAddress(local_address(index, address, prefix)), 0);
-        self.socket
-            .request(m)
-            .context(|| format!("delete the address {address} of link {index}"))
-    }
-
     /// Adds or replaces a route: `destination` is an address and a prefix length, none for the default route.
     pub fn add_ip_route(
         &mut self,
@@ -89,17 +80,6 @@ impl Links {
         self.socket
             .request(m)
             .context(|| format!("add a route by link {index}"))
-    }
-
-    /// Deletes the main table's route to the subnet of a link's IPv6 address; a missing one is no error.
-    pub(crate) fn delete_prefix_route(&mut self, index: u32, address: Ipv6Addr, prefix: u8) -> Result<()> {
-        let network = address & Ipv6Addr::from_bits(!u128::MAX.unbounded_shr(prefix.into()));
-        let route = route(AddressFamily::Inet6, Some((network.into(), prefix)), index);
-        let m = Message::route(DelRoute(route), 0);
-        match self.socket.request(m) {
-            Err(e) if e.raw_os_error() == Some(libc::ESRCH) => Ok(()),
-            done => done.context(|| format!("delete a route of link {index}")),
-        }
     }
 
     /// Delivers packets from a link whose destination was translated back to `::1`, like `route_localnet` of IPv4. The kernel still

@@ -25,8 +25,8 @@ pub(crate) struct SandboxRecord {
     pub(crate) dns: DnsRecord,
     #[serde(default)]
     pub(crate) endpoints: Vec<Endpoint>,
-    /// Whether connections from each ingress node are tracked in a zone of their own. Sandboxes of earlier versions go on
-    /// without, because a change would break their open connections.
+    /// Whether connections from each ingress node are tracked in a zone of their own. A sandbox keeps the setting that it
+    /// was created with, because a change would break its open connections.
     #[serde(default)]
     pub(crate) ingress_zones: bool,
     /// The ingress nodes that have return routes.

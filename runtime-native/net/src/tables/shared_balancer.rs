@@ -21,8 +21,6 @@ const ROUTER: Mac = Mac([2, 0x43, 0, 0, 0, 1]);
 /// The sets of the bridge's table, by family: the virtual addresses, and the ends of routed packets.
 const VIPS: [&str; 2] = ["virtual", "virtual6"];
 const ENDS: [&str; 2] = ["connected", "connected6"];
-/// Their names up to 0.6.0, where they have no type. The kernel does not change a set's type, nor would it for a downgrade.
-const UNTYPED: [(&str, &str); 2] = [("vips", "ends"), ("vips6", "ends6")];
 
 /// The content of the kernel's tables.
 pub(crate) struct SharedBalancer {
@@ -35,7 +33,6 @@ impl SharedBalancer {
     pub(crate) fn write(nft: &mut Nft, spec: &OverlaySpec, vips: &[Vip<IpAddr>]) -> Result<Self> {
         let mut batch = Batch::of(BRIDGE, TABLE);
         bridge_rules(&mut batch, spec);
-        let is_upgrade = !copy_untyped_ends(nft, &mut batch, spec)?.is_empty();
         let mut made = Self {
             rules: VipRules::default(),
             vips: BTreeSet::new(),
@@ -46,15 +43,6 @@ impl SharedBalancer {
         }
         vip_rules::record_earlier_connections(&mut batch, Place::Network, nft);
         made.commit(nft, batch, vips)?;
-        if is_upgrade {
-            // Again, for the ends that the old rules collected until they were replaced.
-            let mut batch = Batch::of(BRIDGE, TABLE);
-            for (vips, ends) in copy_untyped_ends(nft, &mut batch, spec)? {
-                batch.delete_set(vips);
-                batch.delete_set(ends);
-            }
-            nft.commit(batch, "remove a network's sets of an earlier release")?;
-        }
         Ok(made)
     }
 
@@ -123,23 +111,6 @@ pub(crate) fn start_routing(
 
 fn families(spec: &OverlaySpec) -> impl Iterator<Item = Family> {
     std::iter::once(Family::V4).chain(spec.ipv6.map(|_| Family::V6))
-}
-
-/// Takes over the ends of connections that were opened under an earlier release. Returns the sets of that release.
-fn copy_untyped_ends(
-    nft: &mut Nft,
-    batch: &mut Batch,
-    spec: &OverlaySpec,
-) -> Result<Vec<(&'static str, &'static str)>> {
-    let mut found = Vec::new();
-    for family in families(spec) {
-        let (vips, ends) = UNTYPED[family as usize];
-        if let Some(members) = nft.members(BRIDGE, TABLE, ends)? {
-            batch.merge(ENDS[family as usize], &members);
-            found.push((vips, ends));
-        }
-    }
-    Ok(found)
 }
 
 /// The table is not replaced like others, because open connections need the ends that it has collected.

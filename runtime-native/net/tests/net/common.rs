@@ -103,6 +103,10 @@ impl Drop for World {
 
 impl Node {
     pub fn open(&mut self) {
+        self.try_open().unwrap();
+    }
+
+    pub fn try_open(&mut self) -> Result<(), creel_net::Error> {
         let config = HostConfig {
             exec_root: self.root.clone(),
             underlay: Some(self.address),
@@ -111,7 +115,8 @@ impl Node {
             resolv_conf: self.resolv_conf(),
             tunnel_program: tunnel_program(),
         };
-        self.host = Some(self.netns.run(|| Host::open(config)).unwrap().unwrap());
+        self.host = Some(self.netns.run(|| Host::open(config)).unwrap()?);
+        Ok(())
     }
 
     pub fn host(&self) -> &Host {

@@ -98,58 +98,30 @@ fn ingress_subnet_may_overlap_the_nodes_subnet() {
     }
 }
 
-/// Earlier releases gave the node its ingress address and a route, and masqueraded.
 #[test]
-fn upgrade_removes_ingress_routes_from_the_host_and_keeps_connections() {
+fn the_network_of_an_unsupported_release_is_left_alone_until_a_reboot() {
     let world = World::new();
-    let (client, mut node) = (world.machine(9), world.node(1));
+    let mut node = world.node(1);
     join_ingress(&node, 1);
-    let task = task_on(&node, "task", 2);
-    node.host()
-        .connect(endpoint("task", "ingress", "eth0", ingress(10)))
-        .unwrap();
-    serve_tcp(&task, 80, "task");
-    let port = IngressPort {
-        address6: None,
-        ipv6_backends: false,
-        ipv6: false,
-        published: 8080,
-        target: 80,
-        protocol: Protocol::Tcp,
-        address: None,
-    };
-    let update = Update {
-        set: vec![balancer(None, &[ingress(10)], vec![port])],
-        ..Update::default()
-    };
-    node.host().apply("ingress", update).unwrap();
-    node.host().prepare_downgrade().unwrap();
     node.host = None;
+    let link = "link=$(ip route show table 4789 | cut -d' ' -f3)";
     shell(
         &node.netns,
-        "nft -f - <<END
-        flush ruleset
-        table ip creel {
-            chain in { type nat hook prerouting priority -100; tcp dport 8080 dnat to 10.30.0.10:80; }
-            chain own { type nat hook output priority -100; tcp dport 8080 dnat to 10.30.0.10:80; }
-            chain out { type nat hook postrouting priority 100; ip saddr 127.0.0.1 masquerade; }
-        }\nEND",
+        &format!(
+            "{link}; ip address add {}/24 dev $link; nft flush ruleset",
+            ingress(1)
+        ),
     );
-    let mut outer = connect(&client, node.address, 8080).unwrap();
-    let mut own = connect(&node.netns, Ipv4Addr::LOCALHOST, 8080).unwrap();
-    node.open();
-    let routes = shell(&node.netns, "ip route show table main; ip route show table local");
-    assert!(!routes.contains("10.30.0."), "{routes}");
-    assert_eq!(ask_on(&mut outer).unwrap(), "task 192.168.77.9");
-    assert_eq!(ask_on(&mut own).unwrap(), "task 10.30.0.1");
+    let error = node.try_open().unwrap_err().to_string();
+    assert!(error.contains("reboot this machine"), "{error}");
+    assert_eq!(shell(&node.netns, "nft list ruleset").trim(), "");
 
-    shell(&node.netns, "conntrack -D --orig-src 127.0.0.1");
-    node.host = None;
+    // 0.7.0 may have left the address without its route.
+    shell(
+        &node.netns,
+        &format!("{link}; ip route delete 10.30.0.0/24 dev $link"),
+    );
     node.open();
-    assert!(!shell(&node.netns, "ip address").contains("10.30.0."));
-    assert_eq!(ask_on(&mut outer).unwrap(), "task 192.168.77.9");
-    ask(&node.netns, Ipv4Addr::LOCALHOST, 8080).unwrap();
-    assert!(shell(&node.netns, "ip neighbour show 10.30.0.10").contains("PERMANENT"));
 }
 
 #[test]

@@ -2,9 +2,7 @@
 
 use crate::common::*;
 use crate::firewall::soon;
-use crate::overlay::balancer;
-use creel_net::netns::Netns;
-use creel_net::{Protocol, Update};
+use creel_net::Protocol;
 use std::net::Ipv4Addr;
 
 #[test]
@@ -32,33 +30,4 @@ fn outdated_rules_from_a_saved_ruleset_are_replaced() {
         });
     }
     assert_eq!(ask(&client, node.address, 8080).unwrap(), "web 192.168.77.9");
-}
-
-#[test]
-fn upgrade_migrates_connected_addresses_and_deletes_the_old_nft_sets() {
-    let world = World::new();
-    let mut node = world.node(1);
-    node.host().create_overlay(overlay("user", 4097)).unwrap();
-    let update = Update {
-        set: vec![balancer(Some(Ipv4Addr::new(10, 20, 0, 100)), &[], vec![])],
-        ..Update::default()
-    };
-    node.host().apply("user", update).unwrap();
-    node.host = None;
-    let netns = Netns::open(&node.root().join("overlays/user")).unwrap();
-    let old = "flush table bridge creel_balancer; table bridge creel_balancer {
-        set vips { type ipv4_addr; }
-        set ends { type ipv4_addr; flags dynamic; elements = { 10.20.0.2, 10.20.0.7 }; }
-        chain arriving { ip daddr @ends ip saddr @ends ip daddr @vips accept; }
-    }";
-    shell(&netns, &format!("nft '{old}'"));
-
-    node.open();
-    let table = shell(&netns, "nft list table bridge creel_balancer");
-    assert!(
-        !table.contains("set ends") && !table.contains("set vips"),
-        "{table}"
-    );
-    let ends = shell(&netns, "nft list set bridge creel_balancer connected");
-    assert!(ends.contains("10.20.0.2") && ends.contains("10.20.0.7"), "{ends}");
 }

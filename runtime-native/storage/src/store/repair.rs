@@ -1,4 +1,4 @@
-//! The steps of a repair; [`crate::repair`] describes the states.
+//! The steps of a repair; [`crate::migrations::long_paths`] describes the states.
 
 use std::path::Path;
 use std::sync::PoisonError;
@@ -8,7 +8,7 @@ use crate::digest::Digest;
 use crate::driver::{ContainerInfo, LayerInfo, OpenArchive};
 use crate::error::{Result, StorageError};
 use crate::layout::Staged;
-use crate::repair::{Mark, has_file_at, is_sound, suspects};
+use crate::migrations::long_paths::{Mark, has_file_at, is_sound, suspects};
 
 impl<B: Backend> Store<B> {
     /// The directory for a new layer, which needs no check unless its parent does.

@@ -3,9 +3,9 @@
 mod containers;
 mod content;
 mod layers;
+mod migrations;
 mod moved;
 mod steps;
-mod upgrade;
 
 use std::ffi::CString;
 use std::fs;

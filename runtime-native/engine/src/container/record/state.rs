@@ -66,7 +66,7 @@ pub struct State {
     pub oom_killed: bool,
     /// When the engine last noticed that.
     pub oom_killed_nanos: Option<i64>,
-    /// Whether the last run ended because the machine shut down or lost power; none if an older engine recorded its end.
+    /// Whether the last run ended because the machine shut down or lost power; none if that is not known.
     pub interrupted: Option<bool>,
     pub started_nanos: i64,
     pub finished_nanos: i64,

@@ -14,8 +14,6 @@ use crate::write_file::write_file;
 
 /// Size of a slot. It holds one version: digest, number and text, padded with blanks up to a newline.
 const SLOT: usize = 4096;
-/// How files of the first builds begin: they hold the text alone, a JSON object.
-const LEGACY_PREFIX: &[u8] = b"{";
 
 /// The record as it was read.
 #[derive(Debug, PartialEq, Eq)]
@@ -69,8 +67,7 @@ pub fn read(path: &Path) -> Result<StoredState> {
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(StoredState::Missing),
         other => other.map_err(|e| EngineError::io(format_args!("read {}", path.display()), e))?,
     };
-    let plain = bytes.starts_with(LEGACY_PREFIX) && bytes.len() < 2 * SLOT;
-    let mut slots: Vec<_> = match plain || bytes.len() > 2 * SLOT {
+    let mut slots: Vec<_> = match bytes.len() > 2 * SLOT {
         true => vec![bytes.as_slice()],
         false => bytes.chunks(SLOT).collect(),
     };
@@ -107,11 +104,6 @@ fn encode(number: u64, text: &[u8]) -> Vec<u8> {
 }
 
 fn parse(slot: &[u8]) -> Option<(&[u8], u64)> {
-    if slot.starts_with(LEGACY_PREFIX) {
-        // the rest of the slot is zeros
-        let text = slot.split(|byte| *byte == 0).next()?;
-        return Some((text.trim_ascii_end(), 0));
-    }
     let slot = slot.strip_suffix(b"\n")?.trim_ascii_end();
     let (digest, counted) = split(slot)?;
     let (number, text) = split(counted)?;
@@ -180,39 +172,5 @@ mod tests {
         assert_eq!(read(&path).unwrap(), StoredState::Corrupt);
         fs::write(&path, b"").unwrap();
         assert_eq!(read(&path).unwrap(), StoredState::Missing);
-    }
-
-    #[test]
-    fn legacy_plain_json_files_are_read() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("state.json");
-        for length in [1, 3000, 5000, 9000] {
-            let plain = format!("{{\"error\":\"{}\"}}", "e".repeat(length));
-            for blanks in ["", "  "] {
-                fs::write(&path, format!("{plain}{blanks}")).unwrap();
-                let found = read(&path).unwrap();
-                let text = plain.clone().into_bytes();
-                assert_eq!(found, StoredState::Version { text, torn: false }, "{length}");
-            }
-            for number in 1..4 {
-                let text = format!("version {number}").into_bytes();
-                write(&path, number, &text).unwrap();
-                let found = read(&path).unwrap();
-                assert_eq!(
-                    found,
-                    StoredState::Version { text, torn: false },
-                    "{length} {number}"
-                );
-            }
-        }
-        fs::write(&path, b"{\"a\":1}").unwrap();
-        write(&path, 1, b"one").unwrap();
-        OpenOptions::new()
-            .write(true)
-            .open(&path)
-            .unwrap()
-            .set_len(SLOT as u64 + 70)
-            .unwrap();
-        assert_eq!(newest(&path).as_deref(), Some("{\"a\":1}"));
     }
 }

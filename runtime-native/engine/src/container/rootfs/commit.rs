@@ -92,9 +92,6 @@ impl Containers {
         if matches!(container.status(), Status::Removing | Status::Dead) {
             return Err(EngineError::conflict("container is marked for removal"));
         }
-        if request.config.is_empty() {
-            return Err(EngineError::outdated_request());
-        }
         let paused = request.pause && container.status() == Status::Running;
         if paused {
             self.freeze(&container.id, true).await?;

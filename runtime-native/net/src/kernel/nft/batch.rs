@@ -227,11 +227,6 @@ impl Batch {
         self.next(DELSET, 0).string(2, name);
     }
 
-    /// Adds those elements that the set lacks.
-    pub(crate) fn merge(&mut self, set: &str, elements: &[Element]) {
-        self.elements(NEWSETELEM, libc::NLM_F_CREATE, set, elements);
-    }
-
     pub(crate) fn add(&mut self, set: &str, elements: &[Element]) {
         self.elements(NEWSETELEM, libc::NLM_F_CREATE | libc::NLM_F_EXCL, set, elements);
     }

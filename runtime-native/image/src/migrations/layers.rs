@@ -1,4 +1,4 @@
-//! Has the storage driver repair the layers that an earlier release unpacked incorrectly.
+//! Has the storage driver repair the layers that releases up to 0.5.0 unpacked incorrectly.
 
 use std::io::{self, Read};
 
