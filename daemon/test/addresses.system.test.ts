@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { networkInterfaces } from "node:os";
-import { lostAddress, withHeldAddresses } from "../src/cluster/address-changes.ts";
 import { managerAddress, resolveAddresses } from "../src/cluster/addresses.ts";
 
 describe("a node's addresses in a cluster", () => {
@@ -10,23 +9,6 @@ describe("a node's addresses in a cluster", () => {
     const { held: _, machine: __, ...addresses } = all;
     return addresses;
   };
-
-  it("stored by releases before 0.4.0 follow changes if they are alone on their interface", () => {
-    const address = "203.0.113.7";
-    const stored = { listen: "0.0.0.0:2377", advertise: `${address}:2377`, dataPath: address };
-    const follows = (...all: string[]) =>
-      withHeldAddresses(
-        stored,
-        all.map((each) => ({ name: "eth0", address: each })),
-      ).held?.map((each) => each.follows);
-    assert.deepEqual(follows(address), [true]);
-    assert.deepEqual(follows("203.0.113.8", address), [false]);
-    assert.equal(
-      lostAddress(withHeldAddresses(stored, [])),
-      address,
-      "one that is lost already stays a problem",
-    );
-  });
 
   it("are completed with defaults", () => {
     assert.deepEqual(resolve("0.0.0.0:7000", "127.0.0.1"), {

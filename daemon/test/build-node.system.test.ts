@@ -160,8 +160,8 @@ describe("a build node with a real engine", function () {
     );
   }
   const copySteps = async ({ engine }: typeof manager) =>
-    (await engine.builds.diskUsage({ filter: undefined })).records.filter(
-      ({ description }) => /copy/i.test(description),
+    (await engine.builds.diskUsage({ filter: undefined })).records.filter(({ description }) =>
+      /copy/i.test(description),
     ).length;
 
   for (const maySync of [false, true])

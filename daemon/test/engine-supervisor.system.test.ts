@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { Server, ServerCredentials } from "@grpc/grpc-js";
+import { createLogger, systemClock, unary } from "@creel/shared";
 import { EngineService, InfoReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { OLDEST_PEER } from "@creel/shared/version";
-import { unary, createLogger, systemClock } from "@creel/shared";
 import { connectEngine, type EngineClient } from "@creel/worker";
+import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { EngineSupervisor } from "../src/engine/engine-supervisor.ts";
 
 describe("the engine supervisor", () => {

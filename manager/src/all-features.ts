@@ -13,6 +13,7 @@ import { failover } from "./features/failover/feature.ts";
 import { jobs } from "./features/jobs/feature.ts";
 import { keptCopies } from "./features/kept-copies/feature.ts";
 import { members } from "./features/members/feature.ts";
+import { migrations } from "./features/migrations/feature.ts";
 import { plugins } from "./features/plugins/feature.ts";
 import { policy } from "./features/policy/feature.ts";
 import { previews } from "./features/previews/feature.ts";
@@ -44,6 +45,7 @@ const BY_NAME = {
   policy,
   jobs,
   users,
+  migrations,
   sites,
   dns,
   dashboard,

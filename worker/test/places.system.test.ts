@@ -114,7 +114,7 @@ describe("the disk check of a volume or directory, on real disks", () => {
       if (o === "bind") await assert.rejects(places.require("v", "write"), /mount .*my disk/);
     });
 
-    it(`drops the record that release 0.6.0 made of a volume on ${kind}`, async () => {
+    it(`drops a recorded disk of a volume on ${kind}`, async () => {
       create();
       const data = join(dir, "root/volumes/v/_data");
       const disk = { mountPoint: data, uuid: "", isShared: o !== "bind" };
@@ -127,7 +127,7 @@ describe("the disk check of a volume or directory, on real disks", () => {
     });
   }
 
-  it("tells the subvolumes of btrfs apart, also after a record of release 0.6.0", async function () {
+  it("tells the subvolumes of btrfs apart, also after a record without one", async function () {
     if (spawnSync("sh", ["-c", "mkfs.btrfs --version && grep btrfs /proc/filesystems"]).status !== 0)
       this.skip();
     const other = join(dir, "other");

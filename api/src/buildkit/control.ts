@@ -47,9 +47,7 @@ export function controlService(shared: BuildkitContext): ControlServer {
     info: handlers.unary(() => ({ version: buildkitVersion(context) })),
     diskUsage: handlers.unary(async ({ filter }) => {
       const replies = await Promise.all(
-        parseFilters(filter, context.clock.now()).map((each) =>
-          builds.diskUsage({ filter: each }),
-        ),
+        parseFilters(filter, context.clock.now()).map((each) => builds.diskUsage({ filter: each })),
       );
       const records = new Map(replies.flatMap((reply) => reply.records).map((record) => [record.id, record]));
       return { records: [...records.values()].map(toUsageRecord) };

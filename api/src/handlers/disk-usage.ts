@@ -22,9 +22,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
     const wants = (type: string) => types.length === 0 || types.includes(type);
     const needsContainers = wants("container") || wants("volume");
     const [images, containers, volumes, builds] = await Promise.all([
-      wants("image")
-        ? engine.images.list({ all: false, filter: undefined, sizes: true })
-        : undefined,
+      wants("image") ? engine.images.list({ all: false, filter: undefined, sizes: true }) : undefined,
       needsContainers ? engine.containers.list({ all: true, labels: {} }) : { containers: [] },
       wants("volume") ? engine.volumes.list({ sizes: true }) : undefined,
       wants("build-cache") ? buildCache(context) : undefined,

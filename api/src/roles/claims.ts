@@ -68,8 +68,8 @@ export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[]
     ];
   });
   if (writes.length === 0) return [];
-  // A service with limits is no evidence of who owns its image, and a leader of an earlier release has not
-  // recorded the owner.
+  // A service with limits is no evidence of who owns its image, and the leader may not have
+  // recorded the owner yet.
   const pending = owners
     .unrecorded()
     .filter(({ kind }) => kind === "image")

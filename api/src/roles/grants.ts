@@ -8,18 +8,9 @@ import { createdGrants, isBelow } from "./created-paths.ts";
 export class DeployerGrants {
   readonly #user: string;
   readonly #grants: Grants;
-  readonly #inherited: () => string[];
   readonly #created: () => string[];
 
-  /** `inherited`: the grants of volumes that the leader has yet to store after an upgrade. */
-  constructor(
-    user: string,
-    view: ClusterView,
-    inherited: () => string[],
-    hasStack: (stack: string) => boolean,
-  ) {
-    let found = directoryOf(view)?.hasInherited === false ? undefined : ([] as string[]);
-    this.#inherited = () => (found ??= inherited());
+  constructor(user: string, view: ClusterView, hasStack: (stack: string) => boolean) {
     this.#user = user;
     this.#grants =
       directoryOf(view)?.users.find(({ name }) => name === user)?.grants ?? Grants.fromPartial({});
@@ -47,9 +38,8 @@ export class DeployerGrants {
   }
 
   volume(name: string, readOnly: boolean): boolean {
-    const has = (all: string[]) =>
-      (!name.endsWith(":ro") && all.includes(name)) || (readOnly && all.includes(`${name}:ro`));
-    return has(this.#grants.volumes) || has(this.#inherited());
+    const { volumes } = this.#grants;
+    return (!name.endsWith(":ro") && volumes.includes(name)) || (readOnly && volumes.includes(`${name}:ro`));
   }
 
   /** Like {@link hint}, but does not suggest a grant that the user could turn into any other path. */

@@ -1,6 +1,6 @@
 import { CreelError } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { inheritedVolumes, matchesStack, Owners } from "@creel/shared/owners";
+import { matchesStack, Owners } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend/backend.ts";
@@ -37,12 +37,7 @@ export class Scope {
   constructor(user: LimitedUser, view: ClusterView) {
     this.user = user;
     this.view = view;
-    this.granted = new DeployerGrants(
-      user.name,
-      view,
-      () => inheritedVolumes(view, this.owners, user.stacks),
-      (stack) => this.hasStack(stack),
-    );
+    this.granted = new DeployerGrants(user.name, view, (stack) => this.hasStack(stack));
   }
 
   get owners(): Owners {

@@ -5,21 +5,7 @@ import { CreelError, isCreelError } from "@creel/shared";
 import type { DispatcherConnector } from "@creel/worker";
 import { hostOf, type NodeAddresses, uplinkAddress, withHost } from "./addresses.ts";
 import type { MembershipState } from "./membership-files.ts";
-import { interfaceAddresses, isLocal, machineId, ownAddress, successorOf } from "./own-addresses.ts";
-
-/**
- * Fills in `held` for addresses stored by releases before 0.4.0, while the machine still has them. Those releases did not
- * record whether the user chose an address. One of several on an interface is assumed to be a choice, so the node follows
- * changes only of an address that is alone on its interface.
- */
-export function withHeldAddresses(addresses: NodeAddresses, all = interfaceAddresses()): NodeAddresses {
-  const { listen, advertise, dataPath, own = dataPath } = addresses;
-  if (addresses.held || !all.some(({ address }) => address === own)) return addresses;
-  const held = [...new Set([hostOf(listen), hostOf(advertise), own])]
-    .flatMap((address) => ownAddress(address, true, all))
-    .map((each) => ({ ...each, follows: each.siblings.length === 0 }));
-  return { ...addresses, held, machine: machineId() };
-}
+import { interfaceAddresses, isLocal, machineId, successorOf } from "./own-addresses.ts";
 
 /** Replaces each lost address marked `follows` with its interface's new address. Undefined if nothing changed. */
 export function followedAddresses(addresses: NodeAddresses): NodeAddresses | undefined {

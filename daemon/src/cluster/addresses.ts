@@ -28,7 +28,7 @@ export interface NodeAddresses {
   dataPath: string;
   /** Set behind NAT, where no interface has `dataPath`: a local address that distinguishes this machine from a clone. */
   own?: string;
-  /** The subset of these addresses that is assigned to local interfaces. Not stored by releases before 0.4.0. */
+  /** The subset of these addresses that is assigned to local interfaces. Undefined if that is unknown. */
   held?: OwnAddress[];
   /** See {@link machineId}. */
   machine?: string;

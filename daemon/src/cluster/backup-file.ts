@@ -4,7 +4,7 @@ import { parseUnlockKey } from "@creel/manager";
 import { CreelError, invalid } from "@creel/shared";
 import { seal, unseal } from "./sealing.ts";
 
-/** 2 only for a file with a password, which earlier releases cannot read. */
+/** That of a file with a password. Others have format 1. */
 const FORMAT = 2;
 const MAX_HEADER_BYTES = 4096;
 

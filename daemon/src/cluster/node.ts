@@ -17,7 +17,6 @@ import {
   isSameMachine,
   lacksStoredAddress,
   managerMoved,
-  withHeldAddresses,
   withNodeAddresses,
 } from "./address-changes.ts";
 import { hostOf } from "./addresses.ts";
@@ -26,6 +25,7 @@ import type { NodeDependencies } from "./dependencies.ts";
 import { findOnThisNode } from "./image-exchange.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type OpenMembership } from "./membership-files.ts";
+import { migrateMembership } from "./migrations.ts";
 
 /** Time allowed for a new member to establish a session with the leader. */
 export const CONNECT_TIMEOUT_MS = 20_000;
@@ -82,7 +82,7 @@ export class ClusterNode implements ClusterBackend {
 
   /** Starts an existing membership; retries if that fails. */
   async #restart(found: OpenMembership, mode: StartMode): Promise<void> {
-    const addresses = withHeldAddresses(found.state.addresses);
+    const addresses = migrateMembership("addresses", found.state.addresses);
     const stored = { ...found, state: { ...found.state, addresses } };
     if (addresses !== found.state.addresses) this.#saveState(stored.state);
     try {

@@ -6,7 +6,6 @@ import {
   TaskState,
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { TaskErrorCode } from "@creel/shared/verdict";
 import { verdictOfTasks } from "../../src/diagnostics/causes/task-verdict.ts";
 import { type Expectation, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
@@ -14,7 +13,7 @@ import { errorCodeOf, isLive, type TaskRecord } from "../../src/state/store/mod.
 import { Cluster } from "../status/support.ts";
 
 type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
-const { TASK_STATE_FAILED: FAILED, TASK_STATE_STARTING: STARTING, TASK_STATE_READY: READY } = TaskState;
+const { TASK_STATE_FAILED: FAILED, TASK_STATE_STARTING: STARTING } = TaskState;
 
 class Web extends Cluster {
   since = this.now;
@@ -71,22 +70,6 @@ describe("the error of a task", () => {
     const task = new Web().reported({ state: FAILED, err, errCode: TaskError.TASK_ERROR_EXITED });
     assert.equal(errorCodeOf(task), "exited");
   });
-
-  const OLDER: [TaskErrorCode, Partial<TaskStatus>][] = [
-    ["exited", { err: "task: non-zero exit (3)" }],
-    ["out-of-memory", { err: "task: non-zero exit (137): out of memory" }],
-    ["unhealthy", { err: "task: non-zero exit (143): unhealthy container: out of memory" }],
-    ["unhealthy", { state: TaskState.TASK_STATE_RUNNING, err: "unhealthy container" }],
-    ["hook-failed", { err: "task: non-zero exit (143): post_start failed: unhealthy" }],
-    ["not-started", { message: "starting", err: "no such file: /unhealthy" }],
-    ["container-gone", { err: "the task's container no longer exists" }],
-    ["volume-in-use", { state: READY, err: "volume data is in use" }],
-    ["rejected", { state: TaskState.TASK_STATE_REJECTED, err: "No such image: unhealthy:1" }],
-  ];
-  for (const [code, status] of OLDER)
-    it(`is ${code} if an older worker says "${status.err}"`, () => {
-      assert.equal(errorCodeOf(new Web().reported({ state: FAILED, ...status })), code);
-    });
 });
 
 describe("the verdict on a service", () => {

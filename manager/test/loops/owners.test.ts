@@ -3,7 +3,7 @@ import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Grants, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { write } from "@creel/shared/kind";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
+import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/features/users/checks.ts";
@@ -99,45 +99,6 @@ describe("ownership records", () => {
       "volume/shop_us_data": "shop_us",
     });
     assert.deepEqual(new Owners(sim.view).list(), judged);
-    assert.deepEqual(sim.refusals, []);
-  });
-
-  it("include grants for driver volumes that an earlier release's deployers use, once all nodes report them", () => {
-    const mounting = (stack: string, name: string, ...mounts: object[]) => {
-      const container = {
-        image: "base",
-        mounts: mounts.map((each, i) => ({ type: "volume", target: `/${i}`, ...each })),
-      };
-      sim.service(
-        name,
-        aServiceSpec(name, 0, { labels: { [STACK_LABEL]: stack }, task: aTaskSpec({ container }) }),
-      );
-    };
-    const bound = { readOnly: true, volumeOptions: { device: "/etc" } };
-    const byName = ["shop_nfs", "shop_plain", "shop_host", "blog_nfs"].map((source) => ({ source }));
-    mounting("blog", "blog_web", { source: "blog_nfs" });
-    mounting("shop", "shop_agent", { source: "shop_host", ...bound }, { source: "shop_logs", ...bound });
-    mounting("shop", "shop_web", ...byName, { source: "shop_films", readOnly: true });
-    const volumes = { shop_nfs: "shop", shop_plain: "shop", shop_host: "shop" };
-    sim.apply(write([SERVICE_LIMITS.put({ id: "shop_web", meta: undefined, volumes, onlyRead: [] })]));
-    const granted = () => directoryOf(sim.view)?.users[0]?.grants?.volumes;
-    deployers("shop");
-    assert.equal(granted(), undefined);
-    assert.ok(directoryOf(sim.view)?.ownersSince);
-
-    const report = (...withDriver: string[]) => {
-      const { description, status } = sim.view.node("n1")!;
-      sim.setNode("n1", status, NodeDescription.fromPartial({ ...description, volumeFacts: { withDriver } }));
-      sim.settle();
-    };
-    report("shop_nfs", "shop_films", "shop_unused", "blog_nfs");
-    assert.deepEqual(granted(), ["shop_films:ro", "shop_host:ro", "shop_nfs"]);
-    assert.deepEqual(Object.keys(sim.view.of(SERVICE_LIMITS).get("shop_web")?.volumes ?? {}).sort(), [
-      "shop_host",
-      "shop_plain",
-    ]);
-    report("shop_plain");
-    assert.deepEqual(granted(), ["shop_films:ro", "shop_host:ro", "shop_nfs"]);
     assert.deepEqual(sim.refusals, []);
   });
 

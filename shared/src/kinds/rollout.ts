@@ -1,4 +1,5 @@
-import { Overlap, Probation, SiteWatch, UpdatePlan } from "../gen/creel/cluster/v1/probation.ts";
+import { Overlap, Probation, SiteWatch } from "../gen/creel/cluster/v1/probation.ts";
+import { migrateRecord } from "../migrations/raft.ts";
 import { defineKind, type Kind, type Objects } from "./kind.ts";
 
 /** One service's progress in a deployment. The protobuf message keeps its released name. */
@@ -7,7 +8,7 @@ export type Rollout = Probation;
 /** The rollouts by the ids of their services. */
 export const ROLLOUTS: Kind<Rollout> = defineKind("probation", {
   encode: (rollout) => Probation.encode(rollout),
-  decode: (bytes) => withPhase(Probation.decode(bytes)),
+  decode: (bytes) => migrateRecord("probation", Probation.decode(bytes)),
 });
 
 /** The sites that deployments watch, by stack. */
@@ -27,20 +28,4 @@ export function startsBeside({ overlap, baseline }: Rollout): boolean {
   return Object.values(baseline?.answers ?? {}).some(({ answers }) =>
     answers.some(({ status }) => status > 0),
   );
-}
-
-/** Fills in the phase and plan, which a 0.4.0 leader does not store. These defaults change nothing until the next transition. */
-function withPhase(rollout: Rollout): Rollout {
-  if (rollout.phase !== "") return rollout;
-  const { passed, hasChecks, earlier, admitted } = rollout;
-  const plan = UpdatePlan.fromPartial({
-    startFirst: startsBeside(rollout),
-    isHeld: true,
-    isSupervised: true,
-    staysOpen: true,
-    traffic: "both",
-    needsClearance: hasChecks && !passed,
-    cleared: [...earlier, ...admitted],
-  });
-  return { ...rollout, phase: passed ? "finishing" : "starting", plan };
 }

@@ -16,7 +16,7 @@ export function isNodeData({ kind, nodePath }: StackPath): boolean {
   return kind === PathKind.PATH_KIND_DATA && nodePath !== "";
 }
 
-/** The data directories that nodes have created for a stack. Up to release 0.6.0, such paths became volumes. */
+/** The data directories that nodes have created for a stack. */
 export function createdPaths(view: View, stack: string): StackPath[] {
   return recordOf(view, stack)?.paths.filter((path) => path.created && isNodeData(path)) ?? [];
 }

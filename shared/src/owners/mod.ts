@@ -1,6 +1,5 @@
-export { inheritedVolumes, onlyReads } from "./inherited.ts";
 export { type OwnedKind, type Owner, Owners, ownershipId } from "./owners.ts";
-export { driverDigest, GATEWAY_BRIDGE, hasDriver, isInOtherDomain } from "./resources.ts";
+export { driverDigest, GATEWAY_BRIDGE, hasDriver, isInOtherDomain, onlyReads } from "./resources.ts";
 export { matchesStack, type OwnersView, StackNames } from "./stack-names.ts";
 export { otherUsers, removableVolumes, withStoredDeclarations } from "./stack-volumes.ts";
 export { expandedUsesOf, ownersOf, type Use, usesOf, volumeOwnerOn } from "./uses.ts";

@@ -1,9 +1,16 @@
 import { createHash } from "node:crypto";
 import { stackDomain } from "../docker/stack.ts";
+import type { ContainerSpec } from "../gen/creel/cluster/v1/objects.ts";
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
 
 /** Whether a volume is backed by a plugin or device, rather than by its own local directory. */
 export function hasDriver(driver: string, options: Record<string, string>): boolean {
   return !["", "local"].includes(driver) || options.device !== undefined;
+}
+
+/** Whether a mount never modifies its volume. Files uploaded to the same target are written into it even if it is read-only. */
+export function onlyReads({ sent }: ContainerSpec, { readOnly, target }: Mount): boolean {
+  return readOnly && !sent?.files.some((files) => files.target === target);
 }
 
 /** A digest for comparing volumes' drivers and options without exposing passwords in the options. */

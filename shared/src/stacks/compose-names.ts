@@ -46,7 +46,7 @@ export function replicaName(replica: Replica): string | undefined {
   return partsOf(replica)?.join("-");
 }
 
-/** `replicaName`, and the name from the service's name in the cluster if that differs, as releases up to 0.6.0 had it. */
+/** `replicaName`, and the name from the service's name in the cluster if that differs. Clients may use either. */
 export function replicaAliases(replica: Replica): string[] {
   const { spec: _, ...withoutKey } = replica;
   return [...new Set([replicaName(replica), replicaName(withoutKey)])].filter((name) => name !== undefined);

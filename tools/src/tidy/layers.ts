@@ -39,6 +39,7 @@ export const LAYERS: Record<string, string[]> = {
     "labels/",
     "policy/",
     "release/",
+    "migrations/",
     "kinds/",
     "services/",
     "stacks/",

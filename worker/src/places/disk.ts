@@ -21,7 +21,7 @@ export interface Disk {
   mountPoint: string;
   /** Empty if it is unknown, and for the root file system, which is always the right one. */
   uuid: string;
-  /** The subvolumes of btrfs have one UUID, and the datasets of ZFS have none. Not recorded before release 0.7.0. */
+  /** The subvolumes of btrfs have one UUID, and the datasets of ZFS have none. A record that lacks it gets it at its next use. */
   subvolume?: string | undefined;
   /** Other nodes may mount it too, as with NFS. */
   isShared: boolean;

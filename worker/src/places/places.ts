@@ -113,7 +113,7 @@ export class Places {
     await Promise.all(this.#polls.values());
   }
 
-  /** The results of the last checks. Managers of earlier releases read only `fullDisk`. */
+  /** The results of the last checks. `fullDisk` is that of the data root. */
   describe(): Pick<NodeDescription, "places" | "fullDisk"> {
     const root = this.#latest.get(DATA_ROOT);
     const places = [...this.#latest.values()]
@@ -167,7 +167,7 @@ export class Places {
     return storage === "path" ? place : undefined;
   }
 
-  /** Drops the record of a volume that is now elsewhere. Release 0.6.0 recorded the engine's own mount of a volume as its disk. */
+  /** Drops the recorded disk of a volume that is now elsewhere, or that the engine mounts itself. */
   async #currentRecord(name: string): Promise<PlaceRecord | undefined> {
     const stored = this.#records.get(name);
     if (!stored?.disk || stored.path === (await this.#pathOf(name))) return this.#records.get(name);

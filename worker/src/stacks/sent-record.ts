@@ -1,7 +1,7 @@
 // The manifest of the files that `creel up` has uploaded into a volume, used to distinguish them from changes made by tasks.
 
-import { createHash } from "node:crypto";
 import { MAX_SENT_BYTES } from "@creel/shared/stack";
+import { migrateFile } from "../migrations.ts";
 import type { Folder, Owner } from "./folder.ts";
 
 /** Stored next to the sent files. */
@@ -25,28 +25,22 @@ export interface SentRecord {
   once: boolean;
 }
 
-/** Derives an id for a tree from release 0.3.0, which sent none. */
-export function idByContent(entries: Map<string, SentEntry>): string {
-  const listed = [...entries].map(([path, { digest, mode }]) => [path, digest, mode]);
-  return createHash("sha256").update(JSON.stringify(listed)).digest("hex");
-}
-
 /** Undefined if nothing was ever sent. A damaged record is an empty one. */
 export async function readRecord(root: Folder): Promise<SentRecord | undefined> {
   const found = await root.read(RECORD, MAX_SENT_BYTES);
   if (!found) return undefined;
   try {
-    const stored = JSON.parse(`${found.data}`) as {
+    const stored = migrateFile("sent-record", JSON.parse(`${found.data}`)) as {
       owner: Owner;
       entries: [string, SentEntry][];
-      trees?: [string, number][];
+      trees: [string, number][];
       once?: boolean;
     };
     const entries = new Map(stored.entries.filter(([path]) => !path.split("/").includes("..")));
     return {
       owner: { uid: Number(stored.owner.uid), gid: Number(stored.owner.gid) },
       entries,
-      trees: new Map(stored.trees ?? [[idByContent(entries), 0]]),
+      trees: new Map(stored.trees),
       once: stored.once === true,
     };
   } catch {

@@ -5,15 +5,9 @@ import { invalid, maxOf } from "@creel/shared";
 import { dataPathsIn, entryDigest, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES, SENT_SUBPATH } from "@creel/shared/stack";
+import { migrateFile } from "../migrations.ts";
 import type { Folder, Owner } from "./folder.ts";
-import {
-  idByContent,
-  ROOT,
-  readRecord,
-  type SentEntry,
-  type SentRecord,
-  writeRecord,
-} from "./sent-record.ts";
+import { ROOT, readRecord, type SentEntry, type SentRecord, writeRecord } from "./sent-record.ts";
 import { writeEntries } from "./write-entries.ts";
 
 /** Suffixes of a database's journal and lock files, as in `app.db-wal`. */
@@ -45,18 +39,19 @@ export function decodeTree(data: Buffer): FileTree {
  */
 export async function writeTree(
   root: Folder,
-  tree: FileTree,
+  stored: FileTree,
   user: Owner,
   { dryRun = false } = {},
 ): Promise<string[]> {
   const last = await readRecord(root);
   if (last && !dryRun && last.owner.uid === 0 && user.uid !== 0) await transferOwnership(root, last, user);
-  if (last && (tree.once || (last.once && tree.id === ""))) return [];
+  const { tree } = migrateFile("upload", { tree: stored, hasInitialData: last?.once ?? false });
+  if (last && tree.once) return [];
   const record: SentRecord = last ?? { owner: ROOT, entries: new Map(), trees: new Map(), once: tree.once };
   const wanted = new Map<string, SentEntry>(
     tree.entries.map(({ path, type, data, mode }) => [path, { digest: entryDigest(type, data), mode }]),
   );
-  const id = tree.id || idByContent(wanted);
+  const { id } = tree;
   const isNew = !record.trees.has(id);
   const treeNumber = record.trees.get(id) ?? maxOf([...record.trees.values()], 0) + 1;
   // root can use the files of any user

@@ -211,7 +211,7 @@ export class TaskRunner {
     const throttled = <T>(step: () => Promise<T>) =>
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
-    // an earlier release has not recorded the disks of a running task
+    // the disks of a running task may not be recorded yet
     if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#checkMountDisks();
     const prepare = async (): Promise<TaskOutcome | undefined> => {
       const outcome = await this.#prepare();

@@ -67,10 +67,9 @@ export async function takeSnapshots(context: StepContext, { subvolumes }: Snapsh
 /** Removes the snapshots, if there are any. */
 export async function removeSnapshots({ dir, clock }: Environment): Promise<void> {
   const all = join(dir, "snapshots");
-  const legacyPath = join(dir, "snapshot");
   const paths = (pathExists(all) ? readdirSync(all) : []).map((name) => join(all, name, DATA));
   const context = { clock, signal: new AbortController().signal };
-  for (const path of [...paths, legacyPath].filter(pathExists))
+  for (const path of paths.filter(pathExists))
     await runProgram(context, ["btrfs", "subvolume", "delete", path]);
   await removeTree(all);
 }

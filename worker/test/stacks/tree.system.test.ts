@@ -72,8 +72,8 @@ describe("sent files in a volume", () => {
     await write({ photo: "1", code: "1" }, { id: "1" });
     await write({ code: "2" }, { id: "2" });
     await write({ code: "3", added: "3" }, { id: "3" });
-    await write({ code: "of release 0.3.0" });
-    assert.equal(found(), "added=3 code=of release 0.3.0 photo=1");
+    await write({ code: "without an id" });
+    assert.equal(found(), "added=3 code=without an id photo=1");
     await write({ code: "2" }, { id: "2" });
     assert.equal(found(), "code=2 photo=1");
   });
@@ -82,7 +82,7 @@ describe("sent files in a volume", () => {
     await write({ a: "1", b: "1" }, { id: "1", once: true });
     rmSync(at("b"));
     await write({ a: "2", b: "2", c: "2" }, { id: "2", once: true });
-    await write({ a: "of release 0.3.0" });
+    await write({ a: "without an id" });
     assert.equal(found(), "a=1");
   });
 

@@ -6,7 +6,6 @@ import { exitedOnItsOwn, isRecycled, mayRestart } from "../../orchestration/loop
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
 import { failedWake, hasUntriedVersion } from "../../state/feature-state/mod.ts";
 import {
-  failedTaskIdOf,
   hasFailed,
   isJob,
   isLive,
@@ -174,7 +173,7 @@ function failedUpdateState({ updateStatus }: Service, expected?: Expectation): V
 
 /** Why an update was paused or rolled back. */
 function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
-  const task = status && view.record(failedTaskIdOf(status));
+  const task = status && view.record(status.taskId ?? "");
   if (task && status.failure && !exitedOnItsOwn(task)) {
     // the task was abandoned while running: it never became ready, its route could not reach it, or it returned errors
     const isUnreachable = task.runningSince === 0 || status.portTrial?.taskId === task.id;

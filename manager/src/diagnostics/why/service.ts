@@ -7,7 +7,6 @@ import { restartConditionOf } from "@creel/shared/stack";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
 import { isStablyAsleep } from "../../state/feature-state/mod.ts";
 import {
-  failedTaskIdOf,
   hasFailed,
   isJob,
   isLive,
@@ -131,7 +130,7 @@ function unencryptedNetworks(view: StoreView, { spec }: Service): WhyCause[] {
 function updateCauses(view: StoreView, service: Service): WhyCause[] {
   const status = service.updateStatus;
   if (!status || status.state === "") return [];
-  const failed = status.state === "rollback_completed" ? undefined : view.record(failedTaskIdOf(status));
+  const failed = status.state === "rollback_completed" ? undefined : view.record(status.taskId ?? "");
   const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
   const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
   const code = status.state.endsWith("paused") ? "update-paused" : "update";

@@ -74,7 +74,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
     });
 }
 
-/** The volumes that hold files uploaded by `creel up`. Stacks from release 0.3.0 have no record, so mounts are checked too. */
+/** The volumes that hold files uploaded by `creel up`. A stack may have no record, so mounts are checked too. */
 function sentVolumes(view: StoreView): Set<string> {
   const recorded = view.list(STACK_RECORDS).flatMap(({ paths }) => paths);
   const mounted = view

@@ -96,7 +96,7 @@ export function continuousOf(services: Service[], name: string): ContinuousBacku
   return undefined;
 }
 
-/** The container and command that restore a dump. Dumps made after release 0.3.0 carry their own restore command. */
+/** The container and command that restore a dump. A restore command that is stored with the dump takes precedence. */
 export function restorerOf(services: Service[], name: string): Dump | undefined {
   const container = writersOf(services, name)[0]?.spec?.task?.container;
   return dumpOf(services, name) ?? (container && { ...Dump.fromPartial({}), container });

@@ -196,7 +196,7 @@ export function checkRestore(
   const [name, original] = [volumes[0]?.name ?? "", snapshot.volume];
   checkRestoredName(name);
   const services = servicesMounting(view, original);
-  // Only dumps from release 0.3.0 lack their restore command.
+  // A dump without a moment also lacks its restore command.
   if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
     throw conflict(
       `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,

@@ -17,7 +17,7 @@ export function resultOf(view: StoreView, series: string): BackupResult {
   };
 }
 
-/** Whether the size of a snapshot is known: release 0.3.0 did not store it. */
+/** Whether the size of a snapshot is known. One without a moment may lack it. */
 export function hasSize({ bytes, moment }: { bytes: number; moment: string }): boolean {
   return bytes > 0 || moment !== "";
 }

@@ -2,7 +2,6 @@ import type { ManagerFeature } from "../../feature.ts";
 import { userAdmin } from "./admin.ts";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "./checks.ts";
 import { owners } from "./owners.ts";
-import { upgradeUsers } from "./upgrade.ts";
 import { USER_WRITES } from "./writes.ts";
 
 /** Users, and the ownership of objects by stacks. */
@@ -13,12 +12,6 @@ export const users = {
     checkStackCase(spec, existing?.spec, view);
     return imageWarnings(spec, existing?.spec, view);
   },
-  loops: ({ isDryRun }) =>
-    isDryRun
-      ? []
-      : [
-          { name: "owners", run: owners() },
-          { name: "upgrade-users", run: upgradeUsers },
-        ],
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "owners", run: owners() }]),
   serve: userAdmin,
 } satisfies ManagerFeature;

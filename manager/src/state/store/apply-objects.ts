@@ -22,6 +22,7 @@ import {
   type ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { migrateRecord } from "@creel/shared/migrations/raft";
 import { hasSchedule } from "@creel/shared/schedule";
 import { findAttachment } from "./apply-attachments.ts";
 import { findMissingReference } from "./apply-secrets.ts";
@@ -129,7 +130,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
     scaling: service.scaling,
     stopped: service.stopped,
     startedAt: service.startedAt,
-    updateStatus,
+    updateStatus: migrateRecord("update-status", updateStatus),
     jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
   });
 }
@@ -174,7 +175,7 @@ export function setUpdateStatus(tx: Transaction, action: SetUpdateStatus): Outco
   const existing = tx.tables.services.get(action.serviceId);
   if (!existing) return deny("no_such_service", { id: action.serviceId });
   if (!versionMatches(existing, action.ifVersion ?? 0)) return;
-  tx.services.put({ ...existing, updateStatus: action.status });
+  tx.services.put({ ...existing, updateStatus: migrateRecord("update-status", action.status) });
 }
 
 export function allocateService(tx: Transaction, action: AllocateService): Outcome {

@@ -48,7 +48,6 @@ export {
   awaitsPorts,
   couldNotStart,
   errorCodeOf,
-  failedTaskIdOf,
   isMisdirected,
   isNeverHealthy,
   lacksCommand,

@@ -2,6 +2,7 @@ import { CreelError, type Millis } from "@creel/shared";
 import { clusterLevel, FEATURE_LEVEL, formatOfLevel } from "@creel/shared/features";
 import { Snapshot, type TaskSet } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { migrateRecord } from "@creel/shared/migrations/raft";
 import { inBatches } from "./batches.ts";
 import { freeze } from "./freeze.ts";
 import { Tables } from "./tables.ts";
@@ -67,7 +68,10 @@ export function readSnapshot(bytes: Uint8Array): { tables: Tables; index: number
   const tables = new Tables();
   tables.cluster = snapshot.cluster && freeze(snapshot.cluster);
   for (const node of snapshot.nodes) tables.nodes.put(freeze(node));
-  for (const service of snapshot.services) tables.services.put(freeze(service));
+  for (const service of snapshot.services) {
+    service.updateStatus = migrateRecord("update-status", service.updateStatus);
+    tables.services.put(freeze(service));
+  }
   for (const network of snapshot.networks) tables.networks.put(freeze(network));
   for (const secret of snapshot.secrets) tables.secrets.put(freeze(secret));
   for (const config of snapshot.configs) tables.configs.put(freeze(config));

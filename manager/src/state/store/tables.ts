@@ -15,6 +15,7 @@ import {
   type TaskStatus,
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { migrateRecord } from "@creel/shared/migrations/raft";
 import { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import { HandleIndex } from "./handle-index.ts";
@@ -107,7 +108,7 @@ export class Tables {
     row.statusAt = status.timestamp;
     row.message = this.intern(status.message);
     row.err = this.intern(status.err);
-    row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
+    row.errCode = migrateRecord("task-status", status).errCode ?? TaskError.TASK_ERROR_NONE;
     row.containerId = status.containerId;
     row.pid = status.pid;
     row.exitCode = status.exitCode;

@@ -1,5 +1,5 @@
-// The typed errors of tasks and updates. Only this file reads the texts that older releases stored instead.
-import { TaskError, TaskState, type UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+// The typed errors of tasks.
+import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
 import type { TaskRecord } from "./task-row.ts";
 
@@ -23,16 +23,6 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_INTERNAL]: "internal",
 };
 
-/** The error prefixes, after the exit code, that workers up to 0.3.0 use. */
-const LEGACY_PREFIXES: [string, TaskErrorCode][] = [
-  ["out of memory", "out-of-memory"],
-  ["unhealthy container", "unhealthy"],
-  ["post_start ", "hook-failed"],
-  ["the task whose namespaces it shares has ended", "neighbour-ended"],
-  ["the task's container no longer exists", "container-gone"],
-];
-const LEGACY_EXIT = /^task: non-zero exit \(-?\d+\)(: )?/;
-
 /** The task's error code, or undefined. A waiting or running task can have one too. */
 export function errorCodeOf(task: TaskRecord): TaskErrorCode | undefined {
   const { state, err, errCode } = task;
@@ -40,19 +30,7 @@ export function errorCodeOf(task: TaskRecord): TaskErrorCode | undefined {
   if (err === "" && state !== TaskState.TASK_STATE_FAILED) return undefined;
   if (state < TaskState.TASK_STATE_PENDING) return "no-address";
   if (state === TaskState.TASK_STATE_PENDING) return "no-place";
-  return CODES[errCode] ?? legacyCode(task);
-}
-
-/** For a status that a release before 0.4.0 has stored. */
-function legacyCode({ state, message, err }: TaskRecord): TaskErrorCode {
-  if (state < TaskState.TASK_STATE_STARTING) return "volume-in-use";
-  if (state === TaskState.TASK_STATE_STARTING) return "unreachable";
-  if (state === TaskState.TASK_STATE_RUNNING) return "unhealthy";
-  if (message === "starting") return "not-started";
-  const cause = err.replace(LEGACY_EXIT, "");
-  return (
-    LEGACY_PREFIXES.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited")
-  );
+  return CODES[errCode] ?? "internal";
 }
 
 /**
@@ -90,9 +68,4 @@ export function lacksImage({ err, madeBy }: TaskRecord): boolean {
 export function lacksCommand(task: TaskRecord): boolean {
   const isNotFound = /executable file not found|no such file or directory/.test(task.err);
   return couldNotStart(task) && task.err.includes("exec: ") && isNotFound;
-}
-
-/** The id of the task for which an update was paused or rolled back; empty if there is none. */
-export function failedTaskIdOf({ taskId, message }: UpdateStatus): string {
-  return taskId ?? /termination of task (\S+)$/.exec(message)?.[1] ?? "";
 }

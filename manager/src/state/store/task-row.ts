@@ -51,7 +51,7 @@ export class TaskRow {
   runningSince = 0;
   message = "";
   err = "";
-  /** Older nodes do not report this, so read it with `errorCodeOf`. */
+  /** Errors before the assignment have none, so read it with `errorCodeOf`. */
   errCode: TaskError = TaskError.TASK_ERROR_NONE;
   containerId = "";
   pid = 0;

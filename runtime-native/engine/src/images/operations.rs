@@ -6,7 +6,7 @@ use creel_image::{DiskUsage, ImageFilter, ImageUse, Policy, Reference, RemoveOpt
 use creel_storage::Digest;
 
 use super::{describe, image_error};
-use crate::error::{EngineError, Result};
+use crate::error::Result;
 use crate::images::Images;
 use crate::proto;
 

@@ -433,12 +433,6 @@ fn udp_port(tuple: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes(port.try_into().ok()?))
 }
 
-/// The transport protocol of a tuple.
-fn protocol(tuple: &[u8]) -> Option<u8> {
-    let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
-    protocol.get(PROTOCOL_NUMBER)?.first().copied()
-}
-
 fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
     let ip = Attributes::parse(Attributes::parse(tuple).get(TUPLE_IP)?);
     match ip.get(which) {

@@ -8,6 +8,7 @@ import type { LogChain, LogLayout, LogPiece } from "@creel/shared/gen/cluster/v1
 import type { Generation } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { removeTreeSync } from "@creel/shared/remove-tree";
+import { migrateFile } from "../../migrations.ts";
 import type { Database, WalMark } from "./database.ts";
 import { databaseOf } from "./servers.ts";
 
@@ -61,9 +62,7 @@ export class WalDirectory {
   static open(path: string): WalDirectory | undefined {
     const file = join(path, "state.json");
     if (!pathExists(file)) return undefined;
-    const state: State = JSON.parse(fs.readFileSync(file, "utf8"));
-    // release 0.6.0 did not save it
-    state.uploadLimit ??= state.piece.to;
+    const state = migrateFile("wal-state", JSON.parse(fs.readFileSync(file, "utf8"))) as State;
     const folder = new WalDirectory(path, state);
     folder.endSession();
     return folder;

@@ -106,7 +106,7 @@ function writeRecord(generation: string, copy: StandbyCopy): void {
   writeFileSync(join(generation, RECORD), StandbyCopy.encode(copy).finish());
 }
 
-/** The records of the complete generations in a copy's folder. Those from before 0.7.0 have none. */
+/** The records of the complete generations in a copy's folder. A generation without a record is left out. */
 function recordsIn(folder: string): StandbyCopy[] {
   return (pathExists(folder) ? readdirSync(folder) : [])
     .filter((name) => !name.endsWith(PENDING) && pathExists(join(folder, name, RECORD)))

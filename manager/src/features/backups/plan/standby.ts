@@ -59,8 +59,7 @@ export function standbyFor(
 }
 
 /**
- * The kept generation that the request names. "standby" means the one from before a shrink while that is not accepted, since
- * 0.6.0 stopped refreshing then.
+ * The kept generation that the request names. "standby" means the one from before a shrink while that is not accepted.
  */
 function keptFor(view: StoreView, request: RestoreVolumeRequest): StandbySource | undefined {
   const { Volume: name, Snapshot, From, To, Only, Node: nodeId } = request;

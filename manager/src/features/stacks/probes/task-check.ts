@@ -140,7 +140,7 @@ export class TaskCheck {
     return responses.every(({ status }) => status === 503 || (status > 0 && status < 500));
   }
 
-  /** Leaders of 0.4.0 store only statuses. */
+  /** Without a page, the baseline may still have its status. */
   #before({ rollout: { baseline } }: RolloutState): Page | undefined {
     const response = baseline?.answers[this.#check.name]?.answers[0];
     return baseline?.pages[this.#check.name] ?? (response && Page.fromPartial({ status: response.status }));
