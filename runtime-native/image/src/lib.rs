@@ -11,6 +11,7 @@ mod content;
 mod error;
 mod image;
 mod import;
+mod layer_repair;
 mod lease;
 mod list;
 mod load;

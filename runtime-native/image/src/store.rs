@@ -41,7 +41,7 @@ impl ImageStore {
             .retain(|_, id| metadata.images.contains_key(id));
         let read = |id: &Digest| (id.clone(), read_config(&content, id).map(|(config, _)| config));
         let mut stored = Stored {
-            content: &content,
+            read_blob: &|id| content.read(id, MAX_DOCUMENT),
             configs: metadata.images.keys().map(read).collect(),
             metadata: &mut metadata,
         };

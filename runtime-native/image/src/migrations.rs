@@ -1,20 +1,16 @@
 //! Converts the images that earlier releases have stored.
 
-mod layers;
-
 use std::collections::HashMap;
 
 use creel_storage::Digest;
 
 use crate::config::ImageConfig;
-use crate::content::ContentStore;
 use crate::error::Result;
 use crate::metadata::Metadata;
-use crate::store::MAX_DOCUMENT;
 
 /// The images as they were read from the disk.
 pub(crate) struct Stored<'a> {
-    pub(crate) content: &'a ContentStore,
+    pub(crate) read_blob: &'a dyn Fn(&Digest) -> Result<Vec<u8>>,
     pub(crate) metadata: &'a mut Metadata,
     pub(crate) configs: HashMap<Digest, Result<ImageConfig>>,
 }
@@ -40,7 +36,7 @@ fn use_oci_layer_types(stored: &mut Stored<'_>) {
 /// Up to 0.2.0, a configuration may have keys in another case whose values are invalid.
 fn ignore_keys_in_another_case(stored: &mut Stored<'_>) {
     for (id, config) in stored.configs.iter_mut().filter(|(_, config)| config.is_err()) {
-        if let Ok(bytes) = stored.content.read(id, MAX_DOCUMENT)
+        if let Ok(bytes) = (stored.read_blob)(id)
             && Digest::of(&bytes) == *id
             && let Ok(lenient) = serde_json::from_slice(&bytes)
         {

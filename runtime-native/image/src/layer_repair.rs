@@ -1,4 +1,4 @@
-//! Has the storage driver repair the layers that releases up to 0.5.0 unpacked incorrectly.
+//! Has the storage driver repair the layers that were unpacked incorrectly. This is one of creel-engine's migrations.
 
 use std::io::{self, Read};
 
