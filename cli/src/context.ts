@@ -5,6 +5,7 @@ import { Client } from "./rest/client.ts";
 import { resolveHost } from "./rest/host.ts";
 import type { StackEnvironment } from "./stack-environment.ts";
 import { terminalText } from "./terminal-text.ts";
+import type { Workstation } from "./workstation.ts";
 
 /** The context that is passed to a command's action. */
 export interface Context {
@@ -14,6 +15,8 @@ export interface Context {
   readonly program: Command;
   /** The environment that `-e` names. */
   readonly environment?: StackEnvironment | undefined;
+  /** Replaces this process's, so that a simulation can have several users. */
+  readonly workstation?: Workstation;
   /** Set by `creel plan`: changes are recorded, not made, so there is nothing to wait for. */
   readonly isDryRun?: boolean;
   /** Prints a line on standard output, with terminal control sequences neutralized. */

@@ -2,6 +2,7 @@ import { VERSION } from "@creel/shared/version";
 import { type Command, Option, type OutputConfiguration } from "commander";
 import { type Bind, fullName, loadCommand, loadLater, subcommand } from "./command.ts";
 import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
+import type { makeContext } from "./context.ts";
 import { applyConventions } from "./conventions/options.ts";
 import { enableDebugging } from "./debug.ts";
 import type { GlobalOptions } from "./global-options.ts";
@@ -13,7 +14,7 @@ import { DockerCommand } from "./options/switches.ts";
  * The whole command line, in Docker's grammar. A command's file is loaded when the command is used or its help is shown.
  * Errors are thrown; nothing here ends the process.
  */
-export function makeProgram(output: OutputConfiguration = {}): Command {
+export function makeProgram(output: OutputConfiguration = {}, contextFor?: typeof makeContext): Command {
   const program: Command = new DockerCommand("creel")
     .configureOutput(output)
     .description("deploy Compose projects and run containers on one machine or a cluster")
@@ -51,10 +52,10 @@ export function makeProgram(output: OutputConfiguration = {}): Command {
   const bind: Bind =
     (action) =>
     async (...args) => {
-      const { makeContext } = await import("./context.ts");
+      const newContext = contextFor ?? (await import("./context.ts")).makeContext;
       // commander's last argument is the command
       const command = args.at(-1) as Command;
-      let context = makeContext(program.opts<GlobalOptions>(), program);
+      let context = newContext(program.opts<GlobalOptions>(), program);
       const named = { ...context.globalOptions, ...command.opts() };
       if ((named.environment ?? named.preview) !== undefined)
         context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);

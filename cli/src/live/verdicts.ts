@@ -1,7 +1,6 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
 import { liveLines } from "@creel/shared/client/watch";
-import { clientClock } from "../clock.ts";
+import { sleep } from "@creel/shared/clock";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { Outage, type OutageOptions } from "./outage.ts";
@@ -16,7 +15,7 @@ export async function* followVerdicts(
   options: OutageOptions,
 ): AsyncGenerator<Verdicts> {
   let since: number | undefined;
-  const outage = new Outage(clientClock, options);
+  const outage = new Outage(client.clock, options);
   for (;;) {
     try {
       const open = (connectionSignal: AbortSignal) =>
@@ -33,7 +32,8 @@ export async function* followVerdicts(
       signal.throwIfAborted();
       outage.tolerate(error);
     }
-    await delay(RETRY_MS, undefined, { signal });
+    await sleep(client.clock, RETRY_MS, signal);
+    signal.throwIfAborted();
   }
 }
 

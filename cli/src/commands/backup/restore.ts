@@ -141,7 +141,7 @@ export async function restoreLost(context: Context, o: Options, except: string[]
   let hasWarned = false;
   const volumes = await follow(context, {
     interruptMessage: "nothing was restored.",
-    states: (signal) => polled(() => candidates(context), { signal, outage: context }),
+    states: (signal) => polled(() => candidates(context), { signal, outage: context, clock }),
     show(all) {
       const awaited = all.find(
         ({ State, isUnresponsive }) => State === "unknown" || (isUnresponsive && elapsed(clock) < deadline),

@@ -90,8 +90,9 @@ export function drain(command: Command, bind: Bind): void {
             throw invalid("--move-volumes is not supported in a dry run");
           const node = await findNode(context, name);
           const { ID, Description } = node;
-          // Use a separate client: in a dry run, `context.client` records POST requests instead of sending them.
-          const folders = await dataDirectoriesOn(new Client(context.client.host), ID);
+          // In a dry run, `context.client` records POST requests instead of sending them.
+          const client = context.isDryRun ? new Client(context.client.host) : context.client;
+          const folders = await dataDirectoriesOn(client, ID);
           for (const each of folders)
             context.warn(`WARNING: ${describeDrainImpact(each, Description.Hostname)}`);
           await drainNode(context, node, o);

@@ -151,13 +151,14 @@ function volumeRemovalFields(
 
 /** Warns and asks for confirmation if the stack may belong to another project with the same directory name. */
 async function checkProject(
-  { client, warn }: Context,
+  context: Context,
   name: string,
   files: LoadedStack,
   o: DryRunOptions,
 ): Promise<void> {
+  const { client, warn } = context;
   const found = await fetchStackPaths(client, name);
-  const difference = projectMismatchWarning(name, found.Memory.Source, sourceOf(files));
+  const difference = projectMismatchWarning(name, found.Memory.Source, sourceOf(files, context));
   if (!difference) return;
   warn(`WARNING: ${difference}`);
   if (!o.dryRun) await confirmOnTerminal(`This removes services of stack ${name}.`);

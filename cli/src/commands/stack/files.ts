@@ -15,6 +15,7 @@ import { environmentOption } from "../../environments/option.ts";
 import { UnnamedEnvironment } from "../../error.ts";
 import { readFileOrStdin } from "../../options/files.ts";
 import { collect } from "../../options/values.ts";
+import { workstationOf } from "../../workstation.ts";
 import { stackFilter } from "./objects.ts";
 
 /** Options that select a stack and its files. */
@@ -63,18 +64,11 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
     return stack;
   }
   if (!o.file) throwIfEnvironmentsDefined(o.projectDirectory);
-  const { paths, folder, envFiles, ownEnvFile, warnings } = findFiles(o, {
-    env: process.env,
-    folder: process.cwd(),
-  });
+  const { env, folder: cwd } = workstationOf(context);
+  const { paths, folder, envFiles, ownEnvFile, warnings } = findFiles(o, { env, folder: cwd });
   const stack = loadStack(
     paths,
-    {
-      read: readFileOrStdin,
-      env: process.env,
-      folder: process.cwd(),
-      ...o.machine,
-    },
+    { read: readFileOrStdin, env, folder: cwd, ...o.machine },
     { profiles: o.profile ?? [], project: o.project, folder, envFiles, ownEnvFile, ...more },
   );
   if (!more.namesOnly) for (const warning of [...warnings, ...stack.warnings]) context.warn(warning);
@@ -90,9 +84,10 @@ export async function projectOf(context: Context, o: FileOptions): Promise<strin
 }
 
 /** Describes how the stack was selected, so that the managers can validate the choice. */
-export function targetOf({ environment }: Context, { project }: FileOptions): StackTarget {
+export function targetOf(context: Context, { project }: FileOptions): StackTarget {
+  const { environment } = context;
   if (environment) return environment.preview ? {} : { Environment: environment.name };
-  return { Inferred: project === undefined && !process.env.COMPOSE_PROJECT_NAME };
+  return { Inferred: project === undefined && !workstationOf(context).env.COMPOSE_PROJECT_NAME };
 }
 
 /** Throws if an inferred stack name belongs to an environment in the cluster, as can happen on a branch without creel.yaml. */
@@ -125,13 +120,14 @@ export async function uncheckedProjectOf(context: Context, o: FileOptions): Prom
  * is recognized by having no recorded deployments, by the `project` fact of its services, or by `isNameFromOtherFile`.
  */
 export async function stackName(
-  { client, warn, environment }: Context,
+  context: Context,
   stack: LoadedStack,
   given: string | undefined,
 ): Promise<string> {
+  const { client, warn, environment } = context;
   if (environment) return environment.stack;
   if (given === undefined) throwIfEnvironmentsDefined(stack.folder);
-  const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
+  const chosen = given ?? (workstationOf(context).env.COMPOSE_PROJECT_NAME || undefined);
   const [defaultName, envFileName] = [projectName(stack), stack.nameInEnvFile];
   if (chosen !== undefined) return validStackName(chosen);
   if (envFileName === undefined) return validStackName(defaultName);

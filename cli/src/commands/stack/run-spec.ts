@@ -106,7 +106,7 @@ async function specOfFiles(
   const prepared = await convert(context, selection, cluster, images);
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
-  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context.environment));
+  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context));
   const { ContainerSpec: container, Placement: placement = {} } = own.Spec.TaskTemplate;
   // No deployment may have recorded where the task's directories are.
   for (const { users, record } of cluster.resolvedPaths.values())

@@ -9,7 +9,6 @@ import { isWithin } from "@creel/shared/data-files";
 import { classifyMount } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { repositoryOf } from "../../compose/paths/git.ts";
 import type { DeployedMount } from "../../compose/paths/known.ts";
 import type { DataNotice } from "../../compose/paths/upload.ts";
 import type { Context } from "../../context.ts";
@@ -19,7 +18,7 @@ import { engineMount } from "../../policy.ts";
 import { confirm } from "../../prompt.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { Client } from "../../rest/client.ts";
-import type { StackEnvironment } from "../../stack-environment.ts";
+import { workstationOf } from "../../workstation.ts";
 import type { PreparedDeployment } from "./prepared.ts";
 
 /** Effects of a deployment that the user may not expect. */
@@ -44,16 +43,19 @@ interface Spec {
 /** The files and the project of a deployment. */
 export function sourceOf(
   { files, folder }: Pick<LoadedStack, "files" | "folder">,
-  environment?: StackEnvironment,
+  context: Pick<Context, "environment" | "workstation">,
 ): StackSource {
-  const inProject = (path: string) => relative(folder, resolve(path)).split(sep).join("/");
+  const { environment } = context;
+  const workstation = workstationOf(context);
+  const inProject = (path: string) =>
+    relative(folder, resolve(workstation.folder, path)).split(sep).join("/");
   return {
     Files: files.map((path) => (path === "-" ? "standard input" : inProject(path))),
     Folder: `${hostname()}:${folder}`,
-    Repository: repositoryOf(folder),
+    Repository: workstation.repositoryOf(folder),
     ...(environment && { Project: environment.project }),
     ...(environment && !environment.preview && { Environment: environment.name }),
-    Shared: [...(findEnvironments(environment ? process.cwd() : folder)?.values() ?? [])].flatMap(
+    Shared: [...(findEnvironments(environment ? workstation.folder : folder)?.values() ?? [])].flatMap(
       ({ shared }) => shared,
     ),
   };

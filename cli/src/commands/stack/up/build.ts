@@ -2,8 +2,8 @@ import type { Commit } from "@creel/shared/api/stacks";
 import { repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import type { Context } from "../../../context.ts";
+import { workstationOf } from "../../../workstation.ts";
 import { ImageLookups } from "../images.ts";
-import { commitOf } from "./commit.ts";
 import { type BuildOptions, type BuiltImage, buildImages } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
 import { servicesKeepingImages, servicesKeepingMigratedImages } from "./kept-images.ts";
@@ -41,7 +41,9 @@ export async function build(
     );
   const keeping = [...servicesKeepingImages(project, o), ...migrated];
   const [commit, images] = await Promise.all([
-    promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder)),
+    promotion?.built.size
+      ? promotion.commit
+      : (promotion?.commit ?? workstationOf(context).commitOf(stack.folder)),
     resolveImages(context, project, cluster, { ...o, promotion }, keeping),
   ]);
   const kept = keys

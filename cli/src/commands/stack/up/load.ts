@@ -54,5 +54,5 @@ export async function load(context: Context, named: string[], o: UpOptions): Pro
   const keys = isWhole
     ? Object.keys(services)
     : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
-  return { name, stack, keys, named, prune, prefetched, source: sourceOf(stack, context.environment) };
+  return { name, stack, keys, named, prune, prefetched, source: sourceOf(stack, context) };
 }
