@@ -19,7 +19,8 @@ type Exit = { exitCode: number; error: string };
 /**
  * A machine's engine, with containers as records that outlive the agent. An image's name determines its behaviour: `broken`
  * fails shortly after its start, `job` exits successfully after a while, `slow` ignores its stop signal, `absent` does not
- * exist. All listen on port 80, except that `deaf` does not listen, and `loopback` only on localhost.
+ * exist. All listen on port 80, except that `deaf` does not listen, and `loopback` only on localhost. No image has the
+ * user `nosuch`.
  */
 export class SimulatedEngine {
   readonly containers = new Map<string, Container>();
@@ -134,6 +135,17 @@ export class SimulatedEngine {
     this.volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
   }
 
+  listVolumes(): Volume[] {
+    return [...this.volumes].map(([name, createdAt]) =>
+      Volume.fromPartial({
+        name,
+        driver: "local",
+        labels: this.#volumeLabels.get(name),
+        createdNanos: `${createdAt}000000000`,
+      }),
+    );
+  }
+
   /** Kills all processes. */
   powerOff(): void {
     this.#boot++;
@@ -172,11 +184,7 @@ export class SimulatedEngine {
             port: 2377,
             volumes: [...this.volumes.keys()],
             volumesCreatedAt: [...this.volumes.values()],
-            volumeFacts: volumeFacts(
-              [...this.volumes.keys()].map((name) =>
-                Volume.fromPartial({ name, driver: "local", labels: this.#volumeLabels.get(name) }),
-              ),
-            ),
+            volumeFacts: volumeFacts(this.listVolumes()),
             places:
               this.diskCondition === "ok"
                 ? undefined
@@ -324,6 +332,9 @@ export class SimulatedEngine {
     const { state, name, spec } = this.#get(id);
     if (state.status === "running") throw new CreelError("not_modified");
     if (this.#hasExpired(id)) throw invalid("its lease has expired");
+    if (spec.user === "nosuch")
+      throw invalid("unable to find user nosuch: no matching entries in passwd file");
+    this.#requireFreePorts(spec);
     this.onStart(this.#get(id));
     Object.assign(state, { status: "running", pid: 100 + this.#created, shimDir: `shim-${++this.#starts}` });
     state.startedNanos = String(BigInt(Math.floor(this.#time.now)) * 1_000_000n);
@@ -332,6 +343,15 @@ export class SimulatedEngine {
     const image = spec.image;
     if (image.startsWith("broken")) void this.#sleep(200 * this.#random.next()).then(() => this.exit(id, 1));
     if (image.startsWith("job")) void this.#sleep(60_000 * this.#random.next()).then(() => this.exit(id, 0));
+  }
+
+  #requireFreePorts({ ports }: ContainerSpec): void {
+    for (const { hostPort } of ports.filter((each) => each.hostPort !== 0))
+      for (const { spec, state } of this.containers.values())
+        if (state.status === "running" && spec.ports.some((each) => each.hostPort === hostPort))
+          throw new CreelError("port_taken", {
+            message: `Bind for 0.0.0.0:${hostPort} failed: port is already allocated`,
+          });
   }
 
   async #stop(id: string, grace: number): Promise<void> {

@@ -2,6 +2,7 @@ import { announce, type Manager, type NewCluster, serveAnnouncements, startManag
 import { CreelError, type Logger, messageOf, type Random, seededRandom } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
+import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { type Identity, LiveIdentity, serveProcessId } from "@creel/shared/tls";
@@ -100,6 +101,9 @@ export class Machine {
   get proxy(): SimulatedProxy | undefined {
     return this.isRunning ? this.#proxy : undefined;
   }
+
+  /** What a prune must keep, as stored on disk. */
+  needs: ServiceNeeds = { volumes: [], images: [] };
 
   /** The machine's clock offset, in ms. */
   skew = 0;
@@ -313,6 +317,7 @@ export class Machine {
         this.#managers = addrs.map((addr) => this.#followed(addr));
       },
       onRole: requestRole,
+      onNeeds: (needs) => (this.needs = needs),
       claimedAt: this.#standing.claimedAt,
       onContested: () => void this.#onContested(process),
     });

@@ -36,6 +36,7 @@ export class World {
   readonly machines: Machine[];
   /** What the managers have sent to webhooks. */
   readonly webhookBodies: string[] = [];
+  readonly #env: Environment;
   readonly #size: Size;
   readonly #heartbeatMs: number;
   #failure: string | undefined;
@@ -50,7 +51,7 @@ export class World {
     this.rpc = new RpcTransport(this.network);
     this.logChecker = new LogChecker(this.trace, fail);
     const logStream = { write: (line: string) => this.#traceLog(line) };
-    const env: Environment = {
+    this.#env = {
       time: this.time,
       random: fork(),
       trace: this.trace,
@@ -62,7 +63,10 @@ export class World {
       onWebhook: (body) => this.webhookBodies.push(body),
       fail,
     };
-    this.machines = Array.from({ length: size.managers + size.workers }, (_, i) => new Machine(i + 1, env));
+    this.machines = Array.from(
+      { length: size.managers + size.workers },
+      (_, i) => new Machine(i + 1, this.#env),
+    );
   }
 
   /** The first failure. */
@@ -113,6 +117,21 @@ export class World {
     };
     await this.advance(SET_UP_TIMEOUT_MS, complete);
     if (!complete()) this.fail("the cluster did not start");
+  }
+
+  /** Adds a machine, which has yet to join. */
+  addMachine(): Machine {
+    const machine = new Machine(this.machines.length + 1, this.#env);
+    this.machines.push(machine);
+    return machine;
+  }
+
+  /** Makes the machine a worker. */
+  join(machine: Machine): Promise<void> {
+    return machine.join(
+      WORKER_TOKEN,
+      this.managers().map(({ addr }) => addr),
+    );
   }
 
   /** Stops all machines. */

@@ -1,8 +1,9 @@
 // Runs commands of `creel` on a simulated cluster: the real client talks to the real REST API of a manager, through memory.
-import type { IncomingMessage, Server } from "node:http";
+import { once } from "node:events";
+import { type IncomingMessage, request, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { duplexPair } from "node:stream";
-import type { Manager } from "@creel/manager";
+import { text } from "node:stream/consumers";
 import type { Clock } from "@creel/shared";
 import type { RestKey } from "@creel/shared/api/rest";
 import type { CallArguments, ResolvedCall } from "@creel/shared/client/calls";
@@ -11,7 +12,11 @@ import { type ClusterBackend, createApi, type EngineBackend } from "../../api/sr
 import { apiContext, noCluster } from "../../api/test/support.ts";
 import type { DefineCommand } from "../../cli/src/command.ts";
 import type { Context } from "../../cli/src/context.ts";
+import { normalize } from "../../cli/src/conventions/leading-options.ts";
+import { Exit, errorText } from "../../cli/src/error.ts";
+import { makeProgram } from "../../cli/src/program.ts";
 import { Client } from "../../cli/src/rest/client.ts";
+import type { Workstation } from "../../cli/src/workstation.ts";
 import type { Machine } from "../src/machine.ts";
 import { Process } from "../src/time.ts";
 import type { World } from "../src/world.ts";
@@ -26,27 +31,43 @@ export interface Surroundings {
 }
 
 /** A client of the daemon on one machine. */
-class SimulatedClient extends Client {
+export class SimulatedClient extends Client {
   override readonly clock: Clock;
   readonly #machine: Machine;
+  readonly #connect: () => Promise<Socket>;
 
-  constructor(machine: Machine, clock: Clock, surroundings: Surroundings) {
-    const servers = new WeakMap<Manager, Promise<Server>>();
-    super({ socketPath: machine.name }, {}, async () => {
-      const { manager } = machine;
-      if (!manager) throw new Error("no manager runs there");
-      const server = await servers.getOrInsertComputed(manager, () =>
-        serve(machine, manager, clock, surroundings),
-      );
+  constructor(world: World, machine: Machine, surroundings: Surroundings) {
+    const { clock } = new Process("client", world.time, () => 0);
+    const servers = new WeakMap<object, Promise<Server>>();
+    // each start of a daemon has its own proxy
+    const daemonOf = (): object | undefined => machine.manager ?? machine.proxy;
+    const connect = async (): Promise<Socket> => {
+      const daemon = daemonOf();
+      if (!daemon) throw Object.assign(new Error("no daemon runs there"), { code: "ECONNREFUSED" });
+      const server = await servers.getOrInsertComputed(daemon, () => serve(machine, clock, surroundings));
       const [near, far] = duplexPair();
       const watch = (): unknown =>
-        machine.manager === manager ? near.destroyed || clock.after(RESET_MS, watch) : near.destroy();
+        daemonOf() === daemon ? near.destroyed || clock.after(RESET_MS, watch) : near.destroy();
       watch();
+      near.once("close", () => far.destroy());
       server.emit("connection", far);
       return near as Socket;
-    });
+    };
+    super({ socketPath: machine.name }, {}, connect);
+    this.#connect = connect;
     this.clock = clock;
     this.#machine = machine;
+  }
+
+  /** Sends a request as another client would: `path` begins with its API version. */
+  async sendVersioned(method: string, path: string, body?: object): Promise<unknown> {
+    const socket = await this.#connect();
+    const headers = { "content-type": "application/json" };
+    const sent = request({ method, path, headers, createConnection: () => socket }).end(JSON.stringify(body));
+    const [response] = (await once(sent, "response")) as [IncomingMessage];
+    const reply = await text(response);
+    if (response.statusCode !== 200) throw new Error(reply);
+    return JSON.parse(reply);
   }
 
   /** Simulated containers have no logs. */
@@ -56,23 +77,24 @@ class SimulatedClient extends Client {
 
   /** The simulated engine cannot describe its machine. */
   override async send(request: ResolvedCall): Promise<unknown> {
-    return request.path === "/info" ? { Swarm: { NodeID: this.#machine.id } } : await super.send(request);
+    return request.path === "/info"
+      ? { Name: this.#machine.name, Swarm: { NodeID: this.#machine.id } }
+      : await super.send(request);
   }
 }
 
-async function serve(
-  { id }: Machine,
-  manager: Manager,
-  clock: Clock,
-  { engine, ...cluster }: Surroundings,
-): Promise<Server> {
+async function serve(machine: Machine, clock: Clock, { engine, ...cluster }: Surroundings): Promise<Server> {
+  const { id, manager } = machine;
   const context = apiContext(engine, {
     ...noCluster,
     ...cluster,
-    local: () => ({ ...noCluster.local(), state: "active", id, isManager: true }),
-    requireManager: async () => manager,
-    view: async (options) => (options?.linearizable ? manager.linearizableView() : manager.view()),
-    control: (request) => manager.control(request),
+    local: () => ({ ...noCluster.local(), state: "active", id, isManager: manager !== undefined }),
+    needs: () => machine.needs,
+    ...(manager && {
+      requireManager: async () => manager,
+      view: async (options) => (options?.linearizable ? manager.linearizableView() : manager.view()),
+      control: (request) => manager.control(request),
+    }),
   });
   return (await createApi({ ...context, clock })).server();
 }
@@ -91,7 +113,7 @@ export async function runCommand(
     world.trace.log("creel", line);
   };
   const program = new Command("creel").exitOverride();
-  const client = new SimulatedClient(machine, new Process("client", world.time, () => 0).clock, surroundings);
+  const client = new SimulatedClient(world, machine, surroundings);
   const context: Context = { client, globalOptions: { context: "default" }, program, print, warn: print };
   define(
     program,
@@ -101,4 +123,30 @@ export async function runCommand(
   );
   await program.parseAsync(args, { from: "user" });
   return lines;
+}
+
+/** Runs a whole command line, such as `service scale web=2`, and returns its exit code. An error is printed last. */
+export async function runCommandLine(
+  args: string[],
+  client: Client,
+  workstation: Workstation,
+  print: (line: string) => void,
+): Promise<number> {
+  const program: Command = makeProgram({ writeErr: print }, (globalOptions) => ({
+    client,
+    workstation,
+    globalOptions,
+    program,
+    print,
+    warn: print,
+  }));
+  try {
+    const { globals, words } = await normalize(program, args);
+    await program.parseAsync([...globals, ...words], { from: "user" });
+    return 0;
+  } catch (error) {
+    if (error instanceof Exit) return error.status;
+    print(errorText(error));
+    return 1;
+  }
 }

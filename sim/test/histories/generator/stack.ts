@@ -1,0 +1,233 @@
+// Steps with the compose file and its stack.
+import { EXTERNAL_VOLUME } from "../repository.ts";
+import type { Draft, Weighted } from "./draft.ts";
+
+const ALLOW = "deploy.labels.creel.http.allow";
+const SITE = "deploy.labels.creel.http.hosts=shop.example deploy.labels.creel.http.port=80";
+const OWN_IMAGE = "registry.example/team/api:latest";
+
+/** Keys that are not part of the container. */
+function settings(d: Draft): string[] {
+  return [
+    `deploy.update_config.order=${d.pick("start-first", "stop-first")}`,
+    `deploy.update_config.parallelism=${d.int(1, 2)}`,
+    "deploy.rollback_config.parallelism=2",
+    "deploy.placement.preferences=node.labels.zone",
+    `deploy.labels.team=t${d.serial()}`,
+  ];
+}
+
+function edit(d: Draft, key: string, keys: string): void {
+  d.keys.add(key);
+  d.add(`${d.user()}: edit ${key} ${keys}`);
+}
+
+function addServer(d: Draft, key: string, keys: string): void {
+  const options = d.some(
+    0.2,
+    ...settings(d),
+    "deploy.restart_policy.delay=10s",
+    "deploy.restart_policy.condition=any",
+    "deploy.resources.limits.memory=100M",
+    "stop_grace_period=5s",
+    "restart=always",
+  );
+  edit(d, key, `image=app:${d.serial()} ${options} ${keys}`);
+}
+
+/** Writes the first compose file, and deploys it. */
+export function createStack(d: Draft, hasData: boolean): void {
+  for (const user of ["alice", "bob"]) d.add(`${user}: dotenv SECRET_KEY=secret0`);
+  const site = `${SITE} ${d.some(0.3, `${ALLOW}=10.0.0.0/8`)}`;
+  const replicas = `deploy.replicas=${d.int(1, 5)}`;
+  const secret = d.some(0.5, `'environment.SECRET_KEY=\${SECRET_KEY${d.pick(":-insecure", "")}}'`);
+  addServer(
+    d,
+    "web",
+    `${d.pick(`${site} ${replicas}`, `${site} ${replicas}`, `ports=8080:80 ${replicas}`, "ports=8080:80/host")} ${secret}`,
+  );
+  const port = d.pick(3000, 50051);
+  if (d.chance(0.5))
+    addServer(
+      d,
+      "api",
+      `environment.PORT=${port} expose=${port} ${d.some(0.7, "deploy.update_config.order=start-first")}`,
+    );
+  if (d.chance(0.5)) addServer(d, "worker", `deploy.replicas=${d.int(1, 3)}`);
+  if (d.chance(0.3)) edit(d, "report", `image=app:${d.serial()} 'labels.creel.schedule=0 3 * * *'`);
+  if (hasData) edit(d, "db", "image=postgres:latest volumes=data:/data");
+  d.creel("up");
+}
+
+const anyServer = (d: Draft): string =>
+  d.pick(...[...d.keys].filter((key) => !["db", "report"].includes(key)));
+
+/** Commits a new image for a server, and sometimes for the schedule. Returns the server's key. */
+function release(d: Draft, image: string, key = anyServer(d)): string {
+  edit(d, key, `image=${image}`);
+  if (d.keys.has("report") && d.chance(0.5)) edit(d, "report", `image=app:${d.serial()}`);
+  return key;
+}
+
+function deployBadRelease(d: Draft, key = anyServer(d)): void {
+  release(d, d.badImage(), key);
+  d.creel(`up ${d.some(0.3, key)}`);
+  if (d.chance(0.85)) edit(d, key, `image=app:${d.serial()}`);
+}
+
+/** One deployment waits for another, which may be cancelled. */
+function queue(d: Draft): void {
+  if (!d.keys.has("worker")) return;
+  edit(d, "worker", `image=${d.chance(0.7) ? d.goodImage() : d.badImage()}`);
+  d.add("alice: creel up worker &", "clock: wait 1s");
+  edit(d, "web", `image=${d.goodImage()}`);
+  d.add("bob: creel up web &", `clock: wait ${d.int(1, 4)}s`);
+  d.add(`alice: creel stack cancel ${d.pick("", "2", "2", "3")}`);
+  d.creel(`up ${release(d, d.goodImage(), "web")}`);
+  if (d.chance(0.7)) d.creel("stack rollback");
+}
+
+function protect(d: Draft): void {
+  const label = d.pick(
+    `${ALLOW}=10.0.0.0/8`,
+    `${ALLOW}=10.0.0.0/8`,
+    `${ALLOW}=`,
+    "deploy.labels.creel.allow=10.0.0.0/8",
+  );
+  edit(d, "web", `${SITE} ${label}`);
+  if (d.chance(0.4)) deployBadRelease(d);
+  else d.creel("up");
+  if (d.chance(0.3)) d.creel("stack rollback");
+}
+
+function changeValue(d: Draft): void {
+  const user = d.user();
+  d.add(`${user}: dotenv ${d.some(0.6, `SECRET_KEY=secret${d.serial()}`)}`, `${user}: creel up`);
+  if (d.chance(0.4)) d.creel("stack rollback");
+}
+
+function deployOlderCheckout(d: Draft): void {
+  d.add(`bob: checkout main~${d.int(1, 3)}`, "bob: creel up", "bob: checkout main");
+}
+
+function pushOwnImage(d: Draft): void {
+  release(d, OWN_IMAGE);
+  d.creel("up");
+  d.add(`registry: push ${OWN_IMAGE}`, ...(d.chance(0.5) ? ["registry: stop"] : []));
+  d.creel("up");
+  d.add("registry: start");
+}
+
+export const STACK_STEPS: Weighted[] = [
+  [4, (d) => d.creel(`up ${d.some(0.3, release(d, d.goodImage()))}`)],
+  [4, deployBadRelease],
+  [
+    4,
+    (d) => {
+      const replicas = `deploy.replicas=${d.int(1, 5)}`;
+      edit(
+        d,
+        anyServer(d),
+        d.pick(replicas, replicas, d.pick(...settings(d)), `deploy.placement.constraints=${d.constraint()}`),
+      );
+      d.creel("up");
+    },
+  ],
+  [1, (d) => d.creel("up")],
+  [2, (d) => d.creel(`stack rollback ${d.some(0.2, String(d.int(1, 3)))}`)],
+  [
+    1,
+    (d) => {
+      release(d, d.goodImage());
+      d.add(
+        "alice: creel up &",
+        `clock: wait ${d.int(1, 25)}s`,
+        `bob: creel stack ${d.pick("cancel", "rollback")}`,
+      );
+    },
+  ],
+  [1, queue],
+  [2, protect],
+  [2, changeValue],
+  [1, deployOlderCheckout],
+  [1, pushOwnImage],
+  [
+    1,
+    (d) => {
+      if (d.keys.has("api")) d.creel(`up ${release(d, `late:${d.serial()}`, "api")}`);
+      else d.add("bob: origin other/shop", "bob: creel down", "bob: origin team/shop", "alice: creel up");
+    },
+  ],
+];
+
+function prune(d: Draft): void {
+  for (let node = 1; node <= d.managers + d.workers; node++)
+    d.add(
+      `node${node}: creel container prune --force &`,
+      "clock: wait 1s",
+      `node${node}: creel volume prune --all --force &`,
+    );
+  d.creel("volume ls --cluster");
+}
+
+export const DATA_STEPS: Weighted[] = [
+  [
+    3,
+    (d) => {
+      edit(d, "db", `volumes=data${d.serial()}:/data`);
+      d.creel("up");
+      d.pick(
+        deployOlderCheckout,
+        prune,
+        () => d.creel("stack rollback"),
+        () => {},
+      )(d);
+    },
+  ],
+  [2, prune],
+  [
+    2,
+    (d) => {
+      d.add("registry: push postgres:latest");
+      edit(d, "web", `environment.ROUND=${d.serial()}`);
+      d.creel("up");
+    },
+  ],
+  [
+    3,
+    (d) => {
+      if (!d.lines.some((line) => line.includes("backup init")))
+        d.add("alice: creel backup init /backups --password-file=./.env");
+      d.creel("backup run");
+      d.draw([
+        [1, () => {}],
+        [1, () => d.creel("service update --force shop_db")],
+      ]);
+      d.creel(`backup restore ${d.pick("shop_data", `shop_data --node=${d.node()}`, "--lost")}`);
+    },
+  ],
+  [1, (d) => d.creel(`node drain --move-volumes ${d.node()}`)],
+  [
+    1,
+    (d) => {
+      edit(d, "files", `image=app:${d.serial()} volumes=uploads:/uploads deploy.replicas=${d.int(1, 2)}`);
+      d.creel("up");
+    },
+  ],
+  [
+    1,
+    (d) => {
+      if (d.keys.has("archive")) return;
+      edit(d, "archive", `image=app:${d.serial()} volumes=${EXTERNAL_VOLUME}:/data`);
+      d.add(`${d.node()}: creel volume create ${EXTERNAL_VOLUME} &`, `clock: wait ${d.int(0, 3)}s`);
+      d.creel("up");
+    },
+  ],
+  [
+    1,
+    (d) => {
+      edit(d, "db", "ports=5432:5432");
+      d.creel("up");
+    },
+  ],
+];

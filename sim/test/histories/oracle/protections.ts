@@ -1,0 +1,69 @@
+// Guarantee 6: no deployment or rollback removes a site's protection or a variable's value.
+import { isCommand, optionsOf } from "../history.ts";
+import type { ObservedService, Outcome } from "../observation.ts";
+import { type Checker, isStackCommand, keyOf, lastingServices, stepsOn } from "./facts.ts";
+import { newDeployments } from "./releases.ts";
+
+const ALLOW = "creel.http.allow";
+const VARIABLE = "SECRET_KEY";
+
+const isSite = ({ Spec }: ObservedService): boolean => Spec.Labels?.["creel.http.hosts"] !== undefined;
+const isOpen = (service: ObservedService): boolean => isSite(service) && !service.Spec.Labels?.[ALLOW];
+const isPublic = ({ Spec }: ObservedService): boolean =>
+  Spec.EndpointSpec?.Ports?.some(({ TargetPort, HostIP }) => TargetPort === 5432 && !HostIP) ?? false;
+
+function secretOf({ Spec }: ObservedService): string | undefined {
+  return Spec.TaskTemplate.ContainerSpec.Env?.find((each) => each.startsWith(`${VARIABLE}=`))?.split("=")[1];
+}
+
+export function protections(): Checker {
+  /** The repositories from which the stack has been deployed. */
+  const origins = new Set<string>();
+  return (round, report) => {
+    const [step, second] = round.steps.filter(isStackCommand);
+    const isForeign = step !== undefined && origins.size > 0 && !origins.has(step.checkout.origin);
+    for (const each of round.steps)
+      if (isCommand(each, "up") && !isForeign) origins.add(each.checkout.origin);
+    if (!step || second || optionsOf(step).has("accept-loss")) return;
+    if (isForeign && isCommand(step, "up", "down")) {
+      const removed = [...round.before.services.keys()].filter(
+        (name) => !round.after.services.has(name) && stepsOn(round, name).length === 1,
+      );
+      report(
+        "6-removed-by-other-project",
+        removed.length > 0 && `${step.checkout.origin} has removed ${removed}`,
+      );
+    }
+    const command = isCommand(step, "up") ? "up" : "rollback";
+    for (const [name, before, after] of lastingServices(round)) {
+      if (stepsOn(round, name).length !== 1 || !stepsOn(round, name).includes(step)) continue;
+      const keys = step.checkout.services[keyOf(name)] ?? {};
+      const isUndone = newDeployments(round)[0]?.Steps.some(
+        (each) => each.Service === name && each.State === "undone",
+      );
+      if (isSite(before) && !isOpen(before))
+        report(`6-site-opened-by-${command}`, isOpen(after) && `${name} is open`);
+      else if (command === "up" && keys[`deploy.labels.${ALLOW}`] && isUndone)
+        report("6-site-opened-by-failure", isOpen(after) && `${name} is open again`);
+      else if (command === "up" && keys["deploy.labels.creel.allow"] && !before.Spec.Labels?.["creel.allow"])
+        report("6-mistyped-protection", step.exitCode === 0 && isOpen(after) && `${name} is open`);
+      if (keys.image?.startsWith("postgres") && !isPublic(before) && command === "up")
+        report("6-database-published", isPublic(after) && `${name} is public`);
+      if (secretOf(before) !== undefined)
+        report(`6-value-lost-by-${command}`, whyValueLost(step, before, after));
+    }
+  };
+}
+
+/** The values in `.env` begin with `secret`. A variable that has left the compose file is no loss. */
+function whyValueLost(step: Outcome, before: ObservedService, after: ObservedService): string | false {
+  const [old = "", value] = [secretOf(before), secretOf(after)];
+  const isAsked = isCommand(step, "up") && value === step.checkout.env[VARIABLE];
+  return (
+    old.startsWith("secret") &&
+    value !== undefined &&
+    value !== old &&
+    !isAsked &&
+    `${VARIABLE} of ${after.Spec.Name} is "${value}" instead of "${old}"`
+  );
+}
