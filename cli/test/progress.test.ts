@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
+import { clientClock } from "../src/clock.ts";
 import { countText, failureText } from "../src/commands/service/progress.ts";
 import { followVerdicts } from "../src/live/verdicts.ts";
 import { findRegression } from "../src/machines/services.ts";
@@ -18,7 +19,8 @@ const verdict = (more: Partial<ServiceVerdict> = {}): ServiceVerdict => ({
 
 /** The first verdict that ends the waiting. */
 async function outcome(client: object, query: VerdictQuery = {}): Promise<ServiceVerdict | undefined> {
-  for await (const { Services } of followVerdicts(client as Client, query, new AbortController().signal, {
+  const withClock = { ...client, clock: clientClock } as Client;
+  for await (const { Services } of followVerdicts(withClock, query, new AbortController().signal, {
     warn: assert.fail,
   }))
     if (Services[0]?.State !== "converging") return Services[0];
