@@ -24,6 +24,8 @@ import { randomName } from "../map/random-name.ts";
 import { replicaIntent } from "../map/replica-intent.ts";
 import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
+import { versionOf } from "../http/version.ts";
+import { withNewerFields } from "../map/written-back.ts";
 import { awaitFreedPorts } from "../networks/freed-ports.ts";
 import { bodyOf } from "../schema/body.ts";
 import { EnvValues } from "../stacks/stack-env.ts";
@@ -125,9 +127,10 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
       throw invalid("invalid service version '': the version of the service must be given");
     }
     const rollback = rollbackTo === "previous";
-    const body = rollback ? undefined : readSpec(request.body);
-    const spec = body ? await specOf(body) : ServiceSpec.fromPartial({});
+    const sent = rollback ? undefined : readSpec(request.body);
     const service = findService(await currentView(), request.params.id);
+    const body = sent && withNewerFields(sent, service.spec, versionOf(request.raw));
+    const spec = body ? await specOf(body) : ServiceSpec.fromPartial({});
     const { id } = service;
     let image: PinResult = { warnings: [] };
     if (body) {
@@ -141,7 +144,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
       await awaitFreedPorts(context, [spec]);
     }
     const version = integer(query, "version", 0);
-    const replicas = body && replicaIntent(body, service, version);
+    const replicas = sent && replicaIntent(sent, service, version);
     const { warnings } = await cluster.control(
       ControlRequest.fromPartial({
         kind: {

@@ -2,7 +2,9 @@ import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { HostPorts } from "@creel/shared/host-ports";
 import { factsIn, labelsFor } from "@creel/shared/service-facts";
+import { withRequestedPorts } from "@creel/shared/spec-differences";
 import { keepOwnContainerFields } from "./service-container.ts";
+import { dropShownDefaults } from "./written-back.ts";
 
 /**
  * Preserves Creel's own fields if an update omits them, as clients that only know Docker's API do. `null`
@@ -11,12 +13,15 @@ import { keepOwnContainerFields } from "./service-container.ts";
 export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: existing }: Service): void {
   const [container, before] = [spec.task?.container, existing?.task?.container];
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
+  dropShownDefaults(spec, body, existing);
   if (container && before) keepOwnContainerFields(container, sent, before);
   if (factsIn(existing?.labels).isImpliedJob) keepJob(spec, existing);
   // a restart policy from the client overrides it
-  if (existing?.mayEnd && spec.task?.restart?.condition === existing.task?.restart?.condition)
-    spec.mayEnd = true;
-  keepAddresses(spec.endpoint?.ports ?? [], body, existing?.endpoint?.ports ?? []);
+  const conditionOf = ({ task }: ServiceSpec): string => task.restart?.condition ?? "";
+  if (existing.mayEnd && conditionOf(spec) === conditionOf(existing)) spec.mayEnd = true;
+  const [ports, stored] = [spec.endpoint?.ports ?? [], withRequestedPorts(existing).endpoint?.ports ?? []];
+  keepAddresses(ports, body, stored);
+  keepIpv6(ports, body, stored);
 }
 
 /** Each existing address is matched only once, since a port may be published on several. */
@@ -28,6 +33,13 @@ function keepAddresses(ports: PortConfig[], body: ServiceBody, existing: PortCon
     const n = left.findIndex((other) => isSamePort(other, port) && !sent.conflictsWith(other));
     port.hostIp = left.splice(n, n < 0 ? 0 : 1)[0]?.hostIp ?? "";
   }
+}
+
+function keepIpv6(ports: PortConfig[], body: ServiceBody, existing: PortConfig[]): void {
+  const stated = existing.filter(({ ipv6 }) => ipv6 !== undefined);
+  for (const [i, port] of ports.entries())
+    if (!("IPv6" in (body.EndpointSpec?.Ports?.[i] ?? {})))
+      port.ipv6 = stated.find((other) => isSamePort(other, port) && other.hostIp === port.hostIp)?.ipv6;
 }
 
 /** Keeps a job's mode when other clients send the same compose file as a long-running service. */

@@ -128,7 +128,8 @@ function nodesToRunOn(service: Service, tasks: Task[], isReady: (nodeId: string)
   return wanted.size;
 }
 
-function toServiceSpec(spec: ServiceSpec, defaults: boolean): Api.ServiceSpec {
+/** A spec in Docker's format; with `defaults`, including the defaults of fields that are not set. */
+export function toServiceSpec(spec: ServiceSpec, defaults: boolean): Api.ServiceSpec {
   return {
     Name: spec.name,
     Labels: spec.labels,

@@ -7,10 +7,10 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isSameTask } from "@creel/shared/spec-differences";
 import {
   CONFIGS,
   dataOf,
-  isSameServiceSpec,
   SECRETS,
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
@@ -50,8 +50,8 @@ export function hasPinnedRevisions({ task }: ServiceSpec): boolean {
 export function withRevisionsOf(existing: ServiceSpec, spec: ServiceSpec, view: StoreView): ServiceSpec {
   const isStaged = (kind: SecretOrConfigKind) =>
     kind.refs(existing.task).some(({ id }) => kind.get(view, id)?.rotation?.state === "staged");
-  const isSameTask = isSameServiceSpec({ ...spec, task: existing.task }, spec);
-  return isSameTask && !SECRETS_AND_CONFIGS.some(isStaged) ? { ...spec, task: existing.task } : spec;
+  const isUnchanged = isSameTask(spec.task, existing.task, ["revisions"]);
+  return isUnchanged && !SECRETS_AND_CONFIGS.some(isStaged) ? { ...spec, task: existing.task } : spec;
 }
 
 function sizeOf(kind: SecretOrConfigKind, refs: SecretReference[], view: StoreView): number {

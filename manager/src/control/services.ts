@@ -21,6 +21,7 @@ import {
   withRequestedPorts,
 } from "../state/store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
+import { keptUpdateState, withStoredNotation } from "./kept-parts.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { AdjustedSpec, Proposal, RequestContext } from "./proposal.ts";
 import { hasPinnedRevisions, pinReferences, withRevisionsOf } from "./references.ts";
@@ -72,15 +73,17 @@ export function updateService(request: UpdateService, context: RequestContext): 
   const adjusted = adjustSpec(applyScalingRule(requested, existing.spec, intent), context);
   const complete = resolveSpec(withRequestedPorts(adjusted.spec), view);
   const pinned = hasPinnedRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
-  const oneMode = withOneModePerPort(pinned, existing.spec);
+  const oneMode = withOneModePerPort(withStoredNotation(pinned, existing.spec), existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
   const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
   checkPublishedPorts(existing.id, resolved, view);
   const scaling = scalingAfter(existing, resolved, intent === "set", clock.now());
+  const kept = request.rollback ? {} : keptUpdateState(view, existing, resolved);
   const service: Service = {
     ...existing,
     spec: resolved,
     previousSpec: existing.spec,
+    ...kept,
     scaling,
     stopped: undefined,
   };
@@ -92,7 +95,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
         startedAt: clock.now(),
       })
     : undefined;
-  const updateStatus = withMovedPorts(view, existing, resolved, clock.now(), rollbackStatus);
+  const updateStatus = withMovedPorts(view, existing, resolved, clock.now(), rollbackStatus ?? kept.updateStatus);
   return {
     actions: [putService(service, updateStatus)],
     id: existing.id,

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from "node:util";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   type Config,
@@ -12,8 +11,9 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
+import { specDifferences } from "@creel/shared/spec-differences";
 import { restartConditionOf } from "@creel/shared/stack";
-import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
+import { inBatches, isJob, type StoreView } from "./store/mod.ts";
 
 /** Accessors for either secrets or configs: they have the same shape, in separate tables. */
 export interface SecretOrConfigKind {
@@ -54,20 +54,8 @@ export const SECRETS_AND_CONFIGS: readonly SecretOrConfigKind[] = [SECRETS, CONF
 
 /** Compares specs, ignoring the fields that the cluster sets: secret and config revisions, awaited ports, autoscaled replicas. */
 export function isSameServiceSpec(a: ServiceSpec | undefined, b: ServiceSpec | undefined): boolean {
-  return isDeepStrictEqual(asRequested(a), asRequested(b));
-}
-
-function asRequested(spec: ServiceSpec | undefined): unknown {
-  const container = spec?.task?.container;
-  if (!container) return spec;
-  const unpinned = <T extends SecretReference>(refs: T[]) =>
-    refs.map((ref) => ({ ...ref, revision: 0, fromDriver: undefined }));
-  const [secrets, configs] = [unpinned(container.secrets), unpinned(container.configs as SecretReference[])];
-  return {
-    ...withRequestedPorts(spec),
-    mode: policyOf(spec).scaling ? undefined : spec.mode,
-    task: { ...spec.task, container: { ...container, secrets, configs } },
-  };
+  if (!a || !b) return a === b;
+  return specDifferences(policyOf(a).scaling ? { ...a, mode: b.mode } : a, b).length === 0;
 }
 
 /** The services whose current spec uses the secret or config. */

@@ -185,10 +185,15 @@ export class Sim {
         continue;
       }
       this.apply(...actions.slice(0, Math.floor(this.random.next() * actions.length)));
-      this.loops = this.newLoops();
-      this.pending = fullChange(this.index, this.now);
+      this.changeLeader();
     }
     throw new Error("the loops do not settle");
+  }
+
+  /** Starts the loops again with empty caches. */
+  changeLeader(): void {
+    this.loops = this.newLoops();
+    this.pending = fullChange(this.index, this.now);
   }
 
   /** Runs agents and loops for `ms`, in steps of at most `step`. */

@@ -1,7 +1,7 @@
-import { isDeepStrictEqual } from "node:util";
-import type { Service, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import type { Service, ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { policyOf } from "../policy/policy.ts";
 import { hasJobMode } from "../policy/spec.ts";
+import { isSameTask } from "./spec-differences.ts";
 
 /** Whether the service is a job that runs on a schedule instead of on deployment. With an invalid schedule, it never runs. */
 export function hasSchedule(spec: ServiceSpec | undefined): boolean {
@@ -14,9 +14,6 @@ export function isDormantJob({ spec, previousSpec, jobStatus }: Service): boolea
   if (jobStatus.restingIteration !== undefined) return jobStatus.restingIteration === jobStatus.iteration;
   if (jobStatus.schedule) return jobStatus.schedule.runs.every(({ endedAt }) => endedAt > 0);
   // the schedule was a container label, so removing it changed the task spec and started a new iteration
-  const unlabelled = ({ task }: Partial<ServiceSpec> = {}) => ({
-    ...task,
-    container: { ...task?.container, labels: {} },
-  });
-  return hasSchedule(previousSpec) && isDeepStrictEqual(unlabelled(spec), unlabelled(previousSpec));
+  const unlabelled = ({ task }: ServiceSpec): TaskSpec => ({ ...task, container: { ...task.container, labels: {} } });
+  return !!previousSpec && hasSchedule(previousSpec) && isSameTask(unlabelled(spec), unlabelled(previousSpec));
 }

@@ -1,13 +1,14 @@
-import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+// The one comparison of specs. It knows the defaults, and ignores how a client has written a spec.
+import type { ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { labelsFor } from "../policy/facts.ts";
 import { isObject } from "../util/objects.ts";
+import { DEFAULT_GRACE_SECONDS } from "./grace-period.ts";
 
 type Plain = Record<string, unknown>;
 
 /** Lists whose order does not matter. */
 const SETS = new Set([
   "mounts",
-  "env",
   "capAdd",
   "capDrop",
   "aliases",
@@ -17,6 +18,8 @@ const SETS = new Set([
   "configs",
   "networks",
 ]);
+/** Maps in which a key with an empty value counts. */
+const MAPS = new Set(["labels", "sysctls", "options", "driverOptions", "volumeOptions", "volumeLabels"]);
 /** The API names of fields whose name is not simply the capitalized stored name. */
 const API_NAMES: Record<string, string> = {
   task: "TaskTemplate",
@@ -33,19 +36,44 @@ const API_NAMES: Record<string, string> = {
   tty: "TTY",
   sent: "SentFiles",
 };
-const DEFAULT_MS = 5_000;
+const DEFAULT_RESTART_DELAY_MS = 5_000;
+const DEFAULT_MONITOR_MS = 5_000;
 
 /** The API names of the fields in which two specs differ semantically. Revisions of secrets and configs are ignored. */
 export function specDifferences(a: ServiceSpec, b: ServiceSpec): string[] {
   return compare(canonical(normalizeSpec(a)), canonical(normalizeSpec(b)), []);
 }
 
+/** A part of a task's spec that a comparison can ignore. `revisions` are those of secrets and configs. */
+export type TaskPart = "placement" | "restart" | "forceUpdate" | "credentials" | "revisions";
+
+/** The parts that the managers apply to running tasks, since they do not affect the container. */
+export const MANAGED_PARTS: readonly TaskPart[] = ["placement", "restart"];
+
+/** Whether two task specs mean the same, apart from the `ignored` parts. A spec must not be modified afterwards. */
+export function isSameTask(a: TaskSpec, b: TaskSpec, ignored: readonly TaskPart[] = []): boolean {
+  if (a === b) return true;
+  const others = partsOf(b);
+  return [...partsOf(a)].every(
+    ([part, text]) => text === others.get(part) || ignored.some((each) => each === part),
+  );
+}
+
+const partCache = new WeakMap<TaskSpec, Map<string, string | undefined>>();
+
+function partsOf(task: TaskSpec): Map<string, string | undefined> {
+  return partCache.getOrInsertComputed(task, () => {
+    const { placement, restart, forceUpdate, ...rest } = normalizeTask(task);
+    const { registryAuth: credentials, secrets, configs } = task.container;
+    const revisions = [secrets, configs].map((refs) => refs.map((ref) => `${ref.id} ${ref.revision}`).sort());
+    const parts = { placement, restart, forceUpdate, credentials, revisions, rest };
+    return new Map(Object.entries(parts).map(([part, value]) => [part, JSON.stringify(canonical(value))]));
+  });
+}
+
 /** Drops explicit defaults and other details that only reflect how a client wrote the spec. */
 function normalizeSpec(given: ServiceSpec): Plain {
   const { name, labels, task, mode, update, rollback, endpoint, ...rest } = withRequestedPorts(given);
-  const { container, restart, placement } = task;
-  const byName = (refs: { name: string; file: unknown }[]) => refs.map(({ name, file }) => ({ name, file }));
-  const hasDelay = restart !== undefined && (restart.delaySet || restart.delay > 0);
   return {
     ...rest,
     absentSections: undefined,
@@ -55,63 +83,64 @@ function normalizeSpec(given: ServiceSpec): Plain {
     rolledBackFrom: undefined,
     name,
     // ignore the implied-job label by always setting it; the mode is compared anyway
-    labels: entriesOf({ ...labels, ...labelsFor({ isImpliedJob: true }) }),
+    labels: { ...labels, ...labelsFor({ isImpliedJob: true }) },
     mode: mode && { [mode.$case]: { ...mode.value, given: true } },
-    update: normalizeUpdateConfig(update),
-    rollback: normalizeUpdateConfig(rollback),
+    // a deployment has other defaults than `service update`, so an order, action or monitoring period counts once it is stated
+    update: update && { ...update, parallelism: omitDefault("1", `${update.parallelism}`) },
+    rollback: rollback && {
+      ...rollback,
+      parallelism: omitDefault("1", `${rollback.parallelism}`),
+      failureAction: omitDefault("pause", rollback.failureAction),
+      monitor: omitDefault(DEFAULT_MONITOR_MS, rollback.monitor),
+      order: omitDefault("stop-first", rollback.order),
+    },
     endpoint: {
       mode: omitDefault("vip", endpoint?.mode),
       ports: endpoint?.ports.map((port) => ({
         ...port,
         protocol: omitDefault("tcp", port.protocol),
         publishMode: omitDefault("ingress", port.publishMode),
+        ipv6: port.ipv6?.toString(),
       })),
     },
-    task: {
-      ...task,
-      runtime: undefined,
-      placement: { ...placement, imagePlatforms: undefined },
-      restart: {
-        ...restart,
-        condition: omitDefault("any", restart?.condition),
-        delay: hasDelay && restart.delay !== DEFAULT_MS && `${restart.delay}`,
-        delaySet: undefined,
+    task: normalizeTask(task),
+  };
+}
+
+function normalizeTask(task: TaskSpec): Plain {
+  const { container, restart, placement, members } = task;
+  const byName = (refs: { name: string; file: unknown }[]) => refs.map(({ name, file }) => ({ name, file }));
+  const hasDelay = restart !== undefined && (restart.delaySet || restart.delay > 0);
+  const { stopGracePeriod: grace, stopGracePeriodNanos: graceNanos } = container;
+  return {
+    ...task,
+    runtime: undefined,
+    members: members && { ...members, given: true },
+    placement: { ...placement, imagePlatforms: undefined },
+    restart: {
+      ...restart,
+      condition: omitDefault("any", restart?.condition),
+      delay: hasDelay && restart.delay !== DEFAULT_RESTART_DELAY_MS && `${restart.delay}`,
+      delaySet: undefined,
+    },
+    container: {
+      ...container,
+      // the last value of a name wins
+      env: [...new Map(container.env.map((entry) => [entry.split("=", 1)[0], entry])).values()].sort(),
+      registryAuth: undefined,
+      init: container.init?.toString(),
+      stopGracePeriod: omitDefault(DEFAULT_GRACE_SECONDS * 1_000, grace) || (!grace && graceNanos === 0 && "0"),
+      runOptions: container.runOptions && {
+        ...container.runOptions,
+        memorySwappiness: container.runOptions.memorySwappiness?.toString(),
       },
-      container: {
-        ...container,
-        labels: entriesOf(container.labels),
-        registryAuth: undefined,
-        init: container.init?.toString(),
-        stopGracePeriod: container.stopGracePeriod || (container.stopGracePeriodNanos === 0 && "0"),
-        runOptions: container.runOptions && {
-          ...container.runOptions,
-          memorySwappiness: container.runOptions.memorySwappiness?.toString(),
-        },
-        secrets: byName(container.secrets),
-        configs: byName(container.configs),
-      },
+      secrets: byName(container.secrets),
+      configs: byName(container.configs),
     },
   };
 }
 
-/** Encodes labels as strings, so that `canonical` does not drop those with empty values. */
-const entriesOf = (labels: Record<string, string>) =>
-  Object.entries(labels)
-    .map(([key, value]) => `${key}=${value}`)
-    .sort();
 const omitDefault = <T>(byDefault: T, value: T) => (value === byDefault ? undefined : value);
-
-function normalizeUpdateConfig(config: ServiceSpec["update"]): Plain | undefined {
-  return (
-    config && {
-      ...config,
-      parallelism: omitDefault("1", `${config.parallelism}`),
-      failureAction: omitDefault("pause", config.failureAction),
-      monitor: omitDefault(DEFAULT_MS, config.monitor),
-      order: omitDefault("stop-first", config.order),
-    }
-  );
-}
 
 /** Removes empty values and sorts keys. The items of lists stay, also empty ones. */
 function canonical(value: unknown, key = ""): unknown {
@@ -121,6 +150,7 @@ function canonical(value: unknown, key = ""): unknown {
     return SETS.has(key) ? items.sort() : items;
   }
   if (!isObject(value)) return value || undefined;
+  if (MAPS.has(key)) return canonical(Object.entries(value).sort());
   const entries = Object.keys(value)
     .sort()
     .map((name) => [name, canonical(value[name], name)])

@@ -1,4 +1,4 @@
-import { isDeepStrictEqual } from "node:util";
+import { isSameTask, MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { type Millis, minOf } from "@creel/shared";
 import { binarySize } from "@creel/shared/amounts";
 import type { Risk } from "@creel/shared/api/status";
@@ -66,7 +66,6 @@ export function memoryRisks(view: StoreView): Risk[] {
 
 function isOfCurrentVersion(view: StoreView, service: Service, { taskId, time }: OomKill): boolean {
   const task = view.record(taskId);
-  const versionOf = ({ container, limits, forceUpdate }: TaskSpec) => [container, limits, forceUpdate];
-  const isSame = !task || isDeepStrictEqual(versionOf(task.spec), versionOf(service.spec.task));
+  const isSame = !task || isSameTask(task.spec, service.spec.task, MANAGED_PARTS);
   return isSame && time > (service.updateStatus?.startedAt ?? 0);
 }

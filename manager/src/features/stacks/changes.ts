@@ -144,7 +144,7 @@ function originOf(
 const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
-      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
+      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(field),
   );
 
 function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {

@@ -7,6 +7,7 @@ import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
+import { isSameTask } from "@creel/shared/spec-differences";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
 import { baselineTasks } from "../probes/baseline.ts";
@@ -35,8 +36,9 @@ export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpe
 /** Starts a rollout for a service that is about to get `next`, if that replaces its tasks or changes its probes. */
 export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
   const current = service.spec;
-  const taskConfig = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
-  if (isDeepStrictEqual(taskConfig(current), taskConfig(next)) && !changesChecks(current, next)) {
+  const portsOf = (spec: ServiceSpec) => taskPorts(spec.endpoint?.ports ?? []);
+  const keepsTasks = isSameTask(current.task, next.task) && isDeepStrictEqual(portsOf(current), portsOf(next));
+  if (keepsTasks && !changesChecks(current, next)) {
     if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
     else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
     return;

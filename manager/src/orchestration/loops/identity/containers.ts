@@ -1,5 +1,5 @@
 // Decides whether a task reuses its predecessor's container. The rules are in docs/reference/service-policy.md.
-import { isDeepStrictEqual } from "node:util";
+import { isSameTask } from "@creel/shared/spec-differences";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
@@ -48,7 +48,7 @@ function hasSameContainer({ updateStatus }: Service, last: TaskRecord, task: Tas
   return (
     last.specVersion === task.specVersion ||
     (last.specVersion >= (updateStatus?.keptVersion ?? Number.POSITIVE_INFINITY) &&
-      isDeepStrictEqual({ ...last.spec, forceUpdate: 0 }, { ...task.spec, forceUpdate: 0 }))
+      isSameTask(last.spec, task.spec, ["forceUpdate"]))
   );
 }
 

@@ -1,6 +1,6 @@
 // The one verdict on tasks that have started but are not ready: why, until when, and what happens then.
 // docs/contributors/models.md has its table.
-import { isDeepStrictEqual } from "node:util";
+import { isSameTask } from "@creel/shared/spec-differences";
 import type { Millis } from "@creel/shared";
 import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
@@ -62,10 +62,7 @@ function portWait(view: StoreView, service: Service, task: TaskRecord): StartWai
   const missing = awaitedPorts(view, service, task);
   if (!missing) return undefined;
   const { predecessor, ports, isDeclared } = missing;
-  const isChanged = !isDeepStrictEqual(
-    { ...predecessor.spec, forceUpdate: 0 },
-    { ...task.spec, forceUpdate: 0 },
-  );
+  const isChanged = !isSameTask(predecessor.spec, task.spec, ["forceUpdate"]);
   const isUpdate = isChanged && !isRollback(service) && service.updateStatus?.state !== "completed";
   const isOverridden = isUpdate && isForced(view, service);
   const failsUpdate = isUpdate && isDeclared && !isOverridden;

@@ -2,9 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import {
   type Service,
   type ServiceSpec,
-  type TaskSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isSameTask, MANAGED_PARTS, type TaskPart } from "@creel/shared/spec-differences";
 import {
   isLive,
   type StoreView,
@@ -37,7 +37,7 @@ export function findUnaffectedTasks(view: StoreView, service: Service): string[]
     const hasImage = task.state >= TaskState.TASK_STATE_READY;
     const same = hasImage ? pulled : notPulled;
     const runsTheSame = same.getOrInsertComputed(task.group, () =>
-      isSame(task.group, hasImage ? withCredentialsOf(requested, task.spec) : requested),
+      isSame(task.group, requested, hasImage ? [...MANAGED_PARTS, "credentials"] : MANAGED_PARTS),
     );
     if (runsTheSame && canKeepNode(view, service, task)) ids.push(task.id);
   }
@@ -51,25 +51,9 @@ function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boole
   return node !== undefined && fitsSpec(service.spec.task, node);
 }
 
-function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec): boolean {
+function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec, ignored: readonly TaskPart[]): boolean {
   return (
-    isDeepStrictEqual(normalizeSpec(spec), normalizeSpec(requested.task)) &&
+    isSameTask(spec, requested.task, ignored) &&
     isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
   );
-}
-
-function withCredentialsOf(requested: ServiceSpec, { container }: TaskSpec): ServiceSpec {
-  const task = requested.task;
-  if (!task.container) return requested;
-  const registryAuth = container?.registryAuth;
-  return { ...requested, task: { ...task, container: { ...task.container, registryAuth } } };
-}
-
-/**
- * Normalizes a spec for comparison. Placement is ignored, as is the order of mounts, which docker's client changes on any
- * update.
- */
-function normalizeSpec({ container, ...spec }: TaskSpec): TaskSpec {
-  const mounts = container?.mounts.toSorted((a, b) => (a.target < b.target ? -1 : 1)) ?? [];
-  return { ...spec, placement: undefined, container: container && { ...container, mounts } };
 }
