@@ -28,7 +28,9 @@ describe("a service that is read and written back", () => {
     "no settings": stored(),
     "a restart delay": stored({}, { RestartPolicy: { Delay: 1e10 } }),
     "some update settings": stored({ UpdateConfig: { Delay: 1e9 }, RollbackConfig: { Parallelism: 2 } }),
-    "stated defaults": stored({ UpdateConfig: { Order: "stop-first", FailureAction: "pause", Monitor: 5e9 } }),
+    "stated defaults": stored({
+      UpdateConfig: { Order: "stop-first", FailureAction: "pause", Monitor: 5e9 },
+    }),
     "a task that may end": { ...stored(), mayEnd: true },
   };
   for (const [title, existing] of Object.entries(specs))
@@ -44,7 +46,10 @@ describe("a service that is read and written back", () => {
     const [short, full] = [toServiceSpec(existing, false), toServiceSpec(existing, true)];
     const orderOf = (body: object) => update(existing, body).update?.order;
     assert.equal(orderOf({ ...short, UpdateConfig: { Order: "stop-first" } }), "stop-first");
-    assert.equal(orderOf({ ...full, UpdateConfig: { ...full.UpdateConfig, Order: "start-first" } }), "start-first");
+    assert.equal(
+      orderOf({ ...full, UpdateConfig: { ...full.UpdateConfig, Order: "start-first" } }),
+      "start-first",
+    );
     const TaskTemplate = { ...short.TaskTemplate, RestartPolicy: { Condition: "any" } };
     assert.equal(update(existing, { ...short, TaskTemplate }).mayEnd, undefined);
   });

@@ -7,7 +7,8 @@ import { isObject } from "@creel/shared/objects";
 import { isBefore } from "../http/version.ts";
 import { toServiceSpec } from "./service.ts";
 
-const inContainer = (...names: string[]): string[] => names.map((name) => `TaskTemplate.ContainerSpec.${name}`);
+const inContainer = (...names: string[]): string[] =>
+  names.map((name) => `TaskTemplate.ContainerSpec.${name}`);
 
 /** The fields of a service's spec that each version of Docker's API has added. */
 const ADDED_FIELDS: Record<string, string[]> = {
@@ -20,11 +21,21 @@ const ADDED_FIELDS: Record<string, string[]> = {
   ],
   "1.28": [...inContainer("ReadOnly", "StopSignal"), "RollbackConfig", "TaskTemplate.Placement.Preferences"],
   "1.29": ["UpdateConfig.Order", "RollbackConfig.Order", ...inContainer("Healthcheck.StartPeriod")],
-  "1.30": [...inContainer("Configs", "Privileges"), "TaskTemplate.Placement.Platforms", "TaskTemplate.Runtime"],
+  "1.30": [
+    ...inContainer("Configs", "Privileges"),
+    "TaskTemplate.Placement.Platforms",
+    "TaskTemplate.Runtime",
+  ],
   "1.32": ["TaskTemplate.Resources.Reservations.GenericResources"],
   "1.37": inContainer("Init"),
-  "1.40": [...inContainer("Sysctls", "Mounts.BindOptions.NonRecursive"), "TaskTemplate.Placement.MaxReplicas"],
-  "1.41": [...inContainer("CapabilityAdd", "CapabilityDrop", "Ulimits"), "TaskTemplate.Resources.Limits.Pids"],
+  "1.40": [
+    ...inContainer("Sysctls", "Mounts.BindOptions.NonRecursive"),
+    "TaskTemplate.Placement.MaxReplicas",
+  ],
+  "1.41": [
+    ...inContainer("CapabilityAdd", "CapabilityDrop", "Ulimits"),
+    "TaskTemplate.Resources.Limits.Pids",
+  ],
   "1.42": inContainer("Mounts.BindOptions.CreateMountpoint"),
   "1.44": inContainer(
     "Privileges.Seccomp",
@@ -41,7 +52,9 @@ const ADDED_FIELDS: Record<string, string[]> = {
 
 /** The body of an update, with the service's values for the omitted fields that the client's API version lacks. */
 export function withNewerFields(body: ServiceBody, existing: ServiceSpec, version: string): ServiceBody {
-  const paths = Object.entries(ADDED_FIELDS).flatMap(([since, added]) => (isBefore(version, since) ? added : []));
+  const paths = Object.entries(ADDED_FIELDS).flatMap(([since, added]) =>
+    isBefore(version, since) ? added : [],
+  );
   if (paths.length === 0) return body;
   const shown = toServiceSpec(existing, false);
   return paths.reduce((sent, path) => withField(sent, shown, path.split(".")) as ServiceBody, body);
@@ -56,7 +69,9 @@ function withField(sent: unknown, shown: unknown, path: string[]): unknown {
       const same = shown.find(({ Source, Target }) => Source === mount.Source && Target === mount.Target);
       return withField(mount, same, path);
     });
-  return isObject(sent) && isObject(shown) ? { ...sent, [key]: withField(sent[key], shown[key], rest) } : sent;
+  return isObject(sent) && isObject(shown)
+    ? { ...sent, [key]: withField(sent[key], shown[key], rest) }
+    : sent;
 }
 
 /**

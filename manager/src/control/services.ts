@@ -95,7 +95,13 @@ export function updateService(request: UpdateService, context: RequestContext): 
         startedAt: clock.now(),
       })
     : undefined;
-  const updateStatus = withMovedPorts(view, existing, resolved, clock.now(), rollbackStatus ?? kept.updateStatus);
+  const updateStatus = withMovedPorts(
+    view,
+    existing,
+    resolved,
+    clock.now(),
+    rollbackStatus ?? kept.updateStatus,
+  );
   return {
     actions: [putService(service, updateStatus)],
     id: existing.id,

@@ -17,6 +17,7 @@ import { replicated } from "../orchestration/loops/replicated/replicated.ts";
 import { restart } from "../orchestration/loops/restart/restart.ts";
 import { returns } from "../orchestration/loops/returns/returns.ts";
 import { spread } from "../orchestration/loops/spread/spread.ts";
+import { awaitedTasks } from "../orchestration/loops/successors.ts";
 import { updater } from "../orchestration/loops/updater/updater.ts";
 import { scheduler } from "../orchestration/scheduler/mod.ts";
 import { secretRotation } from "./secret-rotation.ts";
@@ -41,7 +42,7 @@ export function allLoops(features: Features, { isDryRun = false } = {}): NamedLo
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
-    { name: "scheduler", run: scheduler(containerSource) },
+    { name: "scheduler", run: scheduler(containerSource, awaitedTasks) },
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper },
     { name: "CA rotation", run: caRotation },

@@ -67,6 +67,22 @@ describe("a changed spec", () => {
     assert.deepEqual([ids(), sim.running("web")[0]?.spec.restart?.delay], [before, 2_000]);
   });
 
+  it("restarts the dependents of a service only if that gets new tasks", () => {
+    const sim = new ServiceCluster();
+    const deploy = (image: string, replicas: number): string | undefined => {
+      const web = service("web", "v1", { after: { db: "started" } });
+      const dependsOn = web.dependsOn.map((each) => ({ ...each, restart: true }));
+      sim.up([
+        service("db", image, { mode: { $case: "replicated", value: { replicas } } }),
+        { ...web, dependsOn },
+      ]);
+      return sim.running("web")[0]?.id;
+    };
+    const first = deploy("db:1", 1);
+    assert.equal(deploy("db:1", 2), first);
+    assert.notEqual(deploy("db:2", 2), first);
+  });
+
   it("is deployed if it only states the order, or the failure action, that service update assumes", () => {
     for (const update of [{ order: "stop-first" }, { failureAction: "pause" }, { monitor: 5_000 }]) {
       const sim = new ServiceCluster();

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { usesAddresses } from "../../src/orchestration/loops/kept-addresses.ts";
 import { explainTask } from "../../src/orchestration/scheduler/mod.ts";
 import { NodeInfo } from "../../src/orchestration/scheduler/node-info.ts";
 import { nextTask } from "../../src/state/store/mod.ts";
@@ -240,7 +241,12 @@ describe("scheduler", () => {
       for (const node of view.nodes()) {
         let memory = 0;
         for (const t of view.recordsOnNode(node.id)) {
-          if (t.state >= TaskState.TASK_STATE_ASSIGNED && t.state <= TaskState.TASK_STATE_RUNNING) {
+          // a task that waits for its predecessor may share its reservation
+          if (
+            usesAddresses(t) &&
+            t.state >= TaskState.TASK_STATE_ASSIGNED &&
+            t.state <= TaskState.TASK_STATE_RUNNING
+          ) {
             memory += t.spec.reservations?.memoryBytes ?? 0;
           }
         }

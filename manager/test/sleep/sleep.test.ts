@@ -441,11 +441,8 @@ describe("a change of a sleeping service", () => {
     assert.deepEqual([...running].map(({ spec }) => spec.container?.image).sort(), ["db:1", "web:2"]);
   });
 
-  for (const [failureAction, state, image] of [
-    ["pause", "paused", "broken:1"],
-    ["rollback", "rolled-back", "web:1"],
-  ])
-    it(`by an update with "${failureAction}" never counts as converged if its tasks fail`, async () => {
+  for (const failureAction of ["pause", "rollback"])
+    it(`by an update with "${failureAction}" is rolled back if its tasks fail`, async () => {
       const more = { update: { parallelism: 1, failureAction, monitor: 5_000 } };
       const sim = await sleeping(site("web", "web:1", {}, more));
       const expected = { since: sim.now, timeoutMs: -1, failsWithRollback: "completed" } as const;
@@ -454,7 +451,7 @@ describe("a change of a sleeping service", () => {
       const verdict = () => verdictOf(sim.view, web(), sim.now, expected).state;
       await sim.until("it is judged", () => verdict() !== "converging");
       await sim.pass(30_000);
-      assert.deepEqual([verdict(), web().spec.task.container?.image], [state, image]);
-      assert.equal(sim.view.of(SLEEPS).size, failureAction === "pause" ? 1 : 0);
+      assert.deepEqual([verdict(), web().spec.task.container?.image], ["rolled-back", "web:1"]);
+      assert.equal(sim.view.of(SLEEPS).size, 0);
     });
 });

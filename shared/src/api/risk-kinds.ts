@@ -23,6 +23,7 @@ export const RISK_KINDS = [
   "public-database",
   "unpinned-database",
   "one-replica",
+  "one-node",
   "no-check",
   "no-memory-limit",
 ] as const;

@@ -14,6 +14,11 @@ export function isDormantJob({ spec, previousSpec, jobStatus }: Service): boolea
   if (jobStatus.restingIteration !== undefined) return jobStatus.restingIteration === jobStatus.iteration;
   if (jobStatus.schedule) return jobStatus.schedule.runs.every(({ endedAt }) => endedAt > 0);
   // the schedule was a container label, so removing it changed the task spec and started a new iteration
-  const unlabelled = ({ task }: ServiceSpec): TaskSpec => ({ ...task, container: { ...task.container, labels: {} } });
-  return !!previousSpec && hasSchedule(previousSpec) && isSameTask(unlabelled(spec), unlabelled(previousSpec));
+  const unlabelled = ({ task }: ServiceSpec): TaskSpec => ({
+    ...task,
+    container: { ...task.container, labels: {} },
+  });
+  return (
+    !!previousSpec && hasSchedule(previousSpec) && isSameTask(unlabelled(spec), unlabelled(previousSpec))
+  );
 }

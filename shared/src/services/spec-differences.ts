@@ -129,7 +129,8 @@ function normalizeTask(task: TaskSpec): Plain {
       env: [...new Map(container.env.map((entry) => [entry.split("=", 1)[0], entry])).values()].sort(),
       registryAuth: undefined,
       init: container.init?.toString(),
-      stopGracePeriod: omitDefault(DEFAULT_GRACE_SECONDS * 1_000, grace) || (!grace && graceNanos === 0 && "0"),
+      stopGracePeriod:
+        omitDefault(DEFAULT_GRACE_SECONDS * 1_000, grace) || (!grace && graceNanos === 0 && "0"),
       runOptions: container.runOptions && {
         ...container.runOptions,
         memorySwappiness: container.runOptions.memorySwappiness?.toString(),

@@ -1,5 +1,6 @@
 import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { awaitedTasks } from "../../orchestration/loops/successors.ts";
 import { type Explanation, explainTask, type Rejection } from "../../orchestration/scheduler/mod.ts";
 import { hasFailedDisk, isPaused, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
@@ -8,7 +9,7 @@ const NAMES_SHOWN = 3;
 
 /** Why no node can run a task, in one line: for each filter, the nodes it excludes and what they lack. */
 export function unplacedText(view: StoreView, task: TaskRecord, now: number): string {
-  const explanation = explainTask(view, task.toTask(), now);
+  const explanation = explainTask(view, task.toTask(), now, awaitedTasks(view, task));
   const { fitting, nodes, refused } = explanation;
   if (fitting[0]) return `${fitting[0].hostname} can run it now`;
   if (nodes === 0) return "the cluster has no nodes";

@@ -1,10 +1,10 @@
-import { isSameTask, MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { type Millis, minOf } from "@creel/shared";
 import { binarySize } from "@creel/shared/amounts";
 import type { Risk } from "@creel/shared/api/status";
-import type { OomKill, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { OomKill, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { oomReason } from "@creel/shared/oom-reason";
+import { isSameTask, MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { isLive, isReady, isRebooting, type StoreView, stackOf } from "../../state/store/mod.ts";
 import { type DetectedProblem, serviceSubject } from "../causes/problem.ts";
 import type { ServiceHealth } from "./services.ts";

@@ -5,18 +5,29 @@ import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.t
 import { splitReference } from "@creel/shared/image-reference";
 import { policyOf } from "@creel/shared/policy";
 import { isPublic } from "@creel/shared/public-address";
+import { joinedServices } from "@creel/shared/stack";
 import { shortList } from "../../diagnostics/causes/placement.ts";
 import { serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { isComposeService } from "../../orchestration/loops/identity/policy.ts";
+import { whyNotOn } from "../../orchestration/scheduler/mod.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
-import { isGlobal, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import {
+  acceptsTasks,
+  acceptsTraffic,
+  isGlobal,
+  isJob,
+  isUpdating,
+  isWanted,
+  type StoreView,
+  stackOf,
+} from "../../state/store/mod.ts";
 
 interface Check {
   kind: RiskKind;
   /** Whether it also applies to the services of `service create` and `docker stack deploy`. */
   isForAll?: true;
-  fails(service: Service): boolean;
+  fails(service: Service, view: StoreView): boolean;
   summary: string;
   advice: string;
 }
@@ -49,6 +60,13 @@ const CHECKS: Check[] = [
     advice: "set deploy.replicas, or creel.scale.min, to 2",
   },
   {
+    kind: "one-node",
+    isForAll: true,
+    fails: isOnOneNode,
+    summary: "all replicas run on one node, and go down with it, although another node could run some",
+    advice: "place them again with creel service restart SERVICE",
+  },
+  {
     kind: "no-check",
     fails: (service) => isSite(service) && policyOf(service.spec).checkPath === undefined,
     summary: "deployments check only the first page of a site, which may work without its database",
@@ -64,6 +82,18 @@ const CHECKS: Check[] = [
 
 const isSite = ({ spec }: Pick<Service, "spec">): boolean =>
   policyOf(spec).routes.some(({ redirect }) => redirect === "");
+
+/** Data and affinities are reasons for it. So is anything that keeps the replicas off the other nodes. */
+function isOnOneNode(service: Service, view: StoreView): boolean {
+  const { data, affinities } = policyOf(service.spec);
+  if (replicasIn(service.spec) < 2 || isUpdating(service) || data.written.length + affinities.length > 0)
+    return false;
+  const [first, ...rest] = view.recordsOfService(service.id).filter(isWanted);
+  if (!first || rest.length === 0 || rest.some(({ nodeId }) => nodeId !== first.nodeId)) return false;
+  if (!acceptsTraffic(first) || joinedServices(first.spec.container).length > 0) return false;
+  const others = view.nodes().filter((node) => node.id !== first.nodeId && acceptsTasks(node));
+  return others.length > 0 && whyNotOn(view, first, others) === undefined;
+}
 
 function isOpenDatabasePort({ protocol, targetPort, hostIp }: PortConfig): boolean {
   const isOpen = ["", "0.0.0.0", "::"].includes(hostIp) || isPublic(hostIp);
@@ -83,7 +113,7 @@ export function serviceChecks(view: StoreView): Risk[] {
   return CHECKS.flatMap(({ kind, isForAll, fails, summary, advice }) => {
     const failing = services
       .filter((each) => isForAll || isComposeService(view, each))
-      .filter((each) => !policyOf(each.spec).acceptedRisks.includes(kind) && fails(each));
+      .filter((each) => !policyOf(each.spec).acceptedRisks.includes(kind) && fails(each, view));
     return [...Map.groupBy(failing, (each) => stackOf(each) ?? each)].map(
       ([key, group]): Risk => ({
         Kind: kind,

@@ -17,7 +17,7 @@ import { hasSchedule } from "@creel/shared/schedule";
 import { sentParts } from "@creel/shared/stack";
 import { applyScalingRule } from "../../state/feature-state/scaling-rule.ts";
 import { CONFIGS, dataOf, SECRETS, type SecretOrConfigKind } from "../../state/secrets-and-configs.ts";
-import { isJob, type StoreView } from "../../state/store/mod.ts";
+import { isJob, isLive, type StoreView, taskPorts } from "../../state/store/mod.ts";
 import { updatedNetwork } from "./networks.ts";
 import { renamedHostWarnings } from "./renamed-hosts.ts";
 import { hasFailedRun, rerunsOf } from "./reruns.ts";
@@ -100,10 +100,12 @@ function addServices(
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
   const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
+  const renewed = new Set<string>();
   for (const service of services) {
     const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
-    const { step, change } = stepOf(view, service, newValues, steps, reason);
+    const { step, change, keepsTasks } = stepOf(view, service, newValues, renewed, reason);
     steps.push(step);
+    if (step.changes && !keepsTasks) renewed.add(step.service);
     const current = view.serviceByName(step.service)?.spec ?? service.spec;
     if (!deployment.rollbackTo)
       append(warnings, applyScalingRule(service.spec, current, "declared").warnings);
@@ -144,7 +146,9 @@ function originOf(
 const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
-      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(field),
+      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(
+        field,
+      ),
   );
 
 function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
@@ -153,14 +157,14 @@ function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues):
   return replacesTasks(targetOf(view, spec, current, newValues).differences);
 }
 
-/** `reason`: why the service gets new tasks even if it has not changed. */
+/** `renewed`: the earlier services that get new tasks. `reason`: why this one does even if it has not changed. */
 function stepOf(
   view: StoreView,
   { spec, dependsOn }: StackService,
   newValues: NewValues,
-  earlier: DeploymentStep[],
+  renewed: ReadonlySet<string>,
   reason: string | undefined,
-): { step: DeploymentStep; change?: Partial<StackChange> } {
+): { step: DeploymentStep; change?: Partial<StackChange>; keepsTasks?: boolean } {
   const current = view.serviceByName(spec.name);
   const step = DeploymentStep.fromPartial({ service: spec.name, state: "waiting", changes: true });
   if (!current) return { step, change: { action: "create" } };
@@ -168,9 +172,7 @@ function stepOf(
   const { spec: target, differences } = targetOf(view, spec, current, newValues);
   const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
   const runsOnce = wantsJob || spec.task.restart?.condition === "none";
-  const restarted = dependsOn.filter(
-    ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),
-  );
+  const restarted = dependsOn.filter(({ service, restart }) => restart && renewed.has(service));
   const rerunReasons = scheduled
     ? []
     : [
@@ -197,5 +199,13 @@ function stepOf(
   const isReplaced = replacesTasks(differences);
   if (!isReplaced && rerunReasons.length > 0) step.forceUpdate++;
   const details = isReplaced ? differences : [...differences, ...rerunReasons];
-  return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec) } };
+  const keys = composeKeys(details, target, current.spec);
+  const portsOf = ({ endpoint }: ServiceSpec) => taskPorts(endpoint?.ports ?? []);
+  const isRunning = view.recordsOfService(current.id).some(isLive);
+  const keepsTasks =
+    isRunning &&
+    !isReplaced &&
+    rerunReasons.length === 0 &&
+    isDeepStrictEqual(portsOf(target), portsOf(current.spec));
+  return { step, change: { action: "update", details, keys }, keepsTasks };
 }

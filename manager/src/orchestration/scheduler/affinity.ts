@@ -1,4 +1,4 @@
-// Service affinity: a preference for nodes with, or without, the tasks of other services. It never rejects a node, or moves a task.
+// Service affinity: a preference for nodes with, or without, the tasks of other services. It never rejects a node.
 
 import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";

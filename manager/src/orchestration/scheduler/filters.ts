@@ -111,8 +111,8 @@ export const filters: readonly Filter[] = [
   {
     name: "max-replicas",
     stable: false,
-    passes: (requirements, info) =>
-      requirements.maxReplicas === 0 || info.tasksOf(requirements.serviceId) < requirements.maxReplicas,
+    passes: ({ maxReplicas, serviceId, otherSlotsOn }, info) =>
+      maxReplicas === 0 || Math.max(info.tasksOf(serviceId), otherSlotsOn?.(info.node.id) ?? 0) < maxReplicas,
     short: () => "max replicas per node limit exceed",
     detail: ({ maxReplicas }) => `at most ${maxReplicas} of the service on a node`,
   },

@@ -8,7 +8,7 @@ export {
 export { fitsSpec } from "./filters.ts";
 export { planMoves, planSpreading } from "./moves.ts";
 export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
-export { explainTask, hasDataElsewhere, suitsData, whyNotOn } from "./placement.ts";
+export { explainTask, hasDataElsewhere, sortByPlacement, suitsData, whyNotOn } from "./placement.ts";
 export { scheduler } from "./scheduler.ts";
 export { strandedSleepers } from "./stranded.ts";
 export { unfitOf } from "./unfit.ts";

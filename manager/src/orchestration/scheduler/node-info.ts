@@ -24,7 +24,8 @@ export class NodeInfo {
   private readonly perService = new Map<string, number>();
   /** Created on demand, as most nodes have none of these. */
   private taken: Map<string, number> | undefined;
-  private takenNames: Map<string, Set<string>> | undefined;
+  /** Counted, since a waiting task shares the names of its predecessor. */
+  private takenNames: Map<string, Map<string, number>> | undefined;
   private hostPorts: HostPorts | undefined;
   /** By service id and task id. */
   private failures: Map<string, Map<string, { at: Millis; weight: number }>> | undefined;
@@ -37,8 +38,13 @@ export class NodeInfo {
   count(task: TaskRecord, sign: 1 | -1): void {
     if (hasFailed(task)) this.countFailure(task, sign);
     if (!occupiesNode(task)) return;
-    this.take(reservationOf(task.group), task.genericResources, sign);
+    this.hold(task, sign);
     if (isWanted(task)) this.countWanted(task.serviceId, sign);
+  }
+
+  /** Takes the task's ports and resources, or frees them with `sign` -1. */
+  hold(task: TaskRecord, sign: 1 | -1): void {
+    this.take(reservationOf(task.group), task.genericResources, sign);
   }
 
   /** Reserves resources for a new task; returns the generic resources assigned to it. */
@@ -54,9 +60,9 @@ export class NodeInfo {
     this.countWanted(requirements.serviceId, -1);
   }
 
-  countWanted(serviceId: string, sign: 1 | -1): void {
-    this.tasks += sign;
-    add(this.perService, serviceId, sign);
+  countWanted(serviceId: string, change: number): void {
+    this.tasks += change;
+    add(this.perService, serviceId, change);
   }
 
   tasksOf(serviceId: string): number {
@@ -142,9 +148,8 @@ export class NodeInfo {
 
   private takeName(kind: string, name: string, sign: 1 | -1) {
     this.takenNames ??= new Map();
-    const used = this.takenNames.getOrInsertComputed(kind, () => new Set());
-    if (sign > 0) used.add(name);
-    else used.delete(name);
+    const used = this.takenNames.getOrInsertComputed(kind, () => new Map());
+    add(used, name, sign);
   }
 
   private countFailure(task: TaskRecord, sign: 1 | -1) {

@@ -1,28 +1,63 @@
 import type { Millis } from "@creel/shared";
-import type { Node, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { dataVolumes } from "../../state/locations/mod.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
+import { Affinities } from "./affinity.ts";
 import { type Explanation, explain, noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
+import { Ranking } from "./ranking.ts";
+import { Replacements } from "./replacements.ts";
 import { requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
 
-/** Explains which nodes are suitable for a pending task, and why the others are not. */
-export function explainTask(view: StoreView, task: Task, now: Millis): Explanation {
+const usages = new WeakMap<StoreView, Usage>();
+
+/** The usage in this state of the store. Callers must leave it as it is. */
+function usageOf(view: StoreView): Usage {
+  return usages.getOrInsertComputed(view, () => {
+    const usage = new Usage();
+    usage.rebuild(view);
+    return usage;
+  });
+}
+
+/** Sorts running tasks of a service from the best placed to the worst. */
+export function sortByPlacement(
+  view: StoreView,
+  service: Service,
+  tasks: TaskRecord[],
+  now: Millis,
+): TaskRecord[] {
+  const requirements = requirementsOf(view, {
+    serviceId: service.id,
+    spec: service.spec.task,
+    ports: service.ports,
+  });
+  return new Ranking(usageOf(view), requirements, now, new Affinities(view).of(service.id)).sort(tasks);
+}
+
+/** Explains which nodes are suitable for a pending task, and why the others are not. It starts after the `awaited` tasks. */
+export function explainTask(
+  view: StoreView,
+  task: Task,
+  now: Millis,
+  awaited: TaskRecord[] = [],
+): Explanation {
   const usage = new Usage();
   usage.rebuild(view);
   const infos = usage.nodes().filter(({ node }) => task.nodeId === "" || node.id === task.nodeId);
   const requirements = requirementsOf(view, { ...task, spec: task.spec });
   const record = view.record(task.id);
-  return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
+  if (!record) return explain(requirements, infos, now);
+  const located = { ...requirements, data: new VolumePlacement(view).nodesFor(record) };
+  const replacements = new Replacements(view, usage, [record], undefined);
+  return replacements.inPlaceOf(record, awaited, located, (needs) => explain(needs, infos, now));
 }
 
 /** Why none of these nodes could run another task like this one; undefined if one of them could. */
 export function whyNotOn(view: StoreView, task: TaskRecord, nodes: Node[]): string | undefined {
-  const usage = new Usage();
-  usage.rebuild(view);
-  const infos = nodes.flatMap(({ id }) => usage.node(id) ?? []);
+  const infos = nodes.flatMap(({ id }) => usageOf(view).node(id) ?? []);
   const requirements = {
     ...requirementsOf(view, task.group),
     data: new VolumePlacement(view).nodesFor(task),

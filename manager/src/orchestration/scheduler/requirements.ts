@@ -55,6 +55,8 @@ export interface Requirements extends Reservation {
   /** Whether one of its networks has IPv6, including the ingress network. */
   ipv6: boolean;
   maxReplicas: number;
+  /** For one replacement: how many other slots of the service have a task on the node, even one that is about to leave. */
+  otherSlotsOn?(nodeId: string): number;
   /** The mounts hold only cached data, so the disk filter does not apply. */
   isCache: boolean;
   /** The only suitable nodes for one task, because of its volumes. */

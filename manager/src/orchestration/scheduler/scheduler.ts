@@ -1,4 +1,4 @@
-import { isNonEmpty, type Millis } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -26,9 +26,10 @@ import { Affinities } from "./affinity.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
+import { Ranking } from "./ranking.ts";
+import { type AwaitedTasks, Replacements } from "./replacements.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { restrictToNamespaceOwners } from "./shared-namespaces.ts";
-import { spreadOver } from "./spread.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
 import { assignWoken } from "./woken.ts";
@@ -47,7 +48,7 @@ type Scheduler = (
 type ContainerSource = (view: StoreView, task: TaskRecord) => TaskRecord | undefined;
 
 /** Assigns pending tasks to nodes, or records why no node is suitable. */
-export function scheduler(containerSource: ContainerSource = () => undefined): Scheduler {
+export function scheduler(containerSource: ContainerSource, awaitedTasks: AwaitedTasks): Scheduler {
   const usage = new Usage();
   const pending = new Pending();
   let index = -1;
@@ -65,7 +66,15 @@ export function scheduler(containerSource: ContainerSource = () => undefined): S
     }
     if (changed.tasks.size > 0) pending.retry(({ spec }) => joinedServices(spec.container).length > 0);
     const affinities = new Affinities(view);
-    const round = { view, usage, affinities, volumes: new VolumePlacement(view), now, containerSource };
+    const round = {
+      view,
+      usage,
+      affinities,
+      volumes: new VolumePlacement(view),
+      now,
+      containerSource,
+      awaitedTasks,
+    };
     const assignments: TaskAssignment[] = [];
     // a service with affinities follows those that it names
     for (const [group, tasks] of pending.take(({ serviceId }) => !!affinities.of(serviceId)?.own.length)) {
@@ -130,6 +139,7 @@ interface RoundContext {
   affinities: Affinities;
   volumes: VolumePlacement;
   containerSource: ContainerSource;
+  awaitedTasks: AwaitedTasks;
   now: Millis;
 }
 
@@ -139,9 +149,9 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
   // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
   const first = oldest(tasks);
   if (first.nodeId !== "")
-    return assignEach(tasks, limit, (task) => {
+    return assignAsReplacements(round, requirements, tasks, limit, (task, needs) => {
       const data = restrictToNamespaceOwners(view, task, volumes.nodesFor(task));
-      return assignToPresetNode(usage, { ...requirements, data }, task);
+      return assignToPresetNode(usage, { ...needs, data }, task);
     });
   const isTiedToNodes =
     dataVolumes(view, first).length > 0 || volumes.isJoined(first) || volumes.hasNodePaths(first);
@@ -154,16 +164,36 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
     .flatMap((task) => assignToContainer(round, requirements, task))
     .toArray();
   if (restarts.length > 0) return { assignments: restarts, complete: restarts.length === tasks.size };
-  const restoreCounts = excludeReplacedTasks(view, usage, tasks.values().take(limit).toArray());
-  const place = bestNodePlacer(round, requirements);
-  const batch = assignEach(tasks, limit, (task) => {
+  let placeAlike: Placer | undefined;
+  return assignAsReplacements(round, requirements, tasks, limit, (task, needs) => {
     // the container's node may have room once the previous task has released it
     const source = restartedTask(round, task);
-    return source && occupiesNode(source) && isReady(view.node(source.nodeId))
-      ? "waiting for the previous task to stop"
-      : place(task);
+    if (source && occupiesNode(source) && isReady(view.node(source.nodeId)))
+      return "waiting for the previous task to stop";
+    if (needs !== requirements) return bestNodePlacer(round, needs)(task);
+    placeAlike ??= bestNodePlacer(round, requirements);
+    return placeAlike(task);
   });
-  restoreCounts();
+}
+
+/** Like `assignEach`, while the usage has only the tasks that will remain. `needs` are `requirements`, unless a task has its own. */
+function assignAsReplacements(
+  { view, usage, affinities, awaitedTasks }: RoundContext,
+  requirements: Requirements,
+  tasks: PendingTasks,
+  limit: number,
+  place: (task: TaskRecord, needs: Requirements) => TaskAssignment | string,
+): AssignmentBatch {
+  const pending = tasks.values().take(limit).toArray();
+  const replacements = new Replacements(view, usage, pending, affinities.of(requirements.serviceId));
+  const batch = assignEach(tasks, limit, (task) => {
+    if (!replacements.affects(requirements)) return place(task, requirements);
+    const awaited = awaitedTasks(view, task);
+    const result = replacements.inPlaceOf(task, awaited, requirements, (needs) => place(task, needs));
+    if (typeof result !== "string") replacements.add(task, result.nodeId);
+    return result;
+  });
+  replacements.restore();
   return batch;
 }
 
@@ -216,7 +246,7 @@ function assignEach(tasks: PendingTasks, limit: number, place: Placer): Assignme
 
 /** Places successive tasks with the same requirements, and reserves their resources. */
 function bestNodePlacer({ usage, affinities, now }: RoundContext, requirements: Requirements): Placer {
-  const nodes = spreadOver(usage, requirements, now, affinities.of(requirements.serviceId));
+  const nodes = new Ranking(usage, requirements, now, affinities.of(requirements.serviceId)).best();
   let reason: string | undefined;
   return ({ id }) => {
     const info = nodes.next().value;
@@ -237,9 +267,8 @@ function assignToVolumes(
   limit: number,
 ): AssignmentBatch {
   const { view, usage, volumes } = round;
-  const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
-  const batch = assignEach(tasks, limit, (task) => {
-    const needs = { ...requirements, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
+  const batch = assignAsReplacements(round, requirements, tasks, limit, (task, own) => {
+    const needs = { ...own, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
     let result = assignToPresetNode(usage, needs, {
       id: task.id,
       nodeId: originalDockerNode(view, task) ?? "",
@@ -249,7 +278,6 @@ function assignToVolumes(
     if (task.spec.members || volumes.isShared(task)) volumes.claim(task, result.nodeId);
     return result;
   });
-  restoreCounts();
   for (const { taskId, nodeId } of batch.assignments)
     if (nodeId !== "") volumes.claim(tasks.get(taskId)!, nodeId);
   return batch;
@@ -265,23 +293,4 @@ function assignToPresetNode(
   if (!info) return "no suitable node";
   if (findRejectingFilter(requirements, info)) return noSuitableNode(requirements, [info]);
   return usage.reserve(info, requirements, task.id);
-}
-
-/**
- * Excludes tasks that are about to be replaced from the counts used for spreading. Otherwise updates would fill the
- * nodes that are updated last. Returns a function that restores the counts.
- */
-function excludeReplacedTasks(view: StoreView, usage: Usage, tasks: TaskRecord[]): () => void {
-  const replacements = tasks.filter((t) => t.madeBy?.kind !== CauseKind.CAUSE_MODE);
-  if (!isNonEmpty(replacements)) return () => {};
-  const slots = new Set(replacements.map((t) => t.slot));
-  const serviceId = replacements[0].serviceId;
-  const excluded = view
-    .recordsOfService(serviceId)
-    .filter((t) => slots.has(t.slot) && isWanted(t) && occupiesNode(t))
-    .flatMap((t) => usage.node(t.nodeId) ?? []);
-  for (const info of excluded) usage.countWanted(info, serviceId, -1);
-  return () => {
-    for (const info of excluded) usage.countWanted(info, serviceId, 1);
-  };
 }

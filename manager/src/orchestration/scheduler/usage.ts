@@ -103,8 +103,8 @@ export class Usage {
     this.update(reservation.info, reservation.requirements.serviceId);
   }
 
-  countWanted(info: NodeInfo, serviceId: string, sign: 1 | -1): void {
-    info.countWanted(serviceId, sign);
+  countWanted(info: NodeInfo, serviceId: string, change: number): void {
+    info.countWanted(serviceId, change);
     this.update(info, serviceId);
   }
 

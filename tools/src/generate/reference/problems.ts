@@ -203,6 +203,8 @@ const RISKS: Record<RiskKind, string> = {
     "a database's usual port, such as 5432 or 6379, is published on all addresses or on a public one",
   "unpinned-database": "the image of a database with data has a tag without a version, such as `latest`",
   "one-replica": "a service with a route and without data has one replica, and does not scale to zero",
+  "one-node":
+    "all replicas of a service without data or affinity run on one node, although another node is suitable",
   "no-check":
     "a service with a route has no [`creel.check`](../deploy/zero-downtime.md#choose-the-page-to-check)",
   "no-memory-limit": "a service has no [memory limit](../cluster/resources.md)",

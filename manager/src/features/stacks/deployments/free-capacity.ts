@@ -1,9 +1,15 @@
 // Running two versions side by side needs extra capacity. If there is none, old tasks are stopped to fit new ones. A service's
-// last old task is stopped only as a last resort.
+// last old task is stopped only as a last resort. If a new task needs the place of its own predecessor, it is prepared there first.
 
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { tasksInSlot } from "../../../orchestration/loops/slots.ts";
+import {
+  awaitedTasks,
+  lacksCapacityForBoth,
+  updateStopFirst,
+} from "../../../orchestration/loops/successors.ts";
 import { explainTask, fitsSpec } from "../../../orchestration/scheduler/mod.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import {
@@ -46,7 +52,7 @@ function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
     const whole = task && view.task(task.id);
     if (!whole) continue;
     if (deployment.steps.some((each) => isStillStopping(round, each))) return true;
-    const { fitting, avoided, refused } = explainTask(view, whole, now);
+    const { fitting, avoided, refused } = explainTask(view, whole, now, awaitedTasks(view, task));
     // The task fits, but the scheduler has not run yet.
     if (fitting.length + avoided.length > 0) return true;
     const full = refused.flatMap(({ filter, nodes }) =>
@@ -94,8 +100,12 @@ function stopOldTask(round: Round): CapacityOutlook {
     !isWanted(task) &&
     !isDown(view.node(task.nodeId)) &&
     (occupiesNode(task) || now < task.updatedAt + PLACING_MS);
+  const isTakingOver = (task: TaskRecord) =>
+    isLive(task) && errorCodeOf(task) !== "no-place" && awaitedTasks(view, task).length > 0;
   const capacity: CapacityOutlook = {
-    isComing: overlapping.some((service) => tasksOf(service).some(isLeaving)),
+    isComing: overlapping.some((service) =>
+      tasksOf(service).some((task) => isLeaving(task) || isTakingOver(task)),
+    ),
     deferred: [],
   };
   const oldOf = (service: Service) =>
@@ -117,7 +127,12 @@ function stopOldTask(round: Round): CapacityOutlook {
         candidates.find((each) => !last.includes(each)) ?? (hasPlacedTask ? undefined : candidates[0]);
       if (!chosen && candidates.length > 0) capacity.deferred.push(task);
       if (!chosen || capacity.isComing) continue;
-      append(round.actions, stopOldVersion(chosen));
+      const slot = tasksInSlot(view, service, task);
+      const mayWait = slot.includes(chosen) && !lacksCapacityForBoth(service, slot);
+      append(
+        round.actions,
+        mayWait ? updateStopFirst(service, task, chosen, round.newId()) : stopOldVersion(chosen),
+      );
       capacity.isComing = true;
     }
   }

@@ -37,7 +37,8 @@ export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpe
 export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
   const current = service.spec;
   const portsOf = (spec: ServiceSpec) => taskPorts(spec.endpoint?.ports ?? []);
-  const keepsTasks = isSameTask(current.task, next.task) && isDeepStrictEqual(portsOf(current), portsOf(next));
+  const keepsTasks =
+    isSameTask(current.task, next.task) && isDeepStrictEqual(portsOf(current), portsOf(next));
   if (keepsTasks && !changesChecks(current, next)) {
     if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
     else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);

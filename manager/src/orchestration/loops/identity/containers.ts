@@ -1,8 +1,9 @@
 // Decides whether a task reuses its predecessor's container. The rules are in docs/reference/service-policy.md.
-import { isSameTask } from "@creel/shared/spec-differences";
+
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
+import { isSameTask } from "@creel/shared/spec-differences";
 import { hasListened } from "../../../state/serving/ports.ts";
 import {
   errorCodeOf,

@@ -1,10 +1,11 @@
 // The one verdict on tasks that have started but are not ready: why, until when, and what happens then.
 // docs/contributors/models.md has its table.
-import { isSameTask } from "@creel/shared/spec-differences";
+
 import type { Millis } from "@creel/shared";
 import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { defaultPort } from "@creel/shared/port-condition";
+import { isSameTask } from "@creel/shared/spec-differences";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { fixedPorts, mayServePort } from "../../../state/serving/ports.ts";
 import {

@@ -5,6 +5,7 @@ import {
   inBatches,
   isFinished,
   isLive,
+  isUpdating,
   isWanted,
   type StoreView,
   type TaskRecord,
@@ -17,6 +18,7 @@ import type { Loop } from "../loop.ts";
 import { predecessorOf } from "../readiness/required-ports.ts";
 import { historyNeeded } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
+import { lastWorkingTask } from "../updater/outage.ts";
 
 const DEFAULT_HISTORY = 5;
 
@@ -48,6 +50,7 @@ function isRemovable(task: TaskRecord, serviceRemoved: boolean): boolean {
 function beyondHistory(view: StoreView, service: Service): string[] {
   const limit = Math.max(view.cluster().spec?.taskHistoryLimit ?? DEFAULT_HISTORY, historyNeeded(service));
   const keepsContainers = identityOf(view, service).container.isKept;
+  const lastWorking = isUpdating(service) ? lastWorkingTask(view, service) : undefined;
   const ids: string[] = [];
   for (const slot of slotsOf(view, service).values()) {
     if (slot.length <= limit) continue;
@@ -56,6 +59,7 @@ function beyondHistory(view: StoreView, service: Service): string[] {
     const needed = [
       ...(keepsContainers ? lastRuns(slot) : []),
       starting && predecessorOf(view, service, starting),
+      lastWorking,
     ];
     for (const task of finished.slice(0, Math.max(0, finished.length - limit)))
       if (!needed.includes(task)) ids.push(task.id);

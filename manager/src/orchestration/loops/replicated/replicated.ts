@@ -1,4 +1,4 @@
-import { append } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
@@ -12,9 +12,11 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
+import { sortByPlacement } from "../../scheduler/mod.ts";
 import { newCause, setDesiredState, stopTasks } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
 import { fillSlots, maxWaitingTasks, remainingTaskQuota } from "../fill-slots.ts";
+import { isComposeService } from "../identity/policy.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { hasExitedForGood } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
@@ -73,9 +75,8 @@ function reconcile(
     if (filled.size + slots.length < replicas) throttled.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
-  // members address each other by slot number, so remove the highest slots
-  const pick = hasMembers(service) ? lastSlots : pickSurplus;
-  const surplus = filled.size > replicas ? pick(filled, filled.size - replicas, service) : [];
+  const surplus =
+    filled.size > replicas ? pickSurplus(view, service, filled, filled.size - replicas, context.now) : [];
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])];
   for (const slot of surplus) filled.delete(slot);
   return [
@@ -99,29 +100,31 @@ function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]
   return slots;
 }
 
-function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
-  return [...filled.keys()].sort((a, b) => b - a).slice(0, count);
-}
-
 /**
- * Slots to remove: first those that do not run or serve, then those on the nodes with most tasks of the service, newest first.
+ * Slots to remove: first those that do not serve, then the worst placed. Where replicas are addressed by their numbers, the
+ * highest go instead.
  */
-function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
-  const notServing = new Set(
-    findPortFailures(service, [...filled.values()].flat().filter(acceptsTraffic)).map(({ task }) => task),
+function pickSurplus(
+  view: StoreView,
+  service: Service,
+  filled: Map<number, TaskRecord[]>,
+  count: number,
+  now: Millis,
+): number[] {
+  const highestFirst = [...filled.keys()].sort((a, b) => b - a);
+  if (count === filled.size || hasMembers(service)) return highestFirst.slice(0, count);
+  const ready = [...filled.values()].flat().filter(acceptsTraffic);
+  const notServing = new Set(findPortFailures(service, ready).map(({ task }) => task));
+  // a slot's newest task is the one that will remain
+  const serving = new Map(
+    ready.flatMap((task) => (notServing.has(task) ? [] : [[task.slot, task] as const])),
   );
-  const perNode = new Map<string, number>();
-  const ranked = [...filled]
-    .sort(([a], [b]) => a - b)
-    .map(([slot, tasks]) => {
-      const serving = tasks.find((task) => acceptsTraffic(task) && !notServing.has(task));
-      if (!serving) return { slot, rank: Number.MAX_SAFE_INTEGER };
-      const rank = (perNode.get(serving.nodeId) ?? 0) + 1;
-      perNode.set(serving.nodeId, rank);
-      return { slot, rank };
-    });
-  ranked.sort((a, b) => b.rank - a.rank || b.slot - a.slot);
-  return ranked.slice(0, count).map(({ slot }) => slot);
+  const worstFirst = isComposeService(view, service)
+    ? highestFirst.filter((slot) => serving.has(slot))
+    : sortByPlacement(view, service, [...serving.values()], now)
+        .map(({ slot }) => slot)
+        .reverse();
+  return [...highestFirst.filter((slot) => !serving.has(slot)), ...worstFirst].slice(0, count);
 }
 
 /**

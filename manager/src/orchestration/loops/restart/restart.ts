@@ -29,6 +29,7 @@ import {
   wasStopped,
 } from "../restart-policy.ts";
 import { byAge, tasksInSlot } from "../slots.ts";
+import { lacksCapacityForBoth } from "../successors.ts";
 import { updateSettings } from "../update-settings.ts";
 
 const MAY_BE_SURPLUS: ReadonlySet<CauseKind | undefined> = new Set([
@@ -151,7 +152,9 @@ export function startTimeOf(view: StoreView, task: TaskRecord): Millis {
   if (isFinished(task)) return at;
   const plan = updatePlanOf(view, service);
   if (plan.isHeld && task.specVersion === service.specVersion) return Number.POSITIVE_INFINITY;
-  const { startFirst } = updateSettings(service, plan);
+  const startFirst =
+    updateSettings(service, plan).startFirst &&
+    !lacksCapacityForBoth(service, tasksInSlot(view, service, task));
   for (const other of predecessorsOf(view, service, task)) {
     if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
       return Number.POSITIVE_INFINITY;

@@ -11,10 +11,10 @@ import {
   writesData,
 } from "../../../state/store/mod.ts";
 import { newCause, stopTasks } from "../actions.ts";
-import { backendTasks } from "../lost-tasks.ts";
 import { unservedMovedPort } from "../readiness/moved-ports.ts";
 import type { StartWait } from "../readiness/start-waits.ts";
 import { type UpdateSettings, updateSettings } from "../update-settings.ts";
+import { rollbackEndsOutage } from "./outage.ts";
 import { hasFailedUpdate, type SlotState } from "./slot-state.ts";
 
 /** The task failure that fails an update. */
@@ -57,19 +57,18 @@ export function failureOfSlots(
   const failures = slots.flatMap((slot): UpdateTaskFailure[] => {
     const { ended, wait } = slot;
     if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
-    return wait && now >= wait.until ? [missedDeadline(view, service, wait)] : [];
+    return wait && now >= wait.until ? [missedDeadline(wait)] : [];
   });
-  return exceedsFailureRatio(service, failures.length, slots.length) ? failures[0] : undefined;
+  const [first] = failures;
+  if (!first || !exceedsFailureRatio(service, failures.length, slots.length)) return undefined;
+  return rollbackEndsOutage(view, service, now) ? { ...first, action: "rollback" } : first;
 }
 
-/** A rollback would stop a task that may be recovering or migrating its data. Without data, it ends an outage. */
-function missedDeadline(view: StoreView, service: Service, wait: StartWait): UpdateTaskFailure {
+/** A rollback would stop a task that may be recovering or migrating its data. */
+function missedDeadline(wait: StartWait): UpdateTaskFailure {
   const { task, kind, reason } = wait;
   const failure = { task, text: startWaitText(wait), ...(kind !== "health" && { portError: reason }) };
-  if (writesData(task)) return { ...failure, action: "pause" };
-  const hadData = writesData({ spec: service.previousSpec?.task ?? task.spec });
-  const isDown = backendTasks(view, service).every(({ listeners }) => listeners?.open.length === 0);
-  return { ...failure, action: isDown && !hadData && kind !== "health" ? "rollback" : undefined };
+  return writesData(task) ? { ...failure, action: "pause" } : failure;
 }
 
 /** Whether new tasks have failed in more slots than the service's settings allow. */

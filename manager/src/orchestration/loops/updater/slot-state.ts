@@ -5,6 +5,7 @@ import {
   isFinished,
   isLive,
   isWanted,
+  occupiesNode,
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
@@ -12,6 +13,7 @@ import { mayStillBeRunning } from "../jobs/run.ts";
 import { type StartWait, startWait } from "../readiness/start-waits.ts";
 import { endedWithin, exitedOnItsOwn, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
+import { lacksCapacityForBoth } from "../successors.ts";
 import type { UpdateSettings } from "../update-settings.ts";
 
 /** The update moves on to other slots after a new task has been unschedulable for this long. */
@@ -24,6 +26,8 @@ export interface SlotState {
   old: TaskRecord[];
   /** The wanted task of the current spec version. */
   replacement: TaskRecord | undefined;
+  /** The old tasks stop before the replacement starts. */
+  stopsFirst: boolean;
   /** Whether the replacement is ready and, in a supervised update, is cleared for traffic. */
   isReplaced: boolean;
   /** Why the replacement is not ready, if that fails the update at a deadline. */
@@ -62,26 +66,20 @@ export function readSlot(
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
+    stopsFirst: !settings.startFirst || lacksCapacityForBoth(service, tasks),
     isReplaced:
       replacement !== undefined && acceptsTraffic(replacement) && (cleared?.has(replacement) ?? true),
     wait,
     ended: exited.find((t) => !isRecycled(service, t)) ?? exited[0],
-    unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
+    unplacedUntil: unplacedUntil(view, tasks, replacement),
     waitsUntil: wait && !cleared ? wait.until : Number.POSITIVE_INFINITY,
   };
 }
 
-function unplacedUntil(
-  view: StoreView,
-  { startFirst }: UpdateSettings,
-  tasks: TaskRecord[],
-  replacement: TaskRecord | undefined,
-): Millis {
-  if (!replacement || replacement.state > TaskState.TASK_STATE_PENDING || replacement.err === "")
-    return Number.POSITIVE_INFINITY;
-  // The resources of a task that still has to stop may be what the new one needs.
-  const mustStop = (t: TaskRecord) => mayStillBeRunning(view, t) && !(startFirst && isWanted(t));
-  if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
+function unplacedUntil(view: StoreView, tasks: TaskRecord[], replacement: TaskRecord | undefined): Millis {
+  if (!replacement || !isUnplaced(replacement)) return Number.POSITIVE_INFINITY;
+  // The resources of a task that is stopping may be what the new one needs.
+  if (tasks.some((t) => mayStillBeRunning(view, t) && !isWanted(t))) return Number.POSITIVE_INFINITY;
   const changeTimes = tasks.map((t) => t.updatedAt);
   return maxOf(changeTimes, replacement.statusAt) + UNPLACED_TIMEOUT;
 }
@@ -112,12 +110,17 @@ export function hasFailedUpdate({ ended }: SlotState, monitor: Millis): boolean 
 }
 
 /**
- * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it is ready (start-first). With
- * stop-first they also stop if no node has capacity for the new task while they run.
+ * Whether the old tasks can be stopped: when the new task is prepared (stop-first) or ready (start-first). Old tasks that have no
+ * node themselves need not wait for a new one that has none.
  */
-export function mayStopOld(slot: SlotState, { startFirst, keepsOld }: UpdateSettings): boolean {
-  const replacement = slot.replacement;
-  if (!replacement || isFinished(replacement) || keepsOld) return false;
-  if (replacement.state <= TaskState.TASK_STATE_PENDING) return !startFirst && replacement.err !== "";
-  return startFirst ? slot.isReplaced : replacement.state >= TaskState.TASK_STATE_READY;
+export function mayStopOld(slot: SlotState, { keepsOld }: UpdateSettings): boolean {
+  const { replacement, old, stopsFirst } = slot;
+  if (!replacement || isFinished(replacement)) return false;
+  if (!stopsFirst) return !keepsOld && slot.isReplaced;
+  return isUnplaced(replacement) ? !old.some(occupiesNode) : replacement.state >= TaskState.TASK_STATE_READY;
+}
+
+/** Whether the scheduler has found no node for the task. */
+export function isUnplaced(task: TaskRecord): boolean {
+  return task.state <= TaskState.TASK_STATE_PENDING && task.err !== "";
 }

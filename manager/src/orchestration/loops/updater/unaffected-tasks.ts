@@ -1,9 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import {
-  type Service,
-  type ServiceSpec,
-  TaskState,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isSameTask, MANAGED_PARTS, type TaskPart } from "@creel/shared/spec-differences";
 import {
   isLive,

@@ -6,6 +6,7 @@ import {
   TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { HostPorts } from "@creel/shared/host-ports";
 import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
 import { findPortFailures } from "../../../state/serving/ports.ts";
@@ -17,6 +18,7 @@ import {
   isUpdating,
   type StoreView,
   type TaskRecord,
+  taskPorts,
 } from "../../../state/store/mod.ts";
 import { adoptTasks, createTasks, newCause, rollBack, startedUpdate, stopTasks } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
@@ -26,7 +28,15 @@ import { withoutPendingPorts } from "../readiness/moved-ports.ts";
 import { slotsOf } from "../slots.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "../update-settings.ts";
 import { failureOfKeptTasks, failureOfSlots, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
-import { busyUntil, isIncomplete, mayStopOld, needsUpdate, readSlot, type SlotState } from "./slot-state.ts";
+import {
+  busyUntil,
+  isIncomplete,
+  isUnplaced,
+  mayStopOld,
+  needsUpdate,
+  readSlot,
+  type SlotState,
+} from "./slot-state.ts";
 import { findUnaffectedTasks } from "./unaffected-tasks.ts";
 
 const MIN_ROLLBACK_MS = { least: 2_000, usual: 4_500 };
@@ -107,7 +117,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
 function notServingFirst(service: Service, slots: SlotState[]): SlotState[] {
   const oldTasks = slots.flatMap(({ old }) => old);
   const notServing = new Set(findPortFailures(service, oldTasks).map(({ task }) => task));
-  const rank = ({ old }: SlotState): number => (old.some((task) => notServing.has(task)) ? 0 : 1);
+  const serves = (task: TaskRecord): boolean => acceptsTraffic(task) && !notServing.has(task);
+  const rank = ({ old }: SlotState): number => Number(old.some(serves));
   return slots.toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -139,9 +150,17 @@ function updateSlots(
     nodeId: typeof key === "string" ? key : "",
     desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
   }));
-  const stopsNow = (s: SlotState) =>
-    (settings.reusesContainers && due.includes(s)) || (mayStopOld(s, settings) && hasTurn(s));
-  const stop = slots.filter(stopsNow).flatMap((s) => s.old);
+  const mayStop = (s: SlotState) =>
+    s.old.length > 0 && (mayStopOld(s, settings) || blocksOtherService(view, service, s));
+  const stoppable = slots.filter((s) => mayStop(s) && hasTurn(s));
+  // successors that have waited for a node may all get one at once
+  const interrupting = stoppable.filter((s) => s.stopsFirst && s.old.some(acceptsTraffic));
+  const down = slots.filter((s) => s.old.length === 0 && busyUntil(s, settings.delay) > now);
+  const postponed = new Set(interrupting.slice(Math.max(0, settings.parallelism - down.length)));
+  const stop = [
+    ...(settings.reusesContainers ? due : []),
+    ...stoppable.filter((s) => !postponed.has(s)),
+  ].flatMap((s) => s.old);
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   // if a new task is missing, the old ones may be serving again
   const wasOutOfRotation = settings.oldWasOutOfRotation && slots.every(({ isReplaced }) => isReplaced);
@@ -150,8 +169,27 @@ function updateSlots(
     ...stopTasks(stop, wasOutOfRotation ? { ...cause, wasOutOfRotation } : cause),
   ];
   const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
-  const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
+  const next = minOf([
+    ...(outdated.length > replacement.length || postponed.size > 0 || isDelayed ? busy : []),
+    ...timeouts,
+  ]);
   return { actions, wakeAt: next };
+}
+
+/**
+ * Whether the slot's new task has no node, while an old one holds a host port that now belongs to another service. If two services
+ * exchange their ports, neither new task can be prepared first.
+ */
+function blocksOtherService(view: StoreView, service: Service, { replacement, old }: SlotState): boolean {
+  if (!replacement || !isUnplaced(replacement)) return false;
+  const held = new HostPorts(old.flatMap(({ group }) => taskPorts(group.ports).host));
+  const needsHeld = ({ ports }: Service): boolean =>
+    taskPorts(ports).host.some((port) => port.publishedPort !== 0 && held.conflictsWith(port));
+  return (
+    taskPorts(service.ports).host.length > 0 &&
+    !needsHeld(service) &&
+    view.services().some((other) => isUpdating(other) && needsHeld(other))
+  );
 }
 
 /** All slots are updated: completes the update after the monitoring period of the last new task. */

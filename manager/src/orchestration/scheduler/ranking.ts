@@ -1,0 +1,240 @@
+// The one ranking of placements, for new tasks, updates, scale-downs and rebalancing. A service's tasks are spread by:
+//
+// 1. its spread preferences, outermost first: the branch with the fewest of its tasks, then the one that suits its affinities,
+// 2. its affinities,
+// 3. the fewest of its tasks on a node.
+//
+// A new task also avoids nodes on which the service fails repeatedly. Ties go by other services' affinities, the fewest tasks, and then
+// label value and node id, never by the order of a cache: a plan, which starts without caches, has to select the same nodes.
+
+import type { Millis } from "@creel/shared";
+import { Heap } from "@creel/shared/heap";
+import type { TaskRecord } from "../../state/store/mod.ts";
+import { isMet, type Wish, type Wishes } from "./affinity.ts";
+import { filters } from "./filters.ts";
+import type { NodeInfo } from "./node-info.ts";
+import { type Branch, Fork, type Leaf, type Pool } from "./pool.ts";
+import type { Requirements } from "./requirements.ts";
+import type { Usage } from "./usage.ts";
+
+const usageFilters = filters.filter((f) => !f.stable);
+const MAX_TASKS = 2 ** 20;
+const MAX_MISSES = 2 ** 10;
+const MAX_FAILURES = 1000;
+
+/** What a branch has of the service. `infos`, only of a leaf: its nodes with tasks or recent failures of it. */
+interface Share {
+  tasks: number;
+  failing: number;
+  infos: NodeInfo[];
+}
+
+/** Ranks the nodes for one service, from the usage at the time of its creation. Lower scores are better. */
+export class Ranking {
+  readonly #requirements: Requirements;
+  readonly #now: Millis;
+  readonly #wishes: Wishes | undefined;
+  readonly #usage: Usage;
+  readonly #pool: Pool;
+  /** For each branch, the fewest of the service's own wishes that one of its nodes misses. */
+  readonly #fewestMisses = new Map<Branch, number>();
+  readonly #shares = new Map<Branch, Share>();
+
+  constructor(usage: Usage, requirements: Requirements, now: Millis, wishes: Wishes | undefined) {
+    this.#requirements = requirements;
+    this.#now = now;
+    this.#wishes = wishes;
+    this.#usage = usage;
+    this.#pool = usage.pool(requirements);
+    for (const info of wishes ? usage.nodes() : []) {
+      const count = misses(wishes?.own, info);
+      for (const branch of this.#branchesOf(info))
+        this.#fewestMisses.set(branch, Math.min(count, this.#fewestMisses.get(branch) ?? count));
+    }
+    for (const info of usage.nodesWithService(requirements.serviceId)) {
+      const [tasks, isFailing] = [this.#tasksOn(info), this.#failuresOn(info) > 0];
+      for (const branch of tasks > 0 || isFailing ? this.#branchesOf(info) : []) {
+        const share = this.#shares.getOrInsertComputed(branch, () => ({ tasks: 0, failing: 0, infos: [] }));
+        share.tasks += tasks;
+        share.failing += Number(isFailing);
+        if (!(branch instanceof Fork)) share.infos.push(info);
+      }
+    }
+  }
+
+  /** Selects nodes for successive tasks. The caller must reserve a task's resources on each node before it requests the next. */
+  *best(): Generator<NodeInfo, void> {
+    for (const info of this.#nodesOf(this.#pool.root)) {
+      yield info;
+      this.#pool.update(info);
+    }
+  }
+
+  /** A node on which one more task spreads better than on this one, if there is any. */
+  betterThan(info: NodeInfo): NodeInfo | undefined {
+    // the best node of all may only tie with it, while a neighbour is better
+    for (const branch of this.#branchesOf(info)) {
+      const [other] = this.#nodesOf(branch);
+      if (other && this.compare(other, info) < 0) return other;
+    }
+    return undefined;
+  }
+
+  /** Negative if one more task spreads better on `a` than on `b`. The outermost branches that separate them decide. */
+  compare(a: NodeInfo, b: NodeInfo): number {
+    const [ofA, ofB] = [this.#branchesOf(a), this.#branchesOf(b)];
+    const depth = ofA.findIndex((branch, i) => branch !== ofB[i]);
+    const [branchA, branchB] = [ofA[depth], ofB[depth]];
+    return branchA && branchB
+      ? this.#branchScore(branchA) - this.#branchScore(branchB)
+      : this.#nodeScore(a) - this.#nodeScore(b);
+  }
+
+  /** How many affinities of other services the node misses. */
+  missesOfOthers(info: NodeInfo): number {
+    return misses(this.#wishes?.ofOthers, info);
+  }
+
+  /**
+   * Sorts running tasks in the order in which a new service would take their places, and then by slot. Those on nodes that would
+   * get no task come last.
+   */
+  sort(tasks: TaskRecord[]): TaskRecord[] {
+    const places = Map.groupBy(
+      tasks.toSorted((a, b) => a.slot - b.slot),
+      ({ nodeId }) => this.#usage.node(nodeId),
+    );
+    const byLeaf = new Map<Branch, Ranked[]>();
+    const unsuitable: TaskRecord[][] = [];
+    for (const [info, onNode] of places) {
+      const leaf = info && this.#pool.candidateOf(info)?.leaf;
+      if (!leaf) unsuitable.push(onNode);
+      else
+        for (const [count, task] of onNode.entries())
+          byLeaf.getOrInsert(leaf, []).push({ task, score: 0, nodeScore: this.#nodeScore(info, count) });
+    }
+    const sorted = (branch: Branch): Ranked[] => {
+      const scored = (child: Branch): Ranked[] =>
+        sorted(child).map((each, count) => ({ ...each, score: this.#branchScore(child, count) }));
+      const all = branch instanceof Fork ? [...branch.branches.values()].flatMap(scored) : byLeaf.get(branch);
+      return (
+        all?.sort((a, b) => a.score - b.score || a.nodeScore - b.nodeScore || a.task.slot - b.task.slot) ?? []
+      );
+    };
+    const last = unsuitable.flat().sort((a, b) => a.slot - b.slot);
+    return [...sorted(this.#pool.root).map(({ task }) => task), ...last];
+  }
+
+  #branchScore(branch: Branch, tasks = this.#shares.get(branch)?.tasks ?? 0): number {
+    return tasks * MAX_MISSES + clamp(this.#fewestMisses.get(branch) ?? 0, MAX_MISSES);
+  }
+
+  #nodeScore(info: NodeInfo, tasks = this.#tasksOn(info)): number {
+    return clamp(misses(this.#wishes?.own, info), MAX_MISSES) * MAX_TASKS + clamp(tasks, MAX_TASKS);
+  }
+
+  #nodesOf(branch: Branch): Generator<NodeInfo, void> {
+    return branch instanceof Fork ? this.#nodesOfFork(branch) : this.#nodesOfLeaf(branch);
+  }
+
+  /** Among equal branches, the least busy one comes first. Those where the service fails on all nodes come last. */
+  *#nodesOfFork(fork: Fork): Generator<NodeInfo, void> {
+    const branches = [...fork.branches]
+      .filter(([, branch]) => branch.nodes > 0)
+      .map(([label, branch]) => {
+        const { tasks = 0, failing = 0 } = this.#shares.get(branch) ?? {};
+        return { label, branch, tasks, fails: failing >= branch.nodes, nodes: this.#nodesOf(branch) };
+      });
+    const choices = new Heap(branches, (a, b) => {
+      if (a.fails !== b.fails) return b.fails;
+      const order =
+        this.#branchScore(a.branch, a.tasks) - this.#branchScore(b.branch, b.tasks) ||
+        a.branch.tasks * b.branch.nodes - b.branch.tasks * a.branch.nodes;
+      return order === 0 ? a.label < b.label : order < 0;
+    });
+    for (let choice = choices.first(); choice; choice = choices.first()) {
+      const info = choice.nodes.next().value;
+      if (!info) {
+        choices.removeFirst();
+        continue;
+      }
+      yield info;
+      choice.tasks++;
+      choices.updateFirst();
+    }
+  }
+
+  /** Selects nodes without tasks of the service first, starting with the emptiest; then the others. */
+  *#nodesOfLeaf(leaf: Leaf): Generator<NodeInfo, void> {
+    const fits = (info: NodeInfo): boolean => usageFilters.every((f) => f.passes(this.#requirements, info));
+    const used = new Set(this.#shares.get(leaf)?.infos);
+    // with affinities, an empty node is not always the best
+    if (this.#wishes) for (const { info } of leaf.levels.flat()) used.add(info);
+    for (let level = leaf.lowestLevel(); level < leaf.levels.length; level++) {
+      const candidates = leaf.levels[level] ?? [];
+      // Using a node moves it one level up. Counting down, only nodes that were examined already change their positions.
+      for (let position = candidates.length - 1; position >= 0; position--) {
+        const { info } = candidates[position]!;
+        if (used.has(info) || !fits(info)) continue;
+        used.add(info);
+        yield info;
+      }
+    }
+    const nodes = new Heap(
+      [...used].map((info) => ({ info, key: this.#sortKey(info) })),
+      (a, b) => {
+        const order = a.key[0] - b.key[0] || a.key[1] - b.key[1];
+        return order === 0 ? a.info.node.id > b.info.node.id : order < 0;
+      },
+    );
+    for (let node = nodes.first(); node; node = nodes.first()) {
+      if (!fits(node.info)) {
+        nodes.removeFirst();
+        continue;
+      }
+      yield node.info;
+      node.key = this.#sortKey(node.info);
+      nodes.updateFirst();
+    }
+  }
+
+  /** Combines a node's failures with its score; and other services' affinities with all its tasks. */
+  #sortKey(info: NodeInfo): [number, number] {
+    const failures = Math.min(this.#failuresOn(info), MAX_FAILURES);
+    return [
+      failures * MAX_MISSES * MAX_TASKS + this.#nodeScore(info),
+      this.missesOfOthers(info) * MAX_TASKS + clamp(info.tasks, MAX_TASKS),
+    ];
+  }
+
+  #tasksOn(info: NodeInfo): number {
+    return info.tasksOf(this.#requirements.serviceId);
+  }
+
+  #failuresOn(info: NodeInfo): number {
+    return info.failurePenalty(this.#requirements.serviceId, this.#now);
+  }
+
+  /** The branches that contain the node, from the root down; none if the service cannot use the node. */
+  #branchesOf(info: NodeInfo): Branch[] {
+    const found: Branch[] = [];
+    for (let branch: Branch | undefined = this.#pool.candidateOf(info)?.leaf; branch; branch = branch.parent)
+      found.push(branch);
+    return found.reverse();
+  }
+}
+
+/** A task with the scores of its place: in the branches that are being merged, and on its node. */
+interface Ranked {
+  task: TaskRecord;
+  score: number;
+  nodeScore: number;
+}
+
+function misses(wishes: Wish[] | undefined, info: NodeInfo): number {
+  return wishes?.filter((wish) => !isMet(wish, info)).length ?? 0;
+}
+
+function clamp(n: number, end: number): number {
+  return Math.min(Math.max(0, n), end - 1);
+}
