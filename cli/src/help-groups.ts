@@ -2,8 +2,8 @@ import { type Command, Help } from "commander";
 
 /** The sections of `creel --help`, with their commands in order. */
 const SECTIONS = {
-  "Everyday commands:": "init up status logs exec restart scale env why dashboard down compose",
-  "Application commands:": "stack service job route preview secret config network port-forward plan",
+  "Everyday commands:": "init up status logs exec restart scale env why dashboard down service compose",
+  "Application commands:": "stack job route preview secret config network port-forward plan",
   "Data commands:": "backup volume failover operation",
   "Cluster commands:": "cluster node swarm user plugin system lab",
   "Monitoring and troubleshooting commands:": "top alert events audit doctor inspect info",

@@ -203,11 +203,12 @@ export function startWorker(options: WorkerOptions): Worker {
     return { ...node, description: { ...node.description, sessionFailures: session.failures.reported } };
   }
 
-  /** Sends the node's description to the managers if its ports, volumes, routes, plugins, labels or resources have changed. */
+  /** Sends the node's description to the managers if its name, ports, volumes, routes, plugins, labels or resources have changed. */
   async function refreshDescription(): Promise<void> {
     const before = description;
     const { description: now } = await describe();
     const compared = (node: NodeDescription) => [
+      node.hostname,
       node.listeners,
       node.volumes,
       node.volumesCreatedAt,

@@ -6,7 +6,7 @@ import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { flag, integer, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { findNode } from "../map/find.ts";
+import { findNode, findNodeToRemove } from "../map/find.ts";
 import { availabilityName, fromNodeSpec, roleName, toNode } from "../map/node.ts";
 import { bodyOf } from "../schema/body.ts";
 
@@ -66,7 +66,7 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
   });
 
   rest.add("DELETE /nodes/:id", "admin:node", async (request, reply) => {
-    const { id } = findNode(await currentView(), request.params.id, cluster.local().id);
+    const { id } = findNodeToRemove(await currentView(), request.params.id, cluster.local().id);
     const force = flag(request.query, "force");
     await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "removeNode", value: { id, force } } }),

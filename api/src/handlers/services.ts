@@ -45,7 +45,15 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   const specOf = async (body: ServiceBody) => {
     const isOnNetworks = body.TaskTemplate?.Networks?.length || body.Networks?.length;
     const local = isOnNetworks ? (await context.engine.networks.list({})).networks : [];
-    return fromServiceBody(body, local.find(({ driver }) => driver === "host")?.id);
+    const spec = fromServiceBody(body, local.find(({ driver }) => driver === "host")?.id);
+    for (const { target } of spec.task?.networks ?? []) {
+      const found = local.find(({ id, name, driver }) => driver !== "overlay" && [id, name].includes(target));
+      if (found && !(await currentView()).networks().some((each) => each.spec.name === target))
+        throw invalid(
+          `network ${found.name} exists only on this node, so services cannot use it: create one with creel network create --driver overlay NAME`,
+        );
+    }
+    return spec;
   };
   const pin = (request: FastifyRequest, spec: ServiceSpec, existing: ServiceSpec | undefined) => {
     const container = spec.task?.container;

@@ -261,7 +261,7 @@ describe("placement, drain and rebalance", () => {
     await cli().ok("node", "update", "--availability", "active", "node3");
     const rebalance = (...options: string[]) =>
       creel(fixture.lab, "node2").ok("cluster", "rebalance", ...options);
-    const plan = await rebalance("--max", "9", "--dry-run");
+    const plan = await rebalance("--dry-run");
     assert.equal(plan.split("\n").length, 1 + 2, plan);
     assert.match(plan, /web\.\d +node[12] +node3/);
     assert.equal((await placed("web", 6)).includes("node3"), false, "a dry run moves nothing");
@@ -272,6 +272,7 @@ describe("placement, drain and rebalance", () => {
     assert.match(await rebalance("--max", "9"), /nothing to move/);
     const { stderr } = await creel(fixture.lab).fails("cluster", "rebalance", "--max", "0");
     assert.match(stderr, /Max|max/);
+    assert.match((await creel(fixture.lab).fails("cluster", "rebalance")).stderr, /--max N/);
   });
 
   /** Inspects the service's container on the first node. */

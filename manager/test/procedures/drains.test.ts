@@ -49,7 +49,7 @@ describe("a drain", () => {
     for (const { id } of cluster.running("web")) cluster.lingering.add(id);
     const first = start({ wait: true });
     cluster.run(65_000);
-    assert.match(procedureOf(cluster, first).message, /is drained, but tasks still run there/);
+    assert.match(procedureOf(cluster, first).message, /is drained, but tasks still run there \(\w+\.\d/);
     const second = start({ wait: true });
     cluster.run(5_000);
     cluster.availability(nodeId, Availability.AVAILABILITY_ACTIVE);

@@ -23,7 +23,7 @@ describe("the keys of a change", () => {
       ["cpu_shares", "network_mode"],
     ],
     [{ labels: { team: "a", "com.docker.stack.image": "b" } }, ["deploy.labels.team"]],
-    [{ mode: { $case: "replicated", value: { replicas: 3 } } }, ["deploy.replicas"]],
+    [{ mode: { $case: "replicated", value: { replicas: 3 } } }, ["deploy.replicas from 1 to 3"]],
     [{ update: { parallelism: 1, failureAction: "rollback" } }, ["deploy.update_config.failure_action"]],
     [{ task: { restart: { condition: "none" } } }, ["restart"]],
     [{ task: { placement: { constraints: ["a==b"] } } }, ["deploy.placement.constraints"]],

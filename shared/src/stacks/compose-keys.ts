@@ -85,7 +85,10 @@ const ownLabels = (labels: Record<string, string> = {}): [string, string][] =>
 
 const snakeCase = (name: string): string => name.replace(/(?<=[a-z])(?=[A-Z])/g, "_").toLowerCase();
 
-/** Replaces the API fields in a change's details with compose keys, such as `environment.DEBUG`. Values are never included. */
+/**
+ * Replaces the API fields in a change's details with compose keys, such as `environment.DEBUG`. Values are never included,
+ * except the number of replicas, since a deployment undoes a manual scale.
+ */
 export function composeKeys(details: string[], after: ServiceSpec, before: ServiceSpec): string[] {
   const keys = [...new Set(details.flatMap((detail) => keysOf(detail, after, before)))];
   return keys.length > MAX_NAMED ? [...keys.slice(0, MAX_NAMED), `${keys.length - MAX_NAMED} more`] : keys;
@@ -97,6 +100,11 @@ function keysOf(detail: string, after: ServiceSpec, before: ServiceSpec): string
   const entries = ENTRIES[detail];
   if (entries) return differing(entries(after), entries(before));
   const isWithin = (name: string) => `${detail}.`.startsWith(`${name}.`);
+  const [from, to] = [before, after].map(({ mode }) =>
+    mode?.$case === "replicated" ? mode.value.replicas : undefined,
+  );
+  if (isWithin("Mode.Replicated") && from !== undefined && to !== undefined)
+    return [`deploy.replicas from ${from} to ${to}`];
   const key = Object.entries(KEYS).find(([name]) => isWithin(name));
   if (key) return [key[1]];
   const section = Object.entries(SECTIONS).find(([name]) => isWithin(name));

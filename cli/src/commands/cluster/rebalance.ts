@@ -1,4 +1,5 @@
 import type { TaskMove } from "@creel/shared/api/tasks";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -7,8 +8,11 @@ import { dryRunOption } from "../../options/dry-run.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
 
+/** The most that the managers accept. */
+const MAX_MOVES = 10_000;
+
 interface Options extends ListOptions {
-  max: number;
+  max?: number;
   dryRun?: boolean;
   detach?: boolean;
 }
@@ -27,15 +31,16 @@ const view: ListView<TaskMove> = {
 /** `creel cluster rebalance` */
 export function rebalance(command: Command, bind: Bind): void {
   command
-    .requiredOption("--max <n>", "maximum number of tasks to move", parseWholeNumber)
-
+    .option("--max <n>", "maximum number of tasks to move; required, except with --dry-run", parseWholeNumber)
     .option("-d, --detach", "do not wait until the tasks have moved")
     .option("--format <format>", "output format: table, table TEMPLATE, json, or a Go template")
     .action(
       bind(async ({ client, print }: Context, o: Options) => {
+        if (o.max === undefined && !o.dryRun)
+          throw invalid("say how many tasks may move with --max N; --dry-run lists the moves");
         const { Moves } = await client.call("POST /creel/rebalance", {
           body: {
-            Max: o.max,
+            Max: o.max ?? MAX_MOVES,
             DryRun: o.dryRun === true,
           },
         });
@@ -48,5 +53,5 @@ export function rebalance(command: Command, bind: Bind): void {
       }),
     );
   dryRunOption(command);
-  examples(command, "creel cluster rebalance --max 10 --dry-run", "creel cluster rebalance --max 10");
+  examples(command, "creel cluster rebalance --dry-run", "creel cluster rebalance --max 10");
 }

@@ -129,7 +129,7 @@ export function rm(command: Command, bind: Bind): void {
       bind((context: Context, names: string[], o: { force?: boolean }) =>
         forEachName(context, names, async (name) => {
           await context.client.call("DELETE /nodes/:id", {
-            params: { id: (await findNode(context, name)).ID },
+            params: { id: name },
             query: { force: o.force },
           });
           return name;

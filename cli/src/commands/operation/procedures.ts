@@ -3,7 +3,7 @@ import type { Procedure } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
 import { follow, polled } from "../../live/follow.ts";
-import { StatusLines } from "../../output/status-lines.ts";
+import { ProgressLog } from "../../live/progress-log.ts";
 import type { Client } from "../../rest/client.ts";
 
 const POLL_MS = 100;
@@ -25,10 +25,10 @@ export async function followProcedure(
   { ID: id }: Procedure,
   { until, other, timeout, printed: before = 0 }: FollowProcedureOptions = {},
 ): Promise<Procedure> {
-  const { client, print, warn } = context;
+  const { client, warn } = context;
   const read = (manager: Client) => manager.call("GET /creel/procedures/:id", { params: { id } });
   const fetchProcedure = () => (other ? read(other).catch(() => read(client)) : read(client));
-  const lines = new StatusLines(!process.stdout.isTTY);
+  const progress = new ProgressLog(context, client.clock, {});
   let printed = before;
   return await follow<Procedure>(context, {
     interruptMessage: `the operation continues: see creel operation wait ${id}, or creel operation cancel ${id}`,
@@ -37,10 +37,12 @@ export async function followProcedure(
     show(procedure) {
       const { Subject, State, Notes, Message } = procedure;
       const isDone = State !== "running" || (until?.(procedure) ?? false);
-      if (isDone || Notes.length > printed) lines.clear();
-      for (const { Text, Warning } of Notes.slice(printed)) (Warning ? warn : print)(Text);
+      for (const { Text, Warning } of Notes.slice(printed))
+        if (Warning) progress.warn(Text);
+        else progress.milestone(Text);
       printed = Notes.length;
-      if (!isDone && Message) lines.show(`${Subject}: ${Message}`, []);
+      const wait = { subject: Subject, reason: Message ?? "", text: `${Subject}: ${Message}` };
+      progress.waiting(!isDone && Message ? [wait] : []);
       return isDone;
     },
   });

@@ -12,6 +12,11 @@ export function countText({ Kind, Desired, Ready, Completed, Update }: ServiceVe
   return Update ? `${count}, ${Update.Ready} ${Update.Rollback ? "rolled back" : "updated"}` : count;
 }
 
+/** The replicas that are done. The count can fall, when a task fails or a rollback begins. */
+export function doneCount({ Kind, Ready, Completed, Update }: ServiceVerdict): number {
+  return Kind === "service" ? (Update?.Ready ?? Ready) : Completed;
+}
+
 /** The status row of a service that is still converging. */
 export function progressRow(verdict: ServiceVerdict, isNamed: boolean): StatusRow {
   return { text: `${isNamed ? `${verdict.Name}: ` : ""}${countText(verdict)}`, detail: verdict.Cause?.Text };

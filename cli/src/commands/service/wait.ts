@@ -5,12 +5,13 @@ import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { follow } from "../../live/follow.ts";
-import type { ProgressLog } from "../../live/progress-log.ts";
+import { ProgressLog } from "../../live/progress-log.ts";
 import { followVerdicts } from "../../live/verdicts.ts";
 import { parseDuration } from "../../options/values.ts";
+import { canRedraw } from "../../output/live-region.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { whyLines } from "../../output/why-lines.ts";
-import { convergedText, failureText, progressRow, serviceWait } from "./progress.ts";
+import { convergedText, doneCount, failureText, progressRow, serviceWait } from "./progress.ts";
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 const MAX_CAUSES = 8;
@@ -65,8 +66,17 @@ async function followServices(context: Context, ids: string[], o: ConvergenceOpt
   const timeout = o.timeout === undefined ? DEFAULT_TIMEOUT_MS : Math.ceil(o.timeout / 1e6);
   const query = { service: ids, timeout, rollback: o.rollback ?? false };
   const lines = new StatusLines(o.quiet ?? false);
-  const { progress } = o;
-  const isNamed = ids.length > 1 || progress !== undefined;
+  const progress =
+    o.progress ?? (canRedraw() ? undefined : new ProgressLog(context, context.client.clock, o));
+  const isNamed = ids.length > 1 || o.progress !== undefined;
+  const done = new Map<string, number>();
+  /** Without a terminal, each replica that is done gets a line. A deployment has milestones of its own. */
+  const logReplicas = (verdict: ServiceVerdict): void => {
+    const count = doneCount(verdict);
+    if (!o.progress && count > (done.get(verdict.ID) ?? count))
+      progress?.milestone(progressRow(verdict, isNamed).text);
+    done.set(verdict.ID, count);
+  };
   const finish = (line: string): void => (progress ? progress.milestone(line) : lines.finish([line]));
   const pending = new Set(ids);
   const causes: string[] = [];
@@ -85,6 +95,7 @@ async function followServices(context: Context, ids: string[], o: ConvergenceOpt
       }
     }
     const waiting = Services.filter(({ ID }) => pending.has(ID));
+    for (const verdict of waiting) logReplicas(verdict);
     if (progress) progress.waiting(waiting.map(serviceWait));
     else lines.showRows(waiting.map((each) => progressRow(each, isNamed)));
     return pending.size === 0;

@@ -5,6 +5,7 @@ import { Availability, type Node, NodeRole } from "@creel/shared/gen/cluster/v1/
 import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
+import { taskName } from "../../diagnostics/causes/format.ts";
 import { serviceVerdicts } from "../../diagnostics/status/verdicts.ts";
 import { forgetVolumesOn } from "../../state/locations/mod.ts";
 import { isDown, isDrained, isReady, occupiesNode } from "../../state/store/mod.ts";
@@ -14,6 +15,7 @@ import { cancelMove, describePinnedDirectory, movableVolumes, moveVolumes } from
 /** Upper limit on the wait for an external load balancer. */
 export const MAX_BALANCER_WAIT_MS = 86_400_000;
 const ROLE_CHANGE_MS = 5 * 60_000;
+const MAX_NAMED = 5;
 
 const retires = ({ request }: NodeDrain): boolean => request.retire;
 
@@ -113,7 +115,8 @@ function awaitTasks(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   if (!isDrained(nodeOf(turn))) return reactivated(turn);
   const problem = tasksLeft(turn) ?? degradedService(turn);
   if (problem === undefined) return {};
-  if (now <= procedure.stepSince + data.request.timeout) return { waiting: problem };
+  const notes = retires(data) ? [] : [`Waiting for the tasks on ${procedure.subject} to move or stop`];
+  if (now <= procedure.stepSince + data.request.timeout) return { waiting: problem, notes };
   const outcome = retires(data) ? "and stays in the cluster, because" : "but";
   return { failure: `${procedure.subject} is drained, ${outcome} ${problem}` };
 }
@@ -127,9 +130,11 @@ function tasksLeft(turn: Turn<NodeDrain>): string | undefined {
     tasks.map(({ serviceId }) => serviceId),
   );
   const blockedService = verdicts.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(node.id));
+  const names = tasks.map((task) => taskName(turn.view, task)).sort();
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : "";
   return blockedService
     ? `it has a member of ${blockedService.Name}, and ${blockedService.MissingMembers?.Text}: see creel why service ${blockedService.Name}`
-    : `tasks still run there: see creel node ps ${hostnameOf(node)}`;
+    : `tasks still run there (${names.slice(0, MAX_NAMED).join(", ")}${more}): see creel node ps ${hostnameOf(node)}`;
 }
 
 function degradedService(turn: Turn<NodeDrain>): string | undefined {
