@@ -91,6 +91,7 @@ const containerLogs = lazy(() => import("./commands/container/logs.ts"));
 const runState = lazy(() => import("./commands/compose/run-state.ts"));
 const restart = lazy(() => import("./commands/compose/restart.ts"));
 const containerRun = lazy(() => import("./commands/container/run.ts"));
+const containerKill = lazy(() => import("./commands/container/kill.ts"));
 const containerStats = lazy(() => import("./commands/container/stats.ts"));
 const containerTop = lazy(() => import("./commands/container/top.ts"));
 const containerUpdate = lazy(() => import("./commands/container/update.ts"));
@@ -211,16 +212,16 @@ const containerCommands: CommandEntry[] = [
   command("diff", "list changes to a container's file system", containerFiles.diff),
   command("exec", "run a command in a running service or container", containerExec.exec),
   command("export", "export a container's file system as a tar archive", containerFiles.exportFiles),
-  command("kill", "send a signal to containers", containerLifecycle.kill),
+  command("kill", "send a signal to containers or services", containerKill.kill),
   command("logs", "show the logs of a project, service or container", containerLogs.logs),
   command("pause", "pause all processes of containers", containerLifecycle.pause),
   command("port", "show the published ports of a container", containerInspect.port),
   command("rename", "rename a container", containerLifecycle.rename),
-  command("restart", "restart services or containers", restart.restart),
+  command("restart", "restart services, replicas or containers", restart.restart),
   command("rm", "remove containers", containerLifecycle.rm),
   command("run", "create and start a container", containerRun.run),
   command("start", "start containers", containerRun.start),
-  command("stats", "show the resource usage of containers", containerStats.stats),
+  command("stats", "show the resource usage of containers or services", containerStats.stats),
   command("stop", "stop running containers", containerLifecycle.stop),
   command("top", "monitor the cluster live, or list a container's processes", containerTop.top),
   command("unpause", "resume paused containers", containerLifecycle.unpause),

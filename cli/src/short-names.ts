@@ -20,7 +20,7 @@ export const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
 };
 
 /** The container commands that also take a service. */
-const TAKES_SERVICE = ["exec", "logs", "top", "restart", "cp"];
+const TAKES_SERVICE = ["exec", "logs", "top", "restart", "cp", "kill", "stats"];
 
 /** The kind of object whose short name an argument accepts, if any. */
 export function kindOf(command: Command, slot: Slot): Kind | undefined {

@@ -205,7 +205,10 @@ describe("creel on one node", () => {
 
   it("shows what a service waits for, and reports the cause of a failure [long]", async () => {
     const fits = ["service", "create", "--name", "fits", "--replicas", "2", "whoami"];
-    assert.match(await cli.ok(...fits), /^\w{25}\n([12] of 2 tasks running.*\n)*verify: Service fits converged$/);
+    assert.match(
+      await cli.ok(...fits),
+      /^\w{25}\n([12] of 2 tasks running.*\n)*verify: Service fits converged$/,
+    );
     const never = [
       "service",
       "create",

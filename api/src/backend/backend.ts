@@ -1,3 +1,4 @@
+import type { Duplex } from "node:stream";
 import type {
   ClusterEvent,
   JoinOptions,
@@ -149,15 +150,10 @@ export interface ClusterBackend {
 export interface ManagerBackend
   extends Pick<
     Manager,
-    | "features"
-    | "why"
-    | "stuck"
-    | "managerStatus"
-    | "taskLogs"
-    | "searchLogs"
-    | "connectToTask"
-    | "connectToVolume"
+    "features" | "why" | "stuck" | "managerStatus" | "taskLogs" | "searchLogs" | "connectToVolume"
   > {
+  /** Connects to the REST API of the task's node. If the API itself only sends a signal, the user need not be allowed to enter the task. */
+  connectToTask(taskId: string, purpose?: "signal"): Duplex;
   monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. By default, also simulates the loss of each node. */
   plan(change: (planned: PlannedCluster) => Promise<void>, checksNodeLoss?: boolean): Promise<Plan>;

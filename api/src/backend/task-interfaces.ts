@@ -1,8 +1,7 @@
-import { get, type IncomingMessage } from "node:http";
-import { json } from "node:stream/consumers";
 import type { Container, InterfaceCounters, Stats } from "@creel/shared/api/containers";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterBackend } from "./backend.ts";
+import { requestOver } from "./task-requests.ts";
 
 /** Only this many tasks are queried, so that large networks are shown quickly. */
 export const MAX_TASKS = 50;
@@ -60,25 +59,5 @@ export async function taskInterfaces(
 /** Sends a request to the API of the task's node. */
 async function read(cluster: ClusterBackend, task: Task, path: string): Promise<unknown> {
   const connection = (await cluster.requireManager()).connectToTask(task.id);
-  // the request reports errors, but removes its listener once it has a response
-  connection.on("error", () => {});
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const options = { createConnection: () => connection, path, headers: { host: "task" }, signal };
-  try {
-    return await new Promise((resolve, reject) => {
-      const answered = (response: IncomingMessage) =>
-        json(response).then(
-          (body) =>
-            response.statusCode === 200
-              ? resolve(body)
-              : reject(new Error((body as { message: string }).message)),
-          reject,
-        );
-      get(options, answered).on("error", reject);
-    });
-  } catch (error) {
-    throw signal.aborted ? new Error("its node is not responding") : error;
-  } finally {
-    connection.destroy();
-  }
+  return await requestOver(connection, { method: "GET", path }, TIMEOUT_MS);
 }

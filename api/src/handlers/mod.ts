@@ -36,6 +36,7 @@ import { rebalanceHandlers } from "./rebalance.ts";
 import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
 import { serviceLogHandlers } from "./service-logs.ts";
+import { serviceTaskHandlers } from "./service-tasks.ts";
 import { serviceHandlers } from "./services.ts";
 import { stackEnvHandlers } from "./stack-env.ts";
 import { stackImageHandlers } from "./stack-images.ts";
@@ -76,6 +77,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   backupHandlers(rest, context);
   nodeHandlers(rest, context);
   serviceHandlers(rest, context, lookups);
+  serviceTaskHandlers(rest, context);
   stackHandlers(rest, context, lookups);
   stackEnvHandlers(rest, context);
   stackImageHandlers(rest, context);

@@ -53,6 +53,8 @@ export async function checkChange(
       return checkServiceAmongPreviews(scope, kind.value.spec, view.service(kind.value.id)?.spec);
     case "restartService":
       return scope.checkOwns("restart the service", view.service(kind.value)?.spec);
+    case "restartReplica":
+      return scope.checkOwns("restart the service", view.service(kind.value.id)?.spec);
     case "changeRunState":
       return scope.checkOwns(`${kind.value.action} the service`, view.service(kind.value.id)?.spec);
     case "wakeService":

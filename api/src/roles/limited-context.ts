@@ -105,8 +105,8 @@ function limitedCluster(
           },
           searchLogs: (request, signal) =>
             manager.searchLogs({ ...request, selectors: limitedSelectors(scope, request.selectors) }, signal),
-          connectToTask(id) {
-            checkEnter(scope, id);
+          connectToTask(id, purpose) {
+            (purpose === "signal" ? checkSignal : checkEnter)(scope, id);
             return manager.connectToTask(id);
           },
         };
@@ -192,6 +192,11 @@ function checkLogs(scope: Scope, serviceId: string | undefined): void {
   const service = scope.view.service(serviceId ?? "");
   if (!service) throw new CreelError("no_such_task", { id: serviceId ?? "" });
   scope.checkOwns("look into the service", service.spec);
+}
+
+/** Whoever may restart a service may signal its tasks. */
+function checkSignal(scope: Scope, taskId: string): void {
+  scope.checkOwns("signal the service", scope.view.service(scope.view.task(taskId)?.serviceId ?? "")?.spec);
 }
 
 /** Denies access to a task of another stack, or to one with privileges that only an admin can give. */

@@ -6,7 +6,7 @@ import { hostnameTemplate } from "@creel/shared/members";
 import { isInOtherDomain } from "@creel/shared/owners";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL, stackDomain } from "@creel/shared/stack";
-import { expandName } from "@creel/shared/task-template";
+import { expandHostname } from "@creel/shared/task-template";
 import type { Scope } from "./scope.ts";
 
 type Name = [what: string, name: string];
@@ -65,7 +65,7 @@ function hostnameOf({ name, labels, task: spec }: ServiceSpec): string {
   const task = Task.fromPartial({ serviceName: name, serviceLabels: labels, slot: 1 });
   const node = NodeDescription.fromPartial({});
   try {
-    return expandName(hostnameTemplate(name, labels, spec), { task, nodeId: "", node }, "hostname");
+    return expandHostname(hostnameTemplate(name, labels, spec), { task, nodeId: "", node });
   } catch (error) {
     // such a task is rejected by its node
     if (isCreelError(error)) return "";

@@ -33,6 +33,7 @@ describe("a deployer", () => {
     ["createService", { spec: spec(`${stack}_new`) }],
     ["updateService", { id: `${stack}_web`, spec: spec(`${stack}_web`) }],
     ["restartService", `${stack}_web`],
+    ["restartReplica", { id: `${stack}_web`, slot: 1 }],
     ["wakeService", `${stack}_web`],
     ["removeService", `${stack}_web`],
     ["runJob", `${stack}_web`],

@@ -40,7 +40,7 @@ export async function composeFallback(program: Command, verb: string, error: unk
   const takesNoService =
     verb === "run"
       ? error instanceof Exit && error.status === NOT_CREATED
-      : ["stats", "stop", "start"].includes(verb) || (EQUIVALENTS.has(verb) && verb !== "top");
+      : ["stop", "start"].includes(verb) || (EQUIVALENTS.has(verb) && !["top", "kill"].includes(verb));
   if (!takesNoService) return {};
   const services = servicesInProject();
   return [command?.processedArgs[0]].flat().some((name) => services.includes(name)) ? { hint } : {};

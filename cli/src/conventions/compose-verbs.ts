@@ -12,7 +12,7 @@ export const EQUIVALENTS: ReadonlyMap<string, string> = new Map(
     events: "use creel events --filter type=service, or creel stack history",
     export: "use creel cp SERVICE:/ - for a tar archive",
     images: "use creel stack services, or creel stack config --images",
-    kill: "use creel restart SERVICE, or creel exec SERVICE kill -HUP 1 to send a signal",
+    kill: "use creel kill --signal SIGNAL SERVICE, or creel restart SERVICE",
     pause: "use creel compose stop SERVICE, or creel route maintenance on HOST",
     port: "use creel stack services to list published ports, or creel port-forward SERVICE PORT",
     publish: "use creel push IMAGE for images; Compose files cannot be published",

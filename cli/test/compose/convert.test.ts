@@ -26,6 +26,14 @@ describe("a compose file's service for the API", () => {
     );
   });
 
+  it("keeps templates with node labels, and escapes those with an unknown field", () => {
+    const zone = '{{slice (index .Node.Labels "zone") 0 2}}';
+    assert.deepEqual(container(`environment: {A: '${zone}', B: '{{.Node.Labels.a}}{{.Nope}}'}`).Env, [
+      `A=${zone}`,
+      'B={{"{{"}}.Node.Labels.a}}{{"{{"}}.Nope}}',
+    ]);
+  });
+
   it("uses restart, unless deploy has a restart policy", () => {
     const policy = (keys: string) => service(keys).TaskTemplate.RestartPolicy;
     assert.equal(policy("user: app"), undefined);

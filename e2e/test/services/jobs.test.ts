@@ -105,6 +105,9 @@ describe("jobs", () => {
     const change = (spec: object) =>
       rest.post(`/services/count/update?version=${service.Version.Index}`, { ...service.Spec, ...spec });
     await assert.rejects(change({ UpdateConfig: { Parallelism: 1 } }), /Jobs may not have an update config/);
-    await assert.rejects(change({ Mode: { Global: {} } }), /service mode change is not allowed/);
+    await assert.rejects(
+      change({ Mode: { Global: {} } }),
+      /service mode change is not allowed: remove the service with/,
+    );
   });
 });

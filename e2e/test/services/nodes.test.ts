@@ -91,6 +91,7 @@ describe("services and the resources of their nodes", () => {
   it("a port published on 127.0.0.1 is closed to other hosts, also after an update by docker", async () => {
     await create("local", "-p", "127.0.0.1:8300:8080", "whoami");
     await running("local");
+    assert.match(await creel(fixture.lab).ok("service", "ls"), / 127\.0\.0\.1:8300->8080\/tcp$/m);
     const [first, second] = fixture.lab.nodes;
     const check = async () => {
       for (const { name } of [first!, second!])
@@ -138,6 +139,99 @@ describe("services and the resources of their nodes", () => {
     await cli().ok("rm", "-f", "far");
     assert.match((await on.fails("exec", "nobody", "id")).stderr, /No such container: nobody/);
     await cli().ok("service", "rm", "far");
+  });
+
+  it("restart, kill and stats take a service or one of its replicas", async () => {
+    const on = creel(fixture.lab);
+    const script = 'trap "echo reloaded" HUP; trap exit TERM; while :; do sleep 0.1; done';
+    await create("app", "--replicas", "2", "--update-monitor", "1s", "busybox", "sh", "-c", script);
+    await running("app", 2);
+    const tasks = async () =>
+      (
+        await on.ok("service", "ps", "-f", "desired-state=running", "--format", "{{.Name}} {{.ID}}", "app")
+      ).split("\n");
+    const reloads = (count: number) =>
+      until(
+        `${count} reloads`,
+        async () => (await on.ok("service", "logs", "app")).match(/reloaded/g)?.length === count,
+      );
+    const before = await tasks();
+
+    assert.match((await on.fails("kill", "app")).stderr, /a service needs an explicit signal/);
+    assert.equal(await on.ok("kill", "--signal", "HUP", "app"), "app.1\napp.2");
+    await reloads(2);
+    assert.equal(await on.ok("kill", "-s", "HUP", "app.2"), "app.2");
+    await reloads(3);
+    assert.match((await on.fails("kill", "-s", "NOPE", "app")).stderr, /cannot signal app\.1: .*NOPE/);
+    assert.deepEqual(await tasks(), before);
+
+    assert.match(await on.ok("restart", "app.2"), /^Restarting app\.2\n.*converged$/s);
+    const after = await tasks();
+    assert.deepEqual([after[0] === before[0], after[1] === before[1], after.length], [true, false, 2]);
+    assert.match((await on.fails("restart", "app.3")).stderr, /app has no replica 3/);
+    assert.match(await on.ok("stats", "app"), /^NAME +TASKS .*\napp +\d /);
+
+    const output = await on.ok("service", "update", "--force", "app");
+    assert.match(output, /^app\n(\d of 2 tasks running, \d updated.*\n){1,2}verify: Service app converged$/);
+
+    await cli().ok("run", "-d", "--name", "app", "busybox", "sleep", "1000");
+    assert.match(await on.ok("stats", "--no-stream", "app"), /^CONTAINER ID/);
+    assert.equal(await on.ok("kill", "app"), "app", "a container of this node comes first");
+    await cli().ok("rm", "-f", "app");
+  });
+
+  it("templates get the labels of the task's node", async () => {
+    const on = creel(fixture.lab);
+    const zone = '{{index .Node.Labels "zone"}}';
+    await on.ok("node", "update", "--label-add", "zone=eu", "node2");
+    const config = ["config", "create", "--template-driver", "golang", "zone", "-"];
+    assert.equal((await on.run(config, { input: `in ${zone}` })).code, 0);
+    const templates = ["-e", `ZONE=${zone}`, "-e", "RACK={{.Node.Labels.rack}}", "--hostname", `at-${zone}`];
+    const options = [...templates, "--config", "zone", "--constraint", "node.hostname==node2", "--init"];
+    await create("zoned", ...options, "busybox", "sleep", "1000");
+    const [task] = await running("zoned");
+    const shown = () => on.ok("exec", "zoned", "sh", "-c", 'echo "$ZONE [$RACK] $(hostname) $(cat /zone)"');
+    assert.equal(await shown(), "eu [] at-eu in eu");
+
+    await on.ok("node", "update", "--label-add", "zone=us", "node2");
+    const typo = await on.fails("service", "update", "--dry-run", "--env-add", "A={{.Node.Lables}}", "zoned");
+    assert.match(typo.stderr, /unknown field \.Node\.Lables/);
+    assert.equal(await shown(), "eu [] at-eu in eu");
+    assert.equal((await running("zoned"))[0]?.ID, task?.ID);
+    await on.ok("restart", "zoned.1");
+    assert.equal(await shown(), "us [] at-us in us");
+    await on.ok("node", "update", "--label-rm", "zone", "node2");
+    await on.ok("service", "rm", "zoned");
+    await on.ok("config", "rm", "zone");
+  });
+
+  it("a service is told that it cannot use a local network", async () => {
+    await cli().ok("network", "create", "near");
+    const { stderr } = await creel(fixture.lab).fails("service", "create", "--network", "near", "whoami");
+    assert.match(stderr, /network near exists only on this node.*--driver overlay/);
+    await cli().ok("network", "rm", "near");
+  });
+
+  it("node drain --wait says what it waits for", async () => {
+    const on = creel(fixture.lab);
+    await create("slow", "--mode", "global", "--stop-grace-period", "5s", "busybox", "sleep", "1000");
+    await running("slow", 2);
+    const { stderr } = await on.fails("node", "drain", "--wait", "--timeout", "1s", "node2");
+    assert.match(stderr, /^Waiting for the tasks on node2 .*tasks still run there \(slow\.node2\)/s);
+  });
+
+  it("node ls follows a renamed host [long]", async () => {
+    const rename = async (name: string) => {
+      assert.equal(fixture.lab.exec("node2", ["hostname", name]).code, 0);
+      await until(`a node is named ${name}`, async () =>
+        (await cli().ok("node", "ls", "--format", "{{.Hostname}}")).split("\n").includes(name),
+      );
+    };
+    try {
+      await rename("renamed");
+    } finally {
+      await rename("node2");
+    }
   });
 
   it("info says how long the certificates of nodes last", async () => {

@@ -287,6 +287,8 @@ secrets: {key: {file: ./key}}
     await refuses(ci.call("GET", `/containers/${container}/logs?stdout=1`), "a node's containers");
     await refuses(ci.call("POST", `/containers/${container}/exec`, { Cmd: ["true"] }), "may not call");
     await fails(ci.creel.fails("exec", "blog_web", "true"), /may not enter the service blog_web/);
+    await fails(ci.creel.fails("kill", "-s", "HUP", "blog_web"), /may not signal the service blog_web/);
+    await fails(ci.creel.fails("restart", "blog_web.1"), /may not restart the service blog_web/);
     await fails(ci.docker.fails("run", "base", "true"), /permission denied/);
   });
 
@@ -309,6 +311,9 @@ secrets: {key: {file: ./key}}
     await admin().ok("service", "create", "--name", "shop_agent", ...given, ...sleeper);
     const gift = /an admin has given it the bind mount of \/etc/;
     await fails(ci.creel.fails("exec", "shop_agent", "true"), gift);
+    assert.equal(await ci.creel.ok("kill", "--signal", "CONT", "shop_agent"), "shop_agent.1");
+    await ci.creel.ok("restart", "shop_agent.1");
+    assert.match(await ci.creel.ok("stats", "shop_agent"), /^shop_agent /m);
     await fails(ci.docker.fails("service", "update", "-d", "--args", "id", "shop_agent"), gift);
     await refuses(
       ci.call("POST", "/creel/configs/shop_script/rotate", { Data: "eA==" }),

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, maxOf, newId } from "@creel/shared";
+import { NODE_LABEL_TEMPLATES } from "@creel/shared/features";
 import type {
   Revision,
   Rotation,
@@ -7,6 +8,7 @@ import type {
   SecretSpec,
   Service,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { usesNodeLabels } from "@creel/shared/task-template";
 import {
   dataOf,
   keepCompletedTasks,
@@ -15,8 +17,9 @@ import {
   setRevision,
 } from "../state/secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../state/store/mod.ts";
+import { requireFeatures } from "./features.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { checkTemplate } from "./validation.ts";
+import { checkTemplate } from "./templates.ts";
 
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 64;
@@ -38,7 +41,7 @@ export function createSecretOrConfig(
   if (driver !== "" && driver !== "golang") {
     throw invalid(`unknown template driver ${driver}: use golang or none`);
   }
-  if (!spec.driver || data.length > 0) checkValue(kind, spec, data);
+  if (!spec.driver || data.length > 0) checkValue(kind, spec, data, view);
   else if (kind.name === "config") throw invalid("only secrets can have a driver");
   if (kind.byName(view, spec.name)) throw new CreelError(`${kind.name}_name_taken`, { name: spec.name });
   const object = {
@@ -126,7 +129,7 @@ export function nextRevision(
   data: Buffer,
   { view, clock, checks }: RequestContext,
 ): { add: Revision; rotation: Rotation } {
-  checkValue(kind, existing.spec, data);
+  checkValue(kind, existing.spec, data, view, existing);
   for (const each of checks) each.checkSecretValue?.(existing.id, data, view);
   if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec.name });
@@ -157,6 +160,8 @@ function checkValue(
   { name: kind, maxBytes }: SecretOrConfigKind,
   { name, templating, driver }: SecretSpec,
   data: Buffer,
+  view: StoreView,
+  existing?: Secret,
 ): void {
   if (driver)
     throw invalid(
@@ -165,5 +170,7 @@ function checkValue(
   if (data.length === 0 || data.length >= maxBytes) {
     throw invalid(`${kind} data must be larger than 0 and less than ${maxBytes} bytes`);
   }
-  if (templating?.name) checkTemplate(`${kind} ${name}`, data.toString(), kind === "secret");
+  if (!templating?.name || existing?.revisions.some((each) => each.data.equals(data))) return;
+  checkTemplate(kind, data.toString(), `${kind} ${name}`);
+  if (usesNodeLabels(data.toString())) requireFeatures([NODE_LABEL_TEMPLATES], view);
 }

@@ -18,7 +18,7 @@ import { parseConstraint } from "../orchestration/scheduler/mod.ts";
 import { isIngress, isJob, parseIp } from "../state/store/mod.ts";
 import { checkReferences } from "./references.ts";
 import { checkSpecLimits } from "./spec-limits.ts";
-import { checkName, checkTemplate } from "./validation.ts";
+import { checkName } from "./validation.ts";
 
 const MIN_MEMORY = 4 << 20;
 const MIN_NANO_CPUS = 1_000_000;
@@ -129,10 +129,6 @@ function checkContainer(container: ContainerSpec | undefined): void {
   for (const { hostPath } of container.devices)
     if (!hostPath.startsWith("/") && !isDeviceName(hostPath))
       throw invalid(`ContainerSpec: invalid device path: ${hostPath}`);
-  const { env, hostname, mounts } = container;
-  for (const text of env) checkTemplate("env", text);
-  checkTemplate("hostname", hostname);
-  for (const { source, target } of mounts) for (const text of [source, target]) checkTemplate("mount", text);
   checkReferences(container.secrets, container.configs);
   if (container.stopGracePeriod < 0) throw invalid("ContainerSpec: stop grace period cannot be negative");
   checkHealth(container.healthcheck);

@@ -27,11 +27,13 @@ import type { AdjustedSpec, Proposal, RequestContext } from "./proposal.ts";
 import { hasPinnedRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
+import { checkServiceTemplates } from "./templates.ts";
 
 /** Creates a service. */
 export function createService(spec: ServiceSpec, context: RequestContext): Proposal {
   const { view, random, checks } = context;
   checkServiceSpec(spec);
+  checkServiceTemplates(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
   const adjusted = adjustSpec(applyScalingRule(spec, spec, "declared"), context);
@@ -62,11 +64,14 @@ export function updateService(request: UpdateService, context: RequestContext): 
       request.rollback ? `service ${request.id} does not have a previous spec` : "spec is missing",
     );
   checkServiceSpec(requested);
+  checkServiceTemplates(requested, [existing.spec, existing.previousSpec]);
   if (requested.name !== existing.spec?.name) {
     throw new CreelError("unsupported", { message: "renaming services is not supported" });
   }
   if (requested.mode?.$case !== existing.spec.mode?.$case) {
-    throw new CreelError("unsupported", { message: "service mode change is not allowed" });
+    throw new CreelError("unsupported", {
+      message: `service mode change is not allowed: remove the service with creel service rm ${requested.name}, and create or deploy it again`,
+    });
   }
   checkHostAccess(requested, existing.spec, view);
   const intent = request.rollback ? undefined : request.replicas;

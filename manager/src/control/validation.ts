@@ -1,5 +1,4 @@
 import { invalid } from "@creel/shared";
-import { TemplateError, template } from "@creel/shared/template";
 
 /** swarmkit's rule: a DNS label in which underscores are allowed. */
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_]*[a-zA-Z0-9])?$/;
@@ -10,15 +9,4 @@ export function checkName(name: string): void {
   if (name === "") throw invalid("name must be provided");
   if (!NAME.test(name)) throw invalid(`name must be valid as a DNS name component: ${name}`);
   if (name.length > MAX_NAME) throw invalid(`name must be ${MAX_NAME} characters or fewer: ${name}`);
-}
-
-/** Refuses a template with a syntax error. The error does not quote a `secret` template. */
-export function checkTemplate(what: string, text: string, secret = false): void {
-  if (!text.includes("{{")) return;
-  try {
-    template(text);
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error;
-    throw invalid(`expanding ${what} failed: ${secret ? error.withoutQuotes : error.message}`);
-  }
 }

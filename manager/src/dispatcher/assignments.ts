@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type AssignedNetwork, Assignments, Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { isTemplate } from "@creel/shared/policy";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../orchestration/loops/identity/policy.ts";
@@ -148,7 +149,7 @@ export class AssignmentTracker {
   #addTasks(view: StoreView, message: Assignments): void {
     const unsent = [...this.#unsent].flatMap(([id, desired]) => {
       const task = view.record(id);
-      return task ? [{ task, desired, own: ownBytes(task), spec: specBytes(task.spec) }] : [];
+      return task ? [{ task, desired, own: ownBytes(task, view), spec: specBytes(task.spec) }] : [];
     });
     const specs = new Set<TaskSpec>();
     const fitting = this.page.take(
@@ -206,10 +207,18 @@ export class AssignmentTracker {
 }
 
 /** The size of a task in a message, without its spec. */
-function ownBytes({ group: { serviceLabels } }: TaskRecord): number {
+function ownBytes(task: TaskRecord, view: StoreView): number {
   let bytes = TASK_BYTES;
-  for (const key in serviceLabels) bytes += key.length + (serviceLabels[key]?.length ?? 0);
+  for (const labels of [task.group.serviceLabels, nodeLabelsFor(task, view)])
+    for (const key in labels) bytes += key.length + (labels[key]?.length ?? 0);
   return bytes;
+}
+
+/** The node's labels, if the task may have templates. They are read when its container is created, so a change replaces no task. */
+function nodeLabelsFor({ nodeId, spec: { container } }: TaskRecord, view: StoreView): Record<string, string> {
+  const { env = [], hostname = "", secrets = [], configs = [] } = container ?? {};
+  const mayHaveTemplates = secrets.length + configs.length > 0 || [hostname, ...env].some(isTemplate);
+  return (mayHaveTemplates && view.node(nodeId)?.spec.labels) || {};
 }
 
 /** Adds a task. Its spec is sent separately, once for all tasks that share it. */
@@ -224,6 +233,7 @@ function addTask(
   specOf.push(known === -1 ? specs.push(spec) - 1 : known);
   const sent = task.toTask();
   sent.desiredState = desired;
+  sent.nodeLabels = nodeLabelsFor(task, view);
   (sent as { spec?: unknown }).spec = undefined;
   if (isComposeService(view, view.service(task.serviceId))) sent.isCompose = true;
   const source = containerSource(view, task);

@@ -11,7 +11,7 @@ import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
-import { expandName, taskName } from "@creel/shared/task-template";
+import { expandHostname, taskName } from "@creel/shared/task-template";
 import { heldUntil } from "../orchestration/loops/connection-holds.ts";
 import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../orchestration/loops/identity/policy.ts";
@@ -61,12 +61,12 @@ export function networksOf(service: Service): Set<string> {
 
 /** A task's own DNS names: its name in Docker's format, and its host name (by default, a prefix of its container id). */
 function ownNames(record: TaskRecord, view: StoreView): string[] {
-  const task = record.toTask();
-  const { description } = view.node(task.nodeId) ?? {};
+  const { description, spec } = view.node(record.nodeId) ?? {};
+  const task = { ...record.toTask(), nodeLabels: spec?.labels ?? {} };
   const hostname = specWithHostname(view, record).container?.hostname ?? "";
   try {
     const node = description ?? NodeDescription.fromPartial({});
-    const expanded = expandName(hostname, { task, nodeId: task.nodeId, node }, "hostname");
+    const expanded = expandHostname(hostname, { task, nodeId: task.nodeId, node });
     return [taskName(task), expanded || defaultHostname(record.containerId)].filter((name) => name !== "");
   } catch {
     // the host name template is invalid, so the node rejects the task

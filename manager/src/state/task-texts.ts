@@ -27,7 +27,7 @@ export function stopText(view: StoreView, cause: Cause): string {
 export function changeText(view: StoreView, { kind, subject, detail }: Cause): string {
   switch (kind) {
     case CauseKind.CAUSE_UPDATE:
-      return "the service was updated";
+      return detail || "the service was updated";
     case CauseKind.CAUSE_STOPPED:
       return "the service was stopped";
     case CauseKind.CAUSE_ROLLBACK:

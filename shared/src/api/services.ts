@@ -115,6 +115,13 @@ export interface ServiceApi {
     };
     status: 204;
   };
+  /** Stops one replica's task, and then starts another. A service of `creel up` keeps the container. */
+  "POST /creel/services/:id/replicas/:slot/restart": { status: 204 };
+  /** Sends a signal to each running task of the service, or to that of one replica. `Error` is set for a task that failed. */
+  "POST /creel/services/:id/kill": {
+    query: { signal: string; slot?: number | undefined };
+    response: { Tasks: { ID: string; Name: string; Error?: string | undefined }[] };
+  };
   /** Stops the service's tasks. It keeps its number of replicas, and a service of `creel up` also its containers. */
   "POST /creel/services/:id/stop": { status: 204 };
   /** Starts a stopped service, and replicas that have exited. */

@@ -1,4 +1,5 @@
 import type { Cluster, Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import { usesNodeLabels } from "../template/task-template.ts";
 import { OLDEST_PEER } from "./version.ts";
 
 /** The level of this release. */
@@ -19,11 +20,22 @@ export interface Feature {
   service?(spec: ServiceSpec): unknown;
 }
 
+/** `.Node.Labels`, which only the leader can send, and older nodes do not expand. */
+export const NODE_LABEL_TEMPLATES: Feature = {
+  what: "using node labels in a template",
+  level: 7,
+  service: ({ task }) =>
+    [task?.container?.hostname ?? "", ...(task?.container?.env ?? [])].some(usesNodeLabels),
+};
+
+/** The request `RestartReplica`. */
+export const REPLICA_RESTARTS: Feature = { what: "restarting one replica", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.
  */
-const SERVICE_FEATURES: readonly Feature[] = [];
+const SERVICE_FEATURES: readonly Feature[] = [NODE_LABEL_TEMPLATES];
 
 /** The part of the store that has the cluster's version. */
 export interface VersionedCluster {

@@ -2,6 +2,7 @@ import { TemplateError } from "./error.ts";
 import type { Fn } from "./functions.ts";
 import { parse } from "./parse.ts";
 import { CHARACTERS_PER_WORK, run } from "./run.ts";
+import { type TemplateUses, usesOf } from "./uses.ts";
 
 export { TemplateError } from "./error.ts";
 export { json, show } from "./print.ts";
@@ -24,6 +25,11 @@ export function template(source: string, options: TemplateOptions = {}): Templat
     throw new TemplateError("the template is too long");
   const nodes = withErrorPrefix("template parsing error: ", () => parse(source));
   return (data) => withErrorPrefix("template parsing error: executing: ", () => run(nodes, data, options));
+}
+
+/** The fields and functions that a template refers to. Throws {@link TemplateError} for a syntax error. */
+export function templateUses(source: string): TemplateUses {
+  return withErrorPrefix("template parsing error: ", () => usesOf(parse(source)));
 }
 
 function withErrorPrefix<T>(prefix: string, work: () => T): T {

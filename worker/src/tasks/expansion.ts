@@ -17,7 +17,7 @@ export async function expandTask(context: TemplateContext, values: Values): Prom
 }
 
 /** A cheap template such as `{{.Node.Hostname}}`. Labels are excluded because their size is unbounded. */
-const PLAIN_FIELD = /\{\{ ?\.(?!Service\.Labels)\w+(\.\w+)+ ?\}\}/g;
+const PLAIN_FIELD = /\{\{ ?\.(?!\w+\.Labels)\w+(\.\w+)+ ?\}\}/g;
 const MAX_PLAIN_LENGTH = 2_000;
 
 /** Whether a task has templates that can take long to expand. */

@@ -9,6 +9,7 @@ import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
+  expandHostname,
   expandName,
   SERVICE_LABEL,
   TASK_LABEL,
@@ -70,11 +71,7 @@ export function containerSpec(
     workingDir: container.dir,
     user: container.user,
     groups: container.groups,
-    hostname: expandName(
-      hostnameTemplate(task.serviceName, task.serviceLabels, task.spec),
-      context,
-      "hostname",
-    ),
+    hostname: expandHostname(hostnameTemplate(task.serviceName, task.serviceLabels, task.spec), context),
     domainname: options?.domainname,
     tty: container.tty,
     stdinOnce: options?.startedByClient,

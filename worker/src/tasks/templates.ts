@@ -21,7 +21,7 @@ export function expandTemplates(context: TemplateContext, values?: Values): Expa
   return {
     files: values ? secretAndConfigFiles(context, values) : [],
     env: env.map((text) => expandTemplate(text, context, "env")),
-    mountTargets: mounts.map(({ target }) => expandTemplate(target, context, "mount")),
+    mountTargets: mounts.map(({ target }) => expandTemplate(target, context, "mount", { isMount: true })),
   };
 }
 

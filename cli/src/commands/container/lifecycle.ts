@@ -47,10 +47,6 @@ export function stop(command: Command, bind: Bind): void {
   examples(stopOptions(defineAction(command, bind, "stop")), "creel stop web", "creel stop -t 60 db");
 }
 
-export function kill(command: Command, bind: Bind): void {
-  defineAction(command, bind, "kill").option("-s, --signal <signal>", "signal to send", "SIGKILL");
-  examples(command, "creel kill -s HUP web");
-}
 export function pause(command: Command, bind: Bind): void {
   examples(defineAction(command, bind, "pause"), "creel pause web");
 }

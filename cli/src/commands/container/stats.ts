@@ -9,6 +9,8 @@ import { printRepeatedly } from "../../live/repeat.ts";
 import { formatList, type ListOptions } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
 import { paint } from "../../output/style.ts";
+import { showServiceStats } from "../service/stats.ts";
+import { containersAndServices, nameOf } from "./named-service.ts";
 import { type ContainerUsage, clusterView, fromCluster, usageBetween, view } from "./usage.ts";
 
 const INTERVAL_MS = 1000;
@@ -24,7 +26,7 @@ interface StatsOptions extends ListOptions {
 /** `creel stats` */
 export function stats(command: Command, bind: Bind): void {
   command
-    .argument("[container...]")
+    .argument("[container...]", "containers, or services as in creel service stats")
     .option("--format <format>", "output format: table, table TEMPLATE, json, or a Go template")
     .option("--no-trunc", "do not truncate output")
     .option("-a, --all", "also show stopped containers")
@@ -42,6 +44,14 @@ export function stats(command: Command, bind: Bind): void {
 
 async function showStats(context: Context, names: string[], o: StatsOptions): Promise<void> {
   if (o.cluster) return await showCluster(context, names, o);
+  const { containers, services } = await containersAndServices(context.client, names);
+  if (services.length > 0) {
+    if (containers.length > 0 || services.some(({ slot }) => slot !== undefined))
+      throw invalid(
+        "name either containers or whole services; for replicas, use creel service stats --tasks",
+      );
+    return await showServiceStats(context, services.map(nameOf), { ...o, stream: false });
+  }
   const samples = new Map<string, Stats>();
   const note = names.length === 0 && process.stdout.isTTY && !o.format ? await otherNodesHint(context) : [];
   const read = async () => {

@@ -29,7 +29,7 @@ export function stats(command: Command, bind: Bind): void {
     .option("--format <format>", "output format: table, table TEMPLATE, json, or a Go template")
     .option("--stream", "refresh continuously")
     .option("--no-stream", "print one sample and exit (the default)")
-    .action(bind(showStats));
+    .action(bind(showServiceStats));
   examples(
     command,
     "creel service stats",
@@ -38,7 +38,8 @@ export function stats(command: Command, bind: Bind): void {
   );
 }
 
-async function showStats(context: Context, names: string[], o: Options): Promise<void> {
+/** Prints the usage of these services, or of all. */
+export async function showServiceStats(context: Context, names: string[], o: Options): Promise<void> {
   const { client } = context;
   const named = await Promise.all(names.map((id) => client.call("GET /services/:id", { params: { id } })));
   const ids = named.map(({ ID }) => ID);

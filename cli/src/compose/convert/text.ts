@@ -1,5 +1,5 @@
 import type { TemplateContext } from "@creel/shared/task-template";
-import { expandTemplate } from "@creel/shared/task-template";
+import { checkTaskTemplate, expandTemplate, usesNodeLabels } from "@creel/shared/task-template";
 
 const SAMPLE_CONTEXT = {
   task: { id: "t", serviceId: "s", serviceName: "s", serviceLabels: {}, slot: 1 },
@@ -10,7 +10,9 @@ const SAMPLE_CONTEXT = {
 /** Escapes `{{` in a value unless it is a valid task template, so that nodes treat it as literal text. */
 export function escapeUnlessTemplate(value: string): string {
   try {
-    expandTemplate(value, SAMPLE_CONTEXT, "");
+    // the sample has no labels, so a function such as `slice` could fail on them
+    if (usesNodeLabels(value)) checkTaskTemplate(value, "env");
+    else expandTemplate(value, SAMPLE_CONTEXT, "");
     return value;
   } catch {
     // Not a valid task template.

@@ -1,5 +1,6 @@
+import { REPLICA_RESTARTS } from "@creel/shared/features";
 import { withWrites } from "../../control/proposal.ts";
-import { changeRunState } from "../../control/restart.ts";
+import { changeRunState, restartReplica } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup, leftovers } from "./deployments/cleanup.ts";
@@ -30,6 +31,7 @@ export const stacks = {
     },
     cancelDeployments: { propose: cancelDeployments, retries: true },
     changeRunState: { propose: changeRunState, retries: true },
+    restartReplica: { propose: restartReplica, needs: REPLICA_RESTARTS },
     storeStackValue: { propose: storeStackValue },
     changeStackEnv: { propose: changeStackEnv },
     forgetStack: { propose: forgetStack },

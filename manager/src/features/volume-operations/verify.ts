@@ -161,6 +161,7 @@ function taskOf(view: StoreView, { id, spec }: Service, instances: VolumeInstanc
     serviceLabels: spec.labels,
     slot,
     nodeId,
+    nodeLabels: view.node(nodeId)?.spec.labels ?? {},
   };
   return { ...Task.fromPartial(identity), spec: specWithHostname(view, { ...identity, spec: spec.task }) };
 }

@@ -1,5 +1,5 @@
 // Names the parts of the store that a check reads and that an action writes. If the two share no key, the action cannot change
-// the check's result. Tasks have no keys, since no request reserves one.
+// the check's result. Tasks have no keys: a new task counts as a change of its service.
 import type { Action, StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CowTable, type CowTableView, type Row } from "./cow-table.ts";
 import type { Tables } from "./tables.ts";
@@ -95,7 +95,7 @@ const WRITES: { [K in ActionKind as K["$case"]]: (value: K["value"]) => string[]
   setRevision: ({ id }) => [...byId("secrets", id), ...byId("configs", id)],
   putVolume: ({ volume }) => byId("volumes", volume?.id ?? ""),
   writeObjects: ({ writes }) => writes.flatMap(({ kind, id }) => byId(tableOfKind(kind), id)),
-  createTasks: none,
+  createTasks: ({ serviceId }) => [idKey("services", serviceId)],
   allocateTasks: none,
   assignTasks: none,
   adoptTasks: none,

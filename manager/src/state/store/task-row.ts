@@ -145,6 +145,7 @@ export class TaskRow {
       promotedAt: this.promotedAt || undefined,
       genericResources: this.genericResources,
       volumes: {},
+      nodeLabels: {},
       madeBy: this.madeBy,
       stoppedBy: this.stoppedBy,
     };
