@@ -5,6 +5,8 @@ import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { root } from "../root.ts";
 import { listFiles } from "../tidy/files.ts";
 
+const GENERATED = ["shared/src/gen", "dashboard/dist"];
+
 const manifestOf = (dir: string): { name: string; workspaces: string[] } =>
   JSON.parse(readFileSync(join(root, dir, "package.json"), "utf8"));
 
@@ -15,7 +17,7 @@ const manifestOf = (dir: string): { name: string; workspaces: string[] } =>
 export function cloneCheckout(clone: string): void {
   removeTreeSync(clone);
   const { workspaces } = manifestOf(".");
-  for (const path of [...listFiles("package.json", ".mocharc.json", ...workspaces), "shared/src/gen"])
+  for (const path of [...listFiles("package.json", ".mocharc.json", ...workspaces), ...GENERATED])
     cpSync(join(root, path), join(clone, path), { recursive: true });
   for (const workspace of workspaces) {
     const link = join(clone, "node_modules", manifestOf(workspace).name);

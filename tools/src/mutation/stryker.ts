@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { root } from "../root.ts";
 import type { MutatedModule } from "./modules.ts";
 
@@ -14,9 +15,9 @@ const EXCLUDED_MUTATORS = [
   ...["BlockStatement", "ObjectLiteral", "OptionalChaining", "Regex", "StringLiteral", "UnaryOperator"],
   "UpdateOperator",
 ];
-/** Ends a mutant's endless loop. Unlike a timeout, a limit on CPU time does not depend on the machine's load. */
-const CPU_SECONDS = 30;
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 60_000;
+/** Each run leaves a little memory behind. */
+const RUNS_PER_PROCESS = 300;
 const DECLARATION = /^(?:export )?(?:async )?(?:function|const|class|interface|type) (\w+)/;
 
 /** Converts `file#name,name` to the line ranges of these top-level declarations. A file alone stays as it is. */
@@ -32,30 +33,27 @@ export function rangesOf(checkout: string, source: string): string[] {
   });
 }
 
-/** The tests are bundled after Stryker has instrumented the sources: a bundle loads in a third of the time. */
+/** The tests are bundled after Stryker has instrumented the sources, for tools/mutation/bundle-runner.mjs. */
 function bundleCommand(clone: string, tests: string[]): string {
   writeFileSync(join(clone, "tests.ts"), tests.map((path) => `import "./${path}";\n`).join(""));
-  // CommonJS libraries call require for Node's own modules.
-  const banner = "import{createRequire}from'node:module';const\\ require=createRequire(import.meta.url);";
-  return `esbuild tests.ts --outfile=tests.mjs --bundle --platform=node --format=esm --external:*.node --banner:js=${banner}`;
+  const url = `'${pathToFileURL(join(clone, "tests.cjs"))}'`;
+  return `esbuild tests.ts --outfile=tests.cjs --bundle --platform=node --external:*.node --define:import.meta.url=${url}`;
 }
 
 /** Writes the results to `report`. Mutants that are already in that file are not tested again, unless their code has changed. */
 export function runStryker(clone: string, { sources, tests }: MutatedModule, report: string): void {
-  const mocha = `"${process.execPath}" "${join(root, "node_modules/mocha/bin/mocha.js")}"`;
   const config = {
     mutate: sources.flatMap((source) => rangesOf(clone, source)),
     mutator: { excludedMutations: EXCLUDED_MUTATORS },
-    plugins: [join(STRYKER_PACKAGE, "ignore-messages.mjs")],
+    plugins: ["ignore-messages.mjs", "bundle-runner.mjs"].map((name) => join(STRYKER_PACKAGE, name)),
     ignorers: ["messages"],
     // In Stryker's sandbox, `@creel/*` would resolve to code without mutants.
     inPlace: true,
     disableTypeChecks: false,
     buildCommand: bundleCommand(clone, tests),
-    testRunner: "command",
-    commandRunner: {
-      command: `ulimit -t ${CPU_SECONDS}; exec ${mocha} --bail --exit --timeout 0 --reporter dot tests.mjs`,
-    },
+    testRunner: "bundle",
+    coverageAnalysis: "perTest",
+    maxTestRunnerReuse: RUNS_PER_PROCESS,
     concurrency: 1,
     timeoutMS: TIMEOUT_MS,
     incremental: true,
