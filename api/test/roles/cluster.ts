@@ -11,8 +11,8 @@ import {
   Service,
   ServiceSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Grants, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
-import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
+import { type Grants, User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ImageContext } from "../../src/images/image-digest.ts";
 import { checkChange } from "../../src/roles/changes.ts";
@@ -64,7 +64,7 @@ export class TwoTeams {
 
   constructor(grants: Partial<Grants> = {}, stacks = ["shop"]) {
     this.#stacks = stacks;
-    this.#apply("putCluster", { cluster: Cluster.fromPartial({ id: "c" }) });
+    this.apply("putCluster", { cluster: Cluster.fromPartial({ id: "c" }) });
     const users = [
       {
         name: "blogger",
@@ -89,35 +89,42 @@ export class TwoTeams {
     }
   }
 
-  #apply($case: string, value: unknown): void {
+  apply($case: string, value: unknown, time = 1): void {
     const actions = [{ kind: { $case, value } } as Action];
-    const { refusals } = this.#store.apply(Entry.fromPartial({ time: 1, actions }), ++this.#index);
+    const { refusals } = this.#store.apply(Entry.fromPartial({ time, actions }), ++this.#index);
     if (refusals.length > 0) throw new Error(JSON.stringify(refusals));
   }
 
   write(...writes: ObjectWrite[]): void {
-    this.#apply("writeObjects", { writes });
+    this.apply("writeObjects", { writes });
   }
 
   service(spec: ServiceSpec, previousSpec?: ServiceSpec): void {
-    this.#apply("putService", { service: Service.fromPartial({ id: spec.name, spec, previousSpec }) });
+    this.apply("putService", { service: Service.fromPartial({ id: spec.name, spec, previousSpec }) });
   }
 
   network(spec: { name: string; labels: Labels }): void {
-    this.#apply("putNetwork", { network: Network.fromPartial({ id: spec.name, spec }) });
+    this.apply("putNetwork", { network: Network.fromPartial({ id: spec.name, spec }) });
   }
 
   /** Its current value is `value`, and its former one `former`. */
   file(kind: "secret" | "config", spec: { name: string; labels: Labels; driver?: { name: string } }): void {
     const revisions = ["former", "value"].map((text, i) => ({ number: i + 1, data: Buffer.from(text) }));
     const file = Secret.fromPartial({ id: spec.name, spec, revisions, revision: 2 });
-    this.#apply(kind === "secret" ? "putSecret" : "putConfig", { [kind]: file });
+    this.apply(kind === "secret" ? "putSecret" : "putConfig", { [kind]: file });
   }
 
   /** Adds a node with these volumes, each labelled with its stack. */
   volumes(stacks: Labels, withDriver: string[] = []): void {
     const description = { hostname: "n1", volumes: Object.keys(stacks), volumeFacts: { stacks, withDriver } };
-    this.#apply("putNode", { node: Node.fromPartial({ id: "n1", spec: {}, description }) });
+    this.apply("putNode", { node: Node.fromPartial({ id: "n1", spec: {}, description }) });
+  }
+
+  /** Adds another deployer. */
+  deployer(name: string, stacks: string[], grants: Partial<Grants> = {}): void {
+    const directory = directoryOf(this.scope.view) ?? assert.fail();
+    const user = User.fromPartial({ name, role: "deployer", stacks, grants });
+    this.write(USERS.put({ ...directory, users: [...directory.users, user] }));
   }
 
   get scope(): Scope {
