@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { duplexPair } from "node:stream";
 import { CreelError } from "@creel/shared/errors";
@@ -15,6 +15,8 @@ import { Authenticator, type Flaws, HOST } from "./authenticator.ts";
 
 const MINUTE = 60_000;
 const LINK = "abc.secret";
+/** A header with this value is not sent. */
+const ABSENT = "absent";
 
 /** The managers' state. Each write makes a new view. */
 class State {
@@ -24,6 +26,8 @@ class State {
   view = this.#viewAt(0);
   /** The view of a manager that lags behind, until it catches up. */
   staleView: View | undefined;
+  /** What happens while the latest view is on its way to a request. */
+  onLatestView = (): void => {};
 
   put<T extends Stored>(kind: Kind<T>, object: T): void {
     const version = this.view.index + 1;
@@ -51,10 +55,15 @@ describe("the dashboard's shared address", () => {
   let state: State;
   let managers: SharedAddress[];
   let passkey: Authenticator;
+  let audited: string[];
+  const SERVICE = { ID: "1", Spec: { Name: "db", TaskTemplate: { ContainerSpec: { Env: ["A=hunter2"] } } } };
   /** A fake REST API, whose watch stream never ends. */
-  const api = createServer(({ url }, response) =>
-    url?.includes("watch") ? response.write("{}\n") : response.end("[]"),
-  );
+  const api = createServer(({ url = "", method }, response) => {
+    if (url.includes("watch")) response.write("{}\n");
+    else if (url.includes("volumes")) response.writeHead(400).end('{"message":"refused"}');
+    else if (url.includes("deployments")) response.end('[{"Number":7}]');
+    else response.end(method === "POST" ? "" : JSON.stringify([SERVICE]));
+  });
 
   function setUser(fields: Partial<User>): void {
     const user = User.fromPartial({
@@ -77,12 +86,12 @@ describe("the dashboard's shared address", () => {
     const { port } = managers[manager]!.server.address() as AddressInfo;
     return fetch(`http://127.0.0.1:${port}${path}`, {
       ...(body !== undefined && { method: "POST", body: JSON.stringify(body) }),
-      headers: {
+      headers: Object.entries({
         [PROXY_KEY_HEADER]: "proxy",
         "x-real-ip": "10.0.0.1",
         origin: `https://${HOST}`,
         ...headers,
-      },
+      }).filter(([, value]) => value !== ABSENT),
     });
   }
   const status = async (...request: Parameters<typeof send>) => (await send(...request)).status;
@@ -94,7 +103,7 @@ describe("the dashboard's shared address", () => {
   const sessionOf = (response: Response) => ({ cookie: response.headers.get("set-cookie")!.split(";")[0]! });
 
   beforeEach(async () => {
-    [state, passkey] = [new State(), new Authenticator()];
+    [state, passkey, audited] = [new State(), new Authenticator(), []];
     const cluster: Cluster = {
       clock: {
         now: () => state.now,
@@ -107,7 +116,9 @@ describe("the dashboard's shared address", () => {
       view: () => state.staleView ?? state.view,
       async latestView() {
         state.staleView = undefined;
-        return state.view;
+        const { view } = state;
+        state.onLatestView();
+        return view;
       },
       async saveLogin(login) {
         if (state.view.of(DASHBOARD_LOGINS).get(login.id)?.meta.version !== login.meta.version)
@@ -119,7 +130,7 @@ describe("the dashboard's shared address", () => {
         api.emit("connection", far);
         return near;
       },
-      audit() {},
+      audit: (action, { user }, from) => void audited.push(`${action} ${user} ${from}`),
     };
     managers = [new SharedAddress(cluster), new SharedAddress(cluster)];
     for (const { server } of managers) await once(server.listen(0, "127.0.0.1"), "listening");
@@ -150,6 +161,14 @@ describe("the dashboard's shared address", () => {
     const session = sessionOf(await register());
     state.staleView = before;
     assert.equal(await status("/api/creel/jobs", undefined, session), 200);
+  });
+
+  it("does not serve such a session if its user is replaced at that moment", async () => {
+    const before = state.view;
+    const session = sessionOf(await register());
+    state.staleView = before;
+    state.onLatestView = () => setUser({ fingerprint: "2" });
+    await assert.rejects(send("/api/creel/jobs", undefined, session));
   });
 
   it("registers one passkey with a link, also for concurrent requests", async () => {
@@ -225,10 +244,108 @@ describe("the dashboard's shared address", () => {
       [await from("2001:db8::ff"), await from("2001:db8::ff", session), await from("2001:db8:1::")],
       [429, 200, 200],
     );
+    assert.equal(
+      (await send("/icon.svg", undefined, { "x-real-ip": "2001:db8::ff" })).headers.get("retry-after"),
+      "10",
+    );
+    state.advance(10_000);
+    assert.equal(await from("2001:db8::ff"), 200);
     state.advance(10_000);
     for (let i = 0; i < 1_000; i++) assert.equal(await from(`10.1.0.${i % 100}`), 200);
     assert.deepEqual([await from("10.2.0.1"), await from("10.2.0.1", session)], [429, 200]);
   }).timeout(60_000);
+
+  it("accepts only reads without an origin, and tells browsers to use HTTPS", async () => {
+    const headers = { ...sessionOf(await register()), origin: ABSENT };
+    const read = await send("/api/creel/jobs", undefined, headers);
+    assert.deepEqual([read.status, await status("/api/logout", {}, headers)], [200, 403]);
+    assert.match(read.headers.get("strict-transport-security") ?? "", /^max-age=/);
+  });
+
+  it("accepts a passkey that attests to itself, but passes no other attestation to the library", async () => {
+    const other = await register({ attestation: ["android-safetynet", new Map()] });
+    assert.deepEqual(await other.json(), { message: "the passkey could not be verified: try again" });
+    assert.match(
+      await (await register({ attestation: ["packed", new Map()] })).text(),
+      /try again \(.*signature/,
+    );
+  });
+
+  it("logs in as the user of the passkey, among several logins", async () => {
+    await register();
+    const link = { hash: tokenHash("def.secret"), expiresAt: state.now + MINUTE };
+    for (const id of ["unused", "def"])
+      state.put(DASHBOARD_LOGINS, DashboardLogin.fromPartial({ id, user: "ana", fingerprint: "1", link }));
+    const second = new Authenticator();
+    await send("/api/register", { Link: "def.secret", Response: second.create(await challenge()) });
+    assert.match(sessionOf(await logIn(second.get(await challenge()))).cookie, /=def\./);
+    assert.match(
+      await (await logIn(new Authenticator().get(await challenge()))).text(),
+      /passkey is unknown/,
+    );
+  });
+
+  it("ends a user's sessions and passkeys when their certificate expires", async () => {
+    setUser({ expiresAt: state.now + MINUTE });
+    const session = sessionOf(await register());
+    const stream = await send("/api/watch", undefined, session);
+    state.advance(MINUTE);
+    await assert.rejects(stream.text(), /terminated/);
+    assert.equal(await status("/api/creel/jobs", undefined, session), 401);
+    assert.equal((await logIn(passkey.get(await challenge()))).status, 403);
+  });
+
+  it("keeps a passkey's five latest sessions, and ends only the one that logs out", async () => {
+    const sessions = [sessionOf(await register())];
+    while (sessions.length < 6) sessions.push(sessionOf(await logIn(passkey.get(await challenge()))));
+    const before = state.view;
+    assert.match(
+      (await send("/api/logout", {}, sessions[2])).headers.get("set-cookie") ?? "",
+      /=; Max-Age=0/,
+    );
+    // a manager that lags behind still knows the session
+    state.staleView = before;
+    assert.equal(await status("/api/logout", {}, sessions[2]), 200);
+    const statuses = await Promise.all(sessions.map((each) => status("/api/creel/jobs", undefined, each)));
+    assert.deepEqual(statuses, [401, 200, 401, 200, 200, 200]);
+    const actions = ["register", ...Array(5).fill("login"), "logout"];
+    assert.deepEqual(
+      audited,
+      actions.map((action) => `${action} ana 10.0.0.1`),
+    );
+    state.advance(12 * 60 * MINUTE);
+    await logIn(passkey.get(await challenge()));
+    assert.equal(state.view.of(DASHBOARD_LOGINS).get("abc")?.sessions.length, 1);
+  });
+
+  it("passes on the API's answers and refusals, but no variable's value", async () => {
+    const session = sessionOf(await register());
+    const read = async (path: string, body?: object) => {
+      const response = await send(path, body, session);
+      return `${response.status} ${await response.text()}`;
+    };
+    assert.match(await read("/api/services"), /^200 .*"Env":\["A=<hidden>"\]/);
+    assert.equal(await read("/api/creel/deployments"), '200 [{"Number":7}]');
+    assert.equal(await read("/api/creel/volumes"), '400 {"message":"refused"}');
+    assert.equal(await read("/api/plan", { Kind: "rollback-stack", ID: "shop", To: 1 }), '200 {"Version":7}');
+    assert.equal(state.timers.size, 0);
+  });
+
+  it("stops an action between its calls if the user is replaced", async () => {
+    const session = sessionOf(await register());
+    const methods: unknown[] = [];
+    const replaceUser = ({ method }: IncomingMessage) => {
+      methods.push(method);
+      setUser({ fingerprint: "2" });
+    };
+    api.on("request", replaceUser);
+    await assert.rejects(
+      send("/api/apply", { Kind: "rollback-stack", ID: "shop", To: 1, Version: 7 }, session),
+    );
+    assert.equal(await status("/api/creel/jobs", undefined, session), 401);
+    api.off("request", replaceUser);
+    assert.deepEqual(methods, ["GET"]);
+  });
 
   const endings: [string, () => void, number][] = [
     ["the session expires", () => state.advance(12 * 60 * MINUTE), 401],
