@@ -4,9 +4,11 @@ import {
   formatGeneration,
   headOf,
   isRewound,
+  lastGenerationBefore,
   newLineage,
   parseGeneration,
   relationTo,
+  withGeneration,
 } from "../src/data/lineage.ts";
 import type { Generation, Lineage } from "../src/gen/creel/cluster/v1/lineage.ts";
 
@@ -54,6 +56,40 @@ describe("the lineage of data", () => {
 
   it("descends from its copy on a disk that cannot store generations", () => {
     assert.equal(relationTo(newLineage(2), headOf(fresh)), "descends");
+  });
+
+  it("keeps its branch while one process advances it, so that it does not forget its copies", () => {
+    const known = [{ ...copy, branch: "other", number: 1_000 }];
+    let lineage = copied;
+    for (let i = 0; i < 40; i++) lineage = next(lineage, { known: [...known, headOf(lineage)] });
+    assert.deepEqual([lineage.branches.length, relationTo(lineage, copy)], [1, "descends"]);
+  });
+
+  it("never gives other data the number of a copy", () => {
+    const advance = { now: ++now, branch: "new" };
+    const rewoundUnderProcess = advanced(snapshot, { ...advance, written: copy, known: [] });
+    const withMemory = advanced(snapshot, {
+      ...advance,
+      written: headOf(snapshot),
+      known: [headOf(snapshot), copy],
+    });
+    for (const lineage of [rewoundUnderProcess, withMemory])
+      assert.equal(relationTo(lineage, copy), "diverged");
+  });
+
+  it("takes a copy for unrelated only if it may have forgotten its branch", () => {
+    const late = { origin: 1, branch: "lost", number: 1, time: ++now };
+    const full = restarts(31, snapshot);
+    assert.equal(relationTo(restarts(1, fresh), copy), "diverged");
+    assert.equal(relationTo(full, late), "diverged");
+    assert.equal(relationTo(full, { ...copy, time: 1 }), "diverged");
+    assert.equal(lastGenerationBefore(full, late.time), headOf(snapshot).time);
+  });
+
+  it("drops the history of the data that a restore replaces, and is final only when told so", () => {
+    const restored = withGeneration({ ...copied, isFinal: true }, headOf(newLineage(2)));
+    assert.deepEqual(restored, { origin: 2, branches: [], chosenAt: 0, isFinal: false });
+    assert.equal(fresh.isFinal, false);
   });
 
   it("has generations that survive a tag", () => {
