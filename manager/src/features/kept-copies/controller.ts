@@ -64,16 +64,15 @@ export class KeptCopyController implements Controller {
   async #record(context: ControllerContext, copy: KeptCopy): Promise<void> {
     const { id, nodeId, name, originals, reason, time } = copy;
     const view = context.view();
-    if (this.#absent.has(`${id} ${time}`)) return;
-    // a node that is down cannot tell whether a directory exists
-    const canMeasure = isReady(view.node(nodeId));
-    const measured = canMeasure ? await measure(context, view, copy) : undefined;
-    if (!measured && (canMeasure || isFolder(name))) return void this.#absent.add(`${id} ${time}`);
+    // the copy of a node that has just gone down is discovered again when that returns
+    if (this.#absent.has(`${id} ${time}`) || !isReady(view.node(nodeId))) return;
+    const measured = await measure(context, view, copy);
+    if (!measured) return void this.#absent.add(`${id} ${time}`);
     // a later restore renames a volume that was left on its node
     const left =
       reason === "replaced" ? view.of(KEPT_COPIES).get(keptCopyId(nodeId, originals[0] ?? "")) : undefined;
     const mayExpire = !isFolder(name) && (left ? left.ancestor !== undefined : reason === "left");
-    const { bytes = -1, ancestor } = measured ?? {};
+    const { bytes, ancestor } = measured;
     const next = { ...copy, bytes, time: left?.time ?? time, ancestor: mayExpire ? ancestor : undefined };
     await context.propose([write([KEPT_COPIES.put(next, ABSENT)])]);
   }
