@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { KNOWN_MUTANT, MODULES } from "../src/mutation/modules.ts";
 import { type Mutant, scoreOf } from "../src/mutation/results.ts";
@@ -13,6 +13,15 @@ describe("mutation testing", () => {
       for (const path of tests) assert.ok(existsSync(join(root, path)), path);
     }
     assert.throws(() => rangesOf(root, "tools/src/root.ts#renamed"), /does not declare renamed/);
+  });
+
+  it("covers every file of the roles", () => {
+    const covered = Object.values(MODULES).flatMap(({ sources }) => sources);
+    const files = readdirSync(join(root, "api/src/roles")).map((name) => `api/src/roles/${name}`);
+    assert.deepEqual(
+      files.filter((path) => !covered.includes(path)),
+      [],
+    );
   });
 
   it("counts neither a timeout as caught nor the mutant of a message at all", () => {

@@ -1,5 +1,5 @@
-// The code that mutation testing covers: decisions to delete, overwrite, fence or permit, the updater and the
-// scheduler's filters.
+// The code that mutation testing covers: decisions to delete, overwrite, restore, fence, permit or hide, the
+// updater and the scheduler's filters.
 
 /** Code to mutate, and the tests that must catch the mutants. */
 export interface MutatedModule {
@@ -9,9 +9,18 @@ export interface MutatedModule {
   tests: string[];
 }
 
+const BACKUPS = "manager/src/features/backups";
+const DASHBOARD = "dashboard/server";
 const FAILOVER = "manager/src/features/failover";
 const ROLES = "api/src/roles";
+const ROLE_TESTS = "api/test/roles";
+const STANDBY = "manager/src/features/standby";
 const UPDATER = "manager/src/orchestration/loops/updater";
+
+const inFolder = (folder: string, ...names: string[]): string[] =>
+  names.map((name) => `${folder}/${name}.ts`);
+const testsIn = (folder: string, ...names: string[]): string[] =>
+  names.map((name) => `${folder}/${name}.test.ts`);
 
 export const MODULES: Record<string, MutatedModule> = {
   "backup-retention": {
@@ -46,11 +55,92 @@ export const MODULES: Record<string, MutatedModule> = {
   },
   "deployer-stacks": {
     sources: [`${ROLES}/changes.ts`, `${ROLES}/scope.ts`, `${ROLES}/deployments.ts`],
-    tests: ["api/test/roles/stacks.test.ts", "api/test/roles/objects.test.ts"],
+    tests: testsIn(ROLE_TESTS, "stacks", "objects", "created-paths", "names"),
   },
   "deployer-objects": {
-    sources: [`${ROLES}/objects.ts`, `${ROLES}/volumes.ts`, `${ROLES}/service-spec.ts#inMount`],
-    tests: ["api/test/roles/objects.test.ts", "api/test/roles/stacks.test.ts"],
+    sources: [`${ROLES}/objects.ts`, `${ROLES}/volumes.ts`],
+    tests: testsIn(ROLE_TESTS, "objects", "stacks", "ownership", "manager"),
+  },
+  "deployer-specs": {
+    sources: inFolder(ROLES, "service-spec", "allow-list", "grants", "created-paths", "stack-env"),
+    tests: testsIn(ROLE_TESTS, "specs", "objects", "stacks", "created-paths", "names", "ownership"),
+  },
+  "deployer-names": {
+    sources: inFolder(ROLES, "names", "http-routes", "previews"),
+    tests: testsIn(ROLE_TESTS, "names", "specs", "stacks"),
+  },
+  "deployer-images": {
+    sources: inFolder(ROLES, "images", "claims", "limited-control", "limited-engine", "limited-load"),
+    tests: testsIn(ROLE_TESTS, "ownership", "engine", "images"),
+  },
+  "role-views": {
+    sources: inFolder(
+      ROLES,
+      "redact",
+      "task-errors",
+      "limited-context",
+      "limited-causes",
+      "limited-logs",
+      "limited-monitor",
+      "limited-routes",
+      "limited-volumes",
+    ),
+    tests: testsIn(ROLE_TESTS, "manager", "views", "engine", "ownership"),
+  },
+  "api-access": {
+    sources: ["api/src/access/access.ts", "api/src/access/authorization.ts", "api/src/backend/override.ts"],
+    tests: testsIn(ROLE_TESTS, "calls", "manager"),
+  },
+  owners: {
+    sources: inFolder("shared/src/owners", "owners", "stack-names", "resources"),
+    tests: [...testsIn(ROLE_TESTS, "ownership", "objects", "stacks"), "manager/test/loops/owners.test.ts"],
+  },
+  "dashboard-logins": {
+    sources: [
+      ...inFolder(DASHBOARD, "shared", "passkeys", "sessions", "challenges", "rate-limit", "client"),
+      "shared/src/kinds/dashboard.ts#userOfLogin",
+    ],
+    tests: testsIn("dashboard/test", "client", "shared"),
+  },
+  "dashboard-requests": {
+    sources: inFolder(DASHBOARD, "local", "http", "routes", "actions", "backups"),
+    tests: testsIn("dashboard/test", "actions", "local", "shared"),
+  },
+  "kept-copies": {
+    sources: [
+      ...inFolder("manager/src/features/kept-copies", "rules", "controller", "discover", "feature", "steps"),
+      "manager/src/state/locations/kept-copies.ts",
+    ],
+    tests: testsIn("manager/test/kept-copies", "lifecycle", "controller"),
+  },
+  "standby-disposal": {
+    sources: [
+      `${STANDBY}/disposal.ts`,
+      `${STANDBY}/controller.ts#dispose`,
+      `${STANDBY}/groups.ts#currentCopy`,
+      "manager/src/state/locations/standby-copies.ts",
+    ],
+    tests: ["manager/test/standby/disposal.test.ts"],
+  },
+  lineage: {
+    sources: [
+      "shared/src/data/lineage.ts",
+      ...inFolder(`${BACKUPS}/lineage`, "check", "evidence", "rewinds", "controller"),
+      `${BACKUPS}/continuous/chain-lineage.ts`,
+    ],
+    tests: ["shared/test/lineage.test.ts", "manager/test/backups/lineage.test.ts"],
+  },
+  "node-copies": {
+    sources: [
+      ...inFolder("worker/src/volumes", "lineage", "kept-copies"),
+      "worker/src/volumes/standby/store.ts#folderOf,recordsIn,listCopies,measure,completeGeneration,removeAllBut,prune",
+      "worker/src/volumes/standby/shrink.ts#findShrunk",
+    ],
+    tests: testsIn("worker/test", "standby-shrink", "copies"),
+  },
+  "restore-planner": {
+    sources: inFolder(`${BACKUPS}/plan`, "planner", "newer-data", "histories", "standby", "catalog"),
+    tests: testsIn("manager/test/backups", "restore-source", "catalog", "planner"),
   },
   "scheduler-filters": {
     sources: ["manager/src/orchestration/scheduler/filters.ts"],
