@@ -34,6 +34,7 @@ describe("a deployer", () => {
     ["updateService", { id: `${stack}_web`, spec: spec(`${stack}_web`) }],
     ["restartService", `${stack}_web`],
     ["restartReplica", { id: `${stack}_web`, slot: 1 }],
+    ["changeRunState", { id: `${stack}_web`, action: "stop" }],
     ["wakeService", `${stack}_web`],
     ["removeService", `${stack}_web`],
     ["runJob", `${stack}_web`],

@@ -93,7 +93,10 @@ export const MODULES: Record<string, MutatedModule> = {
   },
   owners: {
     sources: inFolder("shared/src/owners", "owners", "stack-names", "resources"),
-    tests: [...testsIn(ROLE_TESTS, "ownership", "objects", "stacks"), "manager/test/loops/owners.test.ts"],
+    tests: [
+      ...testsIn(ROLE_TESTS, "owners", "ownership", "objects", "stacks"),
+      "manager/test/loops/owners.test.ts",
+    ],
   },
   "dashboard-logins": {
     sources: [
