@@ -6,10 +6,8 @@ use std::path::Path;
 
 use crate::error::{EngineError, Result};
 
-/// The newest version that this engine reads.
-const FORMAT: u64 = 2;
-/// That of a new data root. creeld raises it with the cluster's version.
-const INITIAL_FORMAT: u64 = 1;
+/// The version that this engine writes. Change it only together with a conversion.
+const FORMAT: u64 = 1;
 
 /// Whether no engine has used this data root yet.
 pub fn is_new(data_root: &Path) -> bool {
@@ -42,7 +40,7 @@ fn mark(path: &Path) -> Result<()> {
     let failed = |e| EngineError::io(format_args!("write {}", path.display()), e);
     let new = path.with_extension("new");
     let mut file = fs::File::create(&new).map_err(failed)?;
-    writeln!(file, "{INITIAL_FORMAT}").map_err(failed)?;
+    writeln!(file, "{FORMAT}").map_err(failed)?;
     file.sync_all().map_err(failed)?;
     fs::rename(&new, path).map_err(failed)
 }
@@ -58,11 +56,9 @@ mod tests {
         check(root.path()).unwrap();
         assert_eq!(fs::read_to_string(root.path().join("format")).unwrap(), "1\n");
         fs::write(root.path().join("format"), "2\n").unwrap();
-        check(root.path()).unwrap();
-        fs::write(root.path().join("format"), "3\n").unwrap();
         let text = check(root.path()).unwrap_err().to_string();
         assert!(
-            text.contains("newer Creel (format 3; this version supports 2)"),
+            text.contains("newer Creel (format 2; this version supports 1)"),
             "{text}"
         );
         fs::write(root.path().join("format"), "nonsense").unwrap();

@@ -221,7 +221,7 @@ mod tests {
     fn chosen(narrow: fn(&mut BuildCacheFilter), all: bool, keep_bytes: i64) -> String {
         let mut filter = BuildCacheFilter::default();
         narrow(&mut filter);
-        let (records, filter) = (records(), CacheFilter::new(Some(filter), &[]).unwrap());
+        let (records, filter) = (records(), CacheFilter::new(Some(filter)).unwrap());
         let chosen = choose(&records, &filter, all, keep_bytes);
         chosen
             .into_iter()
@@ -240,10 +240,5 @@ mod tests {
         assert_eq!(chosen(|f| f.shared = Some(true), true, 0), "c");
         assert_eq!(chosen(|f| f.unused_since_seconds = Some(1), false, 0), "eba");
         assert_eq!(chosen(|f| f.unused_since_seconds = Some(0), false, 0), "");
-    }
-
-    #[test]
-    fn filters_of_an_earlier_release_are_not_ignored() {
-        assert!(CacheFilter::new(None, &[b"until".to_vec()]).is_err());
     }
 }
