@@ -13,7 +13,17 @@ const BASELINE = "released.binpb";
 /** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
 const RENAMED = new Map<string, string>([]);
 /** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
-const UNUSED = new Set<string>([]);
+const UNUSED = new Set<string>([
+  ...[
+    "Reach",
+    "ReachRequest",
+    "ReachReply",
+    "ListeningPorts",
+    "ListeningPortsRequest",
+    "ListeningPortsReply",
+  ],
+  "Resolve",
+]);
 
 const DELETED = /Previously present (?:RPC|message|enum) "([\w.]+)".* was deleted/;
 const BUF_FOUND_BREAKS = 100;

@@ -116,24 +116,17 @@ export class SimulatedProxy implements HttpProxy {
         );
         done(null, { answers: answers.flat() });
       },
-      reach: ({ request: { taskId } }, done) =>
-        done(null, {
-          obstacle: answerOf(this.#engine, taskId, this.#random) === REFUSED ? "it does not listen" : "",
-        }),
       whichRun: ({ request }, done) => {
         const running = this.#engine.unresponsive ? [] : this.#engine.running();
         done(null, { ids: request.ids.filter((id) => running.includes(id)) });
       },
-      listeningPorts: (_, done) => done(null, { ports: [80] }),
       countVisits: (_, done) =>
         done(null, { tasks: Object.assign({}, ...this.#visits.values().map(({ tasks }) => tasks)) }),
     };
     server.add(NodeProxyService, proxy, { report: managers, log: managers });
     server.add(NodeChecksService, checks, {
       ask: managers,
-      reach: managers,
       whichRun: managers,
-      listeningPorts: managers,
       countVisits: managers,
     });
   }

@@ -102,7 +102,9 @@ export class VolumeSteps {
       case "offer": {
         const bytes = contents.get(`${name}/${kind.value.volume}`) ?? 0;
         const at = Math.round(this.#world.time.now);
-        return { offered: { ticket: "", at, bytes, changed: Buffer.alloc(0), allChanged: true, labels: {} } };
+        return {
+          offered: { relayTicket: "", at, bytes, changed: Buffer.alloc(0), allChanged: true, labels: {} },
+        };
       }
       case "copy":
         contents.set(scratch(kind.value.volume), kind.value.offered?.bytes ?? -1);

@@ -163,13 +163,6 @@ describe("a volume transfer between two nodes", () => {
       assert.equal(offered.allChanged, false);
     });
 
-  it("passes through creeld if a node has an older release", async () => {
-    await pass("target", { relayTicket: undefined });
-    assert.ok(fs.readFileSync(fileOf("target")).equals(CONTENT));
-    assert.ok(!Buffer.concat(sent).includes(WORDS));
-    assert.ok(accepted.bytesWritten > CONTENT.length);
-  });
-
   it("requires the ticket, and the node to which it was issued", async () => {
     await assert.rejects(pass("other"), { code: "remote_unreachable" });
     await assert.rejects(pass("target", { relayTicket: "0".repeat(32) }), { code: "remote_unreachable" });
@@ -192,7 +185,7 @@ describe("a volume transfer between two nodes", () => {
     for (const program of ["relay client", "relay server", "--daemon"])
       assert.ok(seen.includes(program), program);
     const forms = (["latin1", "hex", "base64"] as const).map((form) => secret.toString(form));
-    for (const key of [offered.ticket, offered.relayTicket ?? "", ...forms]) assert.ok(!seen.includes(key));
+    for (const key of [offered.relayTicket ?? "", ...forms]) assert.ok(!seen.includes(key));
   });
 
   for (const [lack, option] of Object.entries({ blocks: "size=1m", inodes: "nr_inodes=2" }))

@@ -41,7 +41,8 @@ import { awaitFreedPorts } from "../networks/freed-ports.ts";
 import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
-import { EnvValues, ignoredValues } from "../stacks/stack-env.ts";
+import { refuseOldClient } from "../stacks/old-clients.ts";
+import { EnvValues } from "../stacks/stack-env.ts";
 import { readStack } from "../stacks/stack-request.ts";
 import { checkStackVolumes } from "../volumes/stack-volumes.ts";
 import { dockerHandlers } from "./docker.ts";
@@ -113,6 +114,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   ): Promise<T> {
     const view = await currentView();
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
+    refuseOldClient(view, stack, body);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env, stack);
       const ineffective = body.Strict ? await ineffectiveIn(deploy, true) : [];
@@ -120,7 +122,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
         throw new CreelError("ineffective_settings", {
           settings: ineffective.map((text) => `\n  ${text}`).join(""),
         });
-      return await use(deploy, [...warnings, ...ignoredValues(view, deploy.stack, body)], external);
+      return await use(deploy, warnings, external);
     });
   }
 

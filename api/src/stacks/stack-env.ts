@@ -125,15 +125,6 @@ export class EnvValues {
   }
 }
 
-/** A warning for a client of an earlier release, which substitutes the variables itself. */
-export function ignoredValues(view: ClusterView, stack: string, { ValuesFrom }: DeployBody): string[] {
-  return ValuesFrom || envOf(view, stack).length === 0
-    ? []
-    : [
-        "WARNING: this deployment does not use the values of creel env: that needs a client of release 0.4.0 or newer",
-      ];
-}
-
 /** Substitutes only in the value of `NAME=value`, since the name is shown in plans and to viewers. */
 function afterName(fill: Fill): Fill {
   return (entry) => {

@@ -108,7 +108,6 @@ export function startImageExchange(
         manifest: MEMBERS,
         read: MEMBERS,
         find: MANAGERS,
-        resolve: MANAGERS,
         fetch: MANAGERS,
       };
       server.add(FastNodeImagesService, service, rules);

@@ -54,14 +54,6 @@ export async function filterRunningTasks(ids: string[], engine: EngineClient): P
   return ids.filter((id) => running.has(id));
 }
 
-/** Empty if the task does not run. */
-export async function listeningPorts(taskId: string, { containers }: EngineClient): Promise<number[]> {
-  const options = { timeoutMs: TIMEOUT_MS };
-  const [container] = (await containers.list({ all: false, labels: { [TASK_LABEL]: taskId } }, options))
-    .containers;
-  return container ? (await containers.listening({ id: container.id }, options)).ports : [];
-}
-
 function toLocalTask(
   id: string,
   { id: containerId, spec, state, endpoints, mergedExposedPorts }: Container,

@@ -5,7 +5,7 @@ import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluste
 import { type NodeActivityServer, NodeActivityService } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
-import { filterRunningTasks, listeningPorts } from "./local-tasks.ts";
+import { filterRunningTasks } from "./local-tasks.ts";
 import type { ProxySupervisor } from "./supervisor.ts";
 
 /** Serves the RPCs with which managers query this node's proxy and probe its tasks. */
@@ -18,16 +18,12 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
   server.add(NodeProxyService, service, { report: managers, log: managers });
   const checks: NodeChecksServer = {
     ask: unary(async (request) => ({ answers: await proxy.checks.probeSeries(request) })),
-    reach: unary(async (request) => ({ obstacle: await proxy.checks.unreachableReason(request) })),
     whichRun: unary(async (request) => ({ ids: await filterRunningTasks(request.ids, engine) })),
-    listeningPorts: unary(async (request) => ({ ports: await listeningPorts(request.taskId, engine) })),
     countVisits: unary(async () => ({ tasks: await proxy.visits() })),
   };
   server.add(NodeChecksService, checks, {
     ask: managers,
-    reach: managers,
     whichRun: managers,
-    listeningPorts: managers,
     countVisits: managers,
   });
   const activity: NodeActivityServer = {

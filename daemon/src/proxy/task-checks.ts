@@ -1,13 +1,7 @@
 import { type Clock, elapsed, type Logger, sleep } from "@creel/shared";
 import { describeCheckResponse } from "@creel/shared/checks";
 import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  type Answer,
-  type AskRequest,
-  type Check,
-  Outcome,
-  type ReachRequest,
-} from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type Answer, type AskRequest, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { checksOf, policyOfTask } from "@creel/shared/policy";
 import { conditionText, portCondition } from "@creel/shared/port-condition";
@@ -16,7 +10,7 @@ import { sendHttpProbe } from "./http-probe.ts";
 import { findTask, type LocalTask, unroutableReason } from "./local-tasks.ts";
 
 /** Probe timeouts. While a task is not ready, each timeout doubles the next, as a first page may be slow. */
-const PROBE_TIMEOUT_MS = { first: 5_000, only: 10_000, longest: 80_000 };
+const PROBE_TIMEOUT_MS = { first: 5_000, longest: 80_000 };
 /** Failures are not reported during this time, which a normal start needs. */
 const QUIET_MS = 3_000;
 /** If only some ports respond, the task counts as ready after this time, so that a broken port does not block the others. */
@@ -85,17 +79,8 @@ export class TaskChecks {
     }
   }
 
-  /** Explains why a running task fails one of the checks. Empty if it passes or has exited. */
-  async unreachableReason({ taskId, checks }: ReachRequest): Promise<string> {
-    const local = await this.#find(taskId);
-    if (!local) return "";
-    const probes = await probePorts(local, checks, PROBE_TIMEOUT_MS.only);
-    const failed = probes.find(({ result }) => result?.outcome !== Outcome.OUTCOME_ANSWERED);
-    return failed ? (await describeFailure(local, failed, this.#dependencies)).text : "";
-  }
-
-  /** Sends a series of probes sequentially. Returns no results if the task is not running or not routable. */
-  async probeSeries({ taskId, check, count, stopsAtError }: AskRequest): Promise<Answer[]> {
+  /** Sends a series of probes sequentially, up to the first error. Returns no results if the task is not running or not routable. */
+  async probeSeries({ taskId, check, count }: AskRequest): Promise<Answer[]> {
     const { clock } = this.#dependencies;
     const local = await this.#find(taskId);
     if (!local || !check || unroutableReason(local, check.port) !== "") return [];
@@ -108,7 +93,7 @@ export class TaskChecks {
         PROBE_TIMEOUT_MS.first,
       );
       results.push({ ...result, isHealthy: local.isHealthy });
-      if (stopsAtError && (result.status === 0 || result.status === 429 || result.status >= 500)) break;
+      if (result.status === 0 || result.status === 429 || result.status >= 500) break;
     } while (results.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
     return results;
   }

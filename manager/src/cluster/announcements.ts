@@ -41,7 +41,7 @@ export async function announce(
 ): Promise<void> {
   async function notify(node: Node, managers: string[]): Promise<void> {
     using peer = openNode<AnnouncementsServer>(peers, AnnouncementsService, node, CALL_TIMEOUT_MS);
-    // the node is down or of an older release; the next round tries again
+    // the node is down; the next round tries again
     await peer.calls.announce({ managers }).catch(() => {});
   }
   while (!signal.aborted) {

@@ -1,5 +1,5 @@
-// Encodes a service's backends for one network. A balancer lists the backends that are right for all of its ports, which is all that
-// nodes of earlier releases read. Pools are added only for the ports that differ from that list.
+// Encodes a service's backends for one network. A balancer lists the backends that are right for all of its ports.
+// Pools are added only for the ports that differ from that list.
 
 import { maxOf } from "@creel/shared";
 import type { PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";

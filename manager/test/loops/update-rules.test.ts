@@ -241,9 +241,9 @@ describe("an update whose new task listens only on localhost", () => {
   }
 
   it("rolls back after 45 s instead of pausing, if the port is down", () => {
-    const [{ state, insteadOfPause, portTrial }, ms] = failure(1);
+    const [{ state, insteadOfPause, failure: cause }, ms] = failure(1);
     assert.deepEqual([state, insteadOfPause, ms], ["rollback_started", true, 45_000]);
-    assert.match(portTrial?.obstacle ?? "", /localhost|127\.0\.0\.1/);
+    assert.match(cause ?? "", /localhost|127\.0\.0\.1/);
   });
 
   it("pauses after 45 s if another replica serves the port", () => {

@@ -93,7 +93,7 @@ export class ProbedCluster extends Cluster {
       const open = this.ports(task.spec.container.image);
       if (!open || !isLive(task) || task.containerId === "" || open.join() === task.listeners?.open.join())
         continue;
-      const listeners = { open, loopback: [], stopped: [], exposed: [], openedAfter: {} };
+      const listeners = { open, loopback: [], stopped: [], exposed: [] };
       const running = awaitsPorts(task) && {
         state: TaskState.TASK_STATE_RUNNING,
         err: "",

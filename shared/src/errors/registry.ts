@@ -439,6 +439,10 @@ export const ERRORS = {
     text: "{what} needs a newer release of Creel on these nodes: {nodes}",
     hint: "run creel cluster upgrade, and remove the nodes that will not return with creel node rm",
   },
+  client_too_old: {
+    ...PRECONDITION,
+    text: "this deployment would {harm}: use creel {oldest} or newer, or send {field} to the REST API",
+  },
   node_too_old: {
     ...PRECONDITION,
     text: "Creel on {node} is too old for this cluster: install {version} or newer there",

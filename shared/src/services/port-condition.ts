@@ -9,7 +9,7 @@ export type PortCondition = "serving" | "unknown" | "loopback" | "stopped" | "cl
 
 /** The listener state of a task. */
 export interface ObservedTask {
-  readonly listeners?: Omit<TaskListeners, "openedAfter"> | undefined;
+  readonly listeners?: TaskListeners | undefined;
 }
 
 /** Port 0 means the image's only exposed port. A stopped task keeps its last condition. */

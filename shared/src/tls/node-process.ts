@@ -24,7 +24,7 @@ export async function isOtherProcessAt(
   try {
     return (await peer.calls.identify({})).processId !== processId;
   } catch (error) {
-    // Silence is no evidence. A release before 0.7.0 answers that it lacks the method.
+    // Silence is no evidence. A process that answers that it lacks the method is another one.
     return isCreelError(error, "peer_outdated");
   }
 }

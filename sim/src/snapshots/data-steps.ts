@@ -193,7 +193,7 @@ export class DataSteps {
       case "capture": {
         const version = newId(this.#world.random);
         disk.mirrors.set(name, { ...structuredClone(this.volume(machine, name)), version });
-        return { captured: Captured.fromPartial({ version, offers: [{ at: now, ticket: version }] }) };
+        return { captured: Captured.fromPartial({ version, offers: [{ at: now, relayTicket: version }] }) };
       }
       case "version":
         return { message: disk.mirrors.get(name)?.version ?? "" };
@@ -230,7 +230,7 @@ export class DataSteps {
     const name = copy.sources[0]?.name ?? "";
     const source = this.#world.machines.find(({ id, isRunning }) => id === copy.sourceNodeId && isRunning);
     const mirror = source && this.diskOf(source).mirrors.get(name);
-    if (!mirror || !next || mirror.version !== offers[0]?.ticket) throw missing("the offer");
+    if (!mirror || !next || mirror.version !== offers[0]?.relayTicket) throw missing("the offer");
     const last = complete(disk, copy);
     const stored = { ...structuredClone(mirror), record: next, isPending: true };
     disk.standby.getOrInsert(copy.id, new Map()).set(generation, stored);

@@ -146,12 +146,6 @@ async function withDetails(
   // only a running task with secrets has the folder
   for (const id of await readdir(folder).catch(() => []))
     container.secrets[id] = sha256((await readSmallFile(join(folder, id))) ?? "");
-  for (const line of Config.Env ?? []) {
-    const [, name, value = ""] = /^([^=]+)=(.*)$/s.exec(line) ?? [];
-    if (!name) continue;
-    container.env[name] = sha256(value);
-    if (image?.Config?.Env?.includes(line)) container.imageEnv.push(name);
-  }
   const { Name, MaximumRetryCount } = HostConfig.RestartPolicy;
   return {
     ...container,

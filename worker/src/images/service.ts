@@ -43,11 +43,6 @@ export function nodeImagesService(options: NodeImagesOptions): NodeImagesServer 
     }),
     manifest: authorized(({ name, digest }) => images.getManifest({ ref: `${name}@${digest}` })),
     find: authorized(async ({ ref }) => ({ images: await findImages(images, ref, options.usedTags) })),
-    resolve: authorized(async ({ ref }) => {
-      const { repoDigests } = await images.inspect({ ref });
-      if (repoDigests.length > 0) throw new CreelError("no_such_image", { ref });
-      return await images.getManifest({ ref });
-    }),
     read: (call) =>
       finish(
         call,

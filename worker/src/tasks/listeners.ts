@@ -100,7 +100,6 @@ export class ListenerWatch {
             loopback: loopback.slice(0, MAX_PORTS.other),
             stopped: isRunning && before ? this.#stoppedPorts(before, new Set(open)) : [],
             exposed: exposedPorts(container).slice(0, MAX_PORTS.other),
-            openedAfter: {},
             hasHealthCheck: Boolean(container.state?.health),
           };
     if (isDeepStrictEqual(before, this.#current)) return;

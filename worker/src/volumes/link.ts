@@ -1,9 +1,9 @@
-// The transport between the rsyncs of two nodes: `creel-engine relay` on each, or creeld itself if one runs an older release.
+// The transport between the rsyncs of two nodes: `creel-engine relay` on each.
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Duplex } from "node:stream";
 import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { connectForHandOver, connectForTransfer, type HandedOver } from "@creel/shared/tls";
+import { connectForHandOver, type HandedOver } from "@creel/shared/tls";
 import type { VolumeEnvironment } from "./environment.ts";
 import { type ProgramOptions, startProgram } from "./programs.ts";
 
@@ -21,36 +21,19 @@ export async function openLink(
   { fromAddr, fromNodeId, offered }: Pick<Copy, "fromAddr" | "fromNodeId" | "offered">,
   onReceived: (bytes: number) => void,
 ): Promise<RsyncConnection> {
-  if (offered.relayTicket !== undefined) {
-    const connection = await connectForHandOver(fromAddr, identity, fromNodeId, offered.relayTicket);
-    return {
-      shell: `sh -c 'exec "$ENGINE" relay server' sh`,
-      options: {
-        env: { ENGINE: engineBinary },
-        descriptor: connection.descriptor,
-        onStart(rsync) {
-          const lines = createInterface({ input: handOverTo(rsync, connection) });
-          // rsync reports a relay that has exited
-          lines.on("line", (line) => onReceived(Number(line))).on("error", () => {});
-        },
-      },
-      close: connection.release,
-    };
-  }
-  const socket = await connectForTransfer(fromAddr, identity, fromNodeId);
+  const connection = await connectForHandOver(fromAddr, identity, fromNodeId, offered.relayTicket ?? "");
   return {
-    shell: "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh",
+    shell: `sh -c 'exec "$ENGINE" relay server' sh`,
     options: {
+      env: { ENGINE: engineBinary },
+      descriptor: connection.descriptor,
       onStart(rsync) {
-        const channel = rsync.stdio[3] as Duplex;
-        channel.on("error", () => {});
-        socket.once("close", () => channel.end());
-        socket.write(offered.ticket);
-        socket.pipe(channel).pipe(socket);
-        socket.on("data", () => onReceived(socket.bytesRead));
+        const lines = createInterface({ input: handOverTo(rsync, connection) });
+        // rsync reports a relay that has exited
+        lines.on("line", (line) => onReceived(Number(line))).on("error", () => {});
       },
     },
-    close: () => socket.destroy(),
+    close: connection.release,
   };
 }
 

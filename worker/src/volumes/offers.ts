@@ -1,13 +1,12 @@
 // The sending side of a volume move. An offer lets one other node read a volume with rsync, authorized by a random ticket.
 
-import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { messageOf, type Timer } from "@creel/shared";
 import type { Offer, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { acceptHandOver } from "@creel/shared/tls";
+import { acceptHandOver, type HandedOver } from "@creel/shared/tls";
 import { serveBlocks } from "./blocks.ts";
 import { changesOf } from "./changes.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
@@ -33,7 +32,7 @@ const WITH_BIND_MOUNT = [
   "sh",
 ];
 
-type Tickets = Pick<Offered, "ticket" | "relayTicket" | "blockTicket">;
+type Tickets = Pick<Offered, "relayTicket" | "blockTicket">;
 
 interface OpenOffer extends Tickets {
   nodeId: string;
@@ -90,7 +89,7 @@ export class VolumeOffers {
   #add(path: string, nodeId: string, data?: string, wrapper: string[] = []): Tickets {
     const { random, runDir } = this.#environment;
     const randomId = () => Buffer.from(random.bytes(TICKET_LENGTH / 2)).toString("hex");
-    const tickets = { ticket: randomId(), relayTicket: randomId(), blockTicket: data && randomId() };
+    const tickets = { relayTicket: randomId(), blockTicket: data && randomId() };
     mkdirSync(runDir, { recursive: true, mode: 0o700 });
     // not named after a ticket, since all users of the machine see rsync's arguments
     const file = join(runDir, `rsyncd-${randomId()}.conf`);
@@ -116,20 +115,9 @@ export class VolumeOffers {
       timer.cancel();
       const offers = [...this.#open].filter((offer) => offer.nodeId === nodeId);
       const relayed = offers.find((offer) => offer.relayTicket === ticket);
-      const piped = offers.find((offer) => offer.ticket === ticket);
       const byBlocks = offers.find((offer) => offer.blockTicket === ticket);
       if (byBlocks?.data) void this.#sendBlocks(socket, byBlocks, byBlocks.data);
-      else if (relayed)
-        acceptHandOver(socket, (connection) =>
-          this.#send(socket, relayed, (rsync) =>
-            startRelay(this.#environment.engineBinary, rsync, connection),
-          ),
-        );
-      else if (piped)
-        this.#send(socket, piped, (rsync) => {
-          socket.pipe(rsync.stdin);
-          return rsync.stdout.pipe(socket);
-        });
+      else if (relayed) acceptHandOver(socket, (connection) => this.#send(socket, relayed, connection));
       else if (!attempt(() => fallback(ticket))) socket.destroy();
     };
     socket.on("readable", onReadable);
@@ -161,11 +149,20 @@ export class VolumeOffers {
     this.#renew(offer);
   }
 
-  /** Starts rsync, which runs until the stream that `join` returns has closed. */
-  #send(socket: Duplex, offer: OpenOffer, join: (rsync: ChildProcessWithoutNullStreams) => Duplex): void {
+  /** Starts rsync and its relay, which run until the connection has closed. */
+  #send(socket: Duplex, offer: OpenOffer, connection: HandedOver): void {
     const command = ["rsync", "--server", "--daemon", `--config=${offer.file}`, "--log-file=/dev/null", "."];
     const rsync = attempt(() => startProgram([...offer.wrapper, ...command]));
-    const link = rsync && attempt(() => join(rsync.on("error", () => socket.destroy())));
+    const { engineBinary } = this.#environment;
+    const link =
+      rsync &&
+      attempt(() =>
+        startRelay(
+          engineBinary,
+          rsync.on("error", () => socket.destroy()),
+          connection,
+        ),
+      );
     const end = () => {
       socket.destroy();
       rsync?.kill("SIGKILL");

@@ -12,7 +12,6 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { ClusterServer } from "@creel/shared/tls";
-import { tooOldError } from "@creel/shared/version";
 import { acceptPlace } from "./accept.ts";
 import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
@@ -222,8 +221,6 @@ class StepRunner {
           offered: path ? Offered.fromPartial(this.offers.addFolder(path, offerTo)) : undefined,
         };
       }
-      case "backUpVolume":
-        throw tooOldError(["a manager"]);
       case "backUpVolumes":
         return await serialized(() => backUpVolumes(context, this.#mirrors, repository(), kind.value));
       case "listAnonymous":

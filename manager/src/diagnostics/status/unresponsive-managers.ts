@@ -72,7 +72,7 @@ async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
   try {
     return (await peer.calls.session({})).connected;
   } catch {
-    // the node is unreachable, or runs an earlier release
+    // the node is unreachable
     return false;
   }
 }

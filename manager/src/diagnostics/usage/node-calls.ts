@@ -61,7 +61,6 @@ export function grpcCodeOf(error: unknown): unknown {
 
 function reasonOf(error: unknown): string {
   const code = grpcCodeOf(error);
-  if (code === status.UNIMPLEMENTED) return "an older release of Creel";
   if (isCreelError(error, "engine_unresponsive") || isCreelError(error, "engine_unavailable"))
     return "creel-engine is not responding";
   return code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED ? "no answer" : messageOf(error);

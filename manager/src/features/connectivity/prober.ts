@@ -6,9 +6,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
-import { status } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
-import { grpcCodeOf } from "../../diagnostics/usage/node-calls.ts";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
 import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import { ProbeTargets } from "./targets.ts";
@@ -37,7 +35,7 @@ export interface ConnectivityReport {
   encryptedBlocked: string[];
   /** The engine did not respond, so overlay connectivity is unknown. */
   lacksEngine: boolean;
-  /** By how much its clock is ahead of the leader's; absent for an older node. */
+  /** By how much its clock is ahead of the leader's. */
   clockOffsetMs?: number | undefined;
 }
 
@@ -74,8 +72,6 @@ export class ConnectivityProber {
         using peer = openNode<NodePathsServer>(peers, NodePathsService, node, TIMEOUT_MS);
         reply = await peer.calls.try({ addrs: probed.map(nodeAddress) });
       } catch (error) {
-        // Older releases do not implement the probes.
-        if (grpcCodeOf(error) === status.UNIMPLEMENTED) return;
         logger.debug({ node: node.id, error: messageOf(error) }, "a node has not tried its paths");
         survey.silent.push(node.id);
         return;

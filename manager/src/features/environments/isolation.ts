@@ -58,7 +58,7 @@ function check(
   wanted: Use[],
   accepted: () => Use[],
 ): void {
-  // A client of release 0.4.0 does not send what its environments share, and checks that itself.
+  // A stored source without `sharing` does not say what the environments share, until its next deployment.
   if (wanted.length === 0 || (source?.environment && !source.sharing)) return;
   const others = view.list(STACK_RECORDS).filter((each) => each.id !== stack && each.source?.environment);
   if (others.length === 0) return;

@@ -23,14 +23,14 @@ export const PREVIEW_REMOVAL: ProcedureType<"removal"> = {
     { name: "nodes", perform: clearNodes },
     { name: "records", advance: forgetPreview },
   ],
-  // A leader of release 0.4.0 may have finished it, and the name may be a new preview's by now.
+  // The preview may be gone, and the name may be a new preview's by now.
   isObsolete({ view, procedure, data }) {
     const preview = previewOf(view, procedure.subject);
     return preview?.state !== "removing" || preview.meta.createdAt !== data.previewCreatedAt;
   },
 };
 
-/** Starts a removal for each preview that is marked for one. A leader of release 0.4.0 sets and follows only that mark. */
+/** Starts a removal for each preview that is marked for one. */
 export const previewRemovals: Loop = (view) => {
   const isCovered = (stack: string) =>
     removalsOf(view, stack).some(({ removal }) => removal?.previewCreatedAt !== undefined);

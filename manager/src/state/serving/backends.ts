@@ -85,7 +85,7 @@ export class ServiceBackends {
     return backends;
   }
 
-  /** The backends where one list must do for all ports, as in DNS and on nodes of earlier releases. */
+  /** The backends where one list must do for all ports, as in DNS. */
   ofAllPorts(): Cohort[] {
     return this.#servingAll(() => true);
   }

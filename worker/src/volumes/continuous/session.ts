@@ -51,7 +51,7 @@ export async function runSession(
   try {
     await withPeriodicCheck(scope, 500, check, async (context) => {
       // test the connection before creating a container
-      (await dial(context, access)).destroy();
+      await testConnection(context, access);
       const links = new Set<Socket>();
       listener.on("connection", (client) => {
         client.on("error", () => client.destroy());
@@ -91,38 +91,28 @@ export async function runSession(
   }
 }
 
-/** Relays a client to the database until the context aborts. creeld copies the bytes itself only for a 0.4.0 peer. */
+/** Relays a client to the database until the context aborts. */
 async function link(context: StepContext, access: DatabaseAccess, client: Socket): Promise<Duplex> {
   const { identity, engineBinary, signal } = context;
-  if (access.relayTicket !== undefined) {
-    const connection = await connectForHandOver(access.addr, identity, access.nodeId, access.relayTicket);
-    return addAbortSignal(
-      signal,
-      startRelay(engineBinary, { stdin: client, stdout: client }, connection, ["server"]),
-    );
-  }
-  const socket = await dial(context, access);
-  client.pipe(socket).pipe(client);
-  client.once("close", () => socket.destroy());
-  return socket.once("close", () => client.end());
+  const connection = await connectForHandOver(access.addr, identity, access.nodeId, access.relayTicket ?? "");
+  return addAbortSignal(
+    signal,
+    startRelay(engineBinary, { stdin: client, stdout: client }, connection, ["server"]),
+  );
 }
 
-/** Opens a connection to the database, which is closed when the context aborts. */
-async function dial(
+/** Throws unless the database accepts a connection. */
+async function testConnection(
   { identity, signal }: StepContext,
   { addr, nodeId, ticket }: DatabaseAccess,
-): Promise<Duplex> {
-  const socket = await connectForTransfer(addr, identity, nodeId);
-  const end = () => socket.destroy();
-  signal.addEventListener("abort", end);
-  socket.once("close", () => signal.removeEventListener("abort", end));
-  if (signal.aborted) end();
-  socket.write(ticket);
+): Promise<void> {
+  const socket = addAbortSignal(signal, await connectForTransfer(addr, identity, nodeId));
+  socket.on("error", () => {}).write(ticket);
   const isConnected = await new Promise<boolean>((resolve) => {
     socket.once("readable", () => resolve(socket.read(1) !== null));
     socket.once("close", () => resolve(false));
   });
+  socket.destroy();
   signal.throwIfAborted();
   if (!isConnected) throw permanentError("the database is not accepting connections");
-  return socket;
 }

@@ -104,11 +104,8 @@ export class WalSources {
     if (socket.destroyed) return void server.destroy();
     socket.once("close", () => server.destroy());
     server.once("error", () => socket.destroy());
-    if (!handsOver) {
-      socket.write(CONNECTED);
-      socket.pipe(server).pipe(socket);
-      return;
-    }
+    // the plain ticket only tests the connection
+    if (!handsOver) return void socket.resume().end(CONNECTED);
     // Unless commits are synchronous, WAL is batched: each send costs both nodes a wake-up, and the receiver a disk write.
     const args = source.synchronous ? ["client"] : ["client", "--batch"];
     const connection = await new Promise<HandedOver>((resolve) => acceptHandOver(socket, resolve));

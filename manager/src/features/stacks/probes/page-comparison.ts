@@ -12,7 +12,7 @@ const ATTEMPTS = 3;
 /** Smaller differences are noise. */
 const SLOWER = { times: 10, ms: 250 };
 
-/** A node of 0.4.0 reports only the status. */
+/** Whether the probe read the response, and has more than its status. */
 const wasRead = ({ ms }: Page): boolean => ms > 0;
 
 function isError({ isRoute }: Check, { status }: Page, before: Page | undefined): boolean {

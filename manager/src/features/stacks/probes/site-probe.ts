@@ -276,7 +276,7 @@ function affectsVisitors(view: StoreView, deployment: Deployment): boolean {
   );
 }
 
-/** Whether a task does not report its listening sockets, as on a node of an older release. */
+/** Whether a task does not report its listening sockets. */
 const isUnobserved = (view: StoreView, service: Service): boolean =>
   readyTasks(view, service).fresh.some(({ listeners }) => !listeners);
 

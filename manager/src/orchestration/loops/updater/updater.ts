@@ -235,8 +235,7 @@ function pauseOrRollBack(
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
     : `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
-  if (portError)
-    status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle: portError };
+  if (portError) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id };
   const rollsBack =
     failureAction !== "continue" && !isRollback(service) && (action ?? failureAction) === "rollback";
   if (!rollsBack || !service.previousSpec || status.restart) {
