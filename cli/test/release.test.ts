@@ -4,7 +4,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Node } from "@creel/shared/api/nodes";
 import { OLDEST_PEER } from "@creel/shared/version";
-import { requireUpgradePath } from "../src/commands/cluster/upgrade.ts";
+import { remainingNodes, requireUpgradePath } from "../src/commands/cluster/upgrade.ts";
 import { startDrain } from "../src/commands/node/drain.ts";
 import { planRemoval, removeStack } from "../src/commands/stack/remove.ts";
 import { queryNodePaths } from "../src/commands/stack/up/inspect.ts";
@@ -77,14 +77,30 @@ describe("cluster upgrade", () => {
     }) as Node;
   const manager = node("new", OLDEST_PEER, {});
 
+  const down = (ready: Node): Node => ({ ...ready, Status: { ...ready.Status, State: "down" } });
+
   it("rejects a manager that is too old", () => {
     const nodes = [manager, node("old", TOO_OLD, {})];
-    assert.throws(() => requireUpgradePath(nodes, nodes), UPGRADE_ADVICE);
+    assert.throws(() => requireUpgradePath(nodes), UPGRADE_ADVICE);
   });
 
-  it("accepts such a worker only if it is upgraded too", () => {
-    const nodes = [manager, node("old", TOO_OLD)];
-    requireUpgradePath(nodes, nodes);
-    assert.throws(() => requireUpgradePath(nodes, [manager]), UPGRADE_ADVICE);
+  it("rejects such a worker too, unless it is down", () => {
+    const old = node("old", TOO_OLD);
+    assert.throws(() => requireUpgradePath([manager, old]), UPGRADE_ADVICE);
+    requireUpgradePath([manager, down(old)]);
+  });
+
+  it("ends with what each remaining node needs", () => {
+    const nodes = [
+      node("a", "9.0.0"),
+      node("b", OLDEST_PEER),
+      down(node("c", OLDEST_PEER)),
+      down(node("d", TOO_OLD)),
+    ];
+    assert.deepEqual(remainingNodes(nodes, "9.0.0"), [
+      `b still runs ${OLDEST_PEER}, so the features of 9.0.0 are off: upgrade it too`,
+      `c still runs ${OLDEST_PEER}, so the features of 9.0.0 are off: upgrade it when it is back, or run creel node rm c`,
+      `d runs ${TOO_OLD}, and stays down until you install 9.0.0 there and reboot it`,
+    ]);
   });
 });

@@ -185,10 +185,14 @@ export async function onAll<T, R>(items: T[], work: (item: T) => Promise<R>): Pr
   return results.map((each) => (each as PromiseFulfilledResult<R>).value);
 }
 
-/** Keeps connections to the machines open during `work`. Connects sequentially, since ssh may prompt for each. */
+/**
+ * Keeps connections to the machines open during `work`. Connects sequentially, since ssh may prompt for each. A machine that does
+ * not answer is an error, unless it `mayBeOff`.
+ */
 export async function withMachines<T>(
   targets: SshTarget[],
   work: (machines: Machine[]) => Promise<T>,
+  mayBeOff: (target: SshTarget) => boolean = () => false,
 ): Promise<T> {
   const machines: Machine[] = [];
   const problems: string[] = [];
@@ -196,7 +200,7 @@ export async function withMachines<T>(
     for (const target of targets)
       await Machine.connect(target).then(
         (machine) => machines.push(machine),
-        (error: Error) => problems.push(error.message),
+        (error: Error) => mayBeOff(target) || problems.push(error.message),
       );
     throwAll(problems);
     return await work(machines);

@@ -41,6 +41,8 @@ export interface NodeRestartContext {
   nodeId: string | undefined;
   /** The version that the node must run afterwards. */
   version?: string;
+  /** The ids of nodes that need not be ready, unless it is their turn. */
+  absent?: string[];
   report: Report;
 }
 
@@ -108,12 +110,17 @@ export async function restartNodeSafely(
   return dns?.warning;
 }
 
-const firstNodeProblem = async (cluster: Client): Promise<string | undefined> =>
-  (await cluster.call("GET /nodes")).map(nodeReadinessProblem).find(Boolean);
+async function firstNodeProblem(cluster: Client, ignored: string[]): Promise<string | undefined> {
+  const nodes = await cluster.call("GET /nodes");
+  return nodes
+    .filter(({ ID }) => !ignored.includes(ID))
+    .map(nodeReadinessProblem)
+    .find(Boolean);
+}
 
-/** Waits until all nodes are ready, and this node runs no member of a service that is already missing one. */
+/** Waits until the other nodes are ready, and this node runs no member of a service that is already missing one. */
 async function waitUntilSafeToRestart(
-  { verb, cluster, machine, options, report }: NodeRestartContext,
+  { verb, cluster, machine, options, report, absent = [] }: NodeRestartContext,
   nodeId: string,
   renewPause?: () => Promise<void>,
 ): Promise<void> {
@@ -131,13 +138,13 @@ async function waitUntilSafeToRestart(
   await waitUntilNoProblem(
     cluster,
     Math.min(timeoutOf(options), 30_000),
-    () => firstNodeProblem(cluster),
+    () => firstNodeProblem(cluster, [...absent, nodeId]),
     (problem) => `${describeStop(problem)}: bring that node back or remove it, and run the command again`,
   );
 }
 
 async function restartNode(
-  { verb, cluster, machine, version, options, report }: NodeRestartContext,
+  { verb, cluster, machine, version, options, report, absent = [] }: NodeRestartContext,
   restart: () => Promise<void>,
 ): Promise<void> {
   const before = await servicesOf(cluster);
@@ -155,7 +162,8 @@ async function restartNode(
       await machine.client.call("POST /swarm/unlock", { body: { UnlockKey } });
     if (Swarm.LocalNodeState !== "active" || Swarm.Error)
       return `it is ${Swarm.LocalNodeState} in the cluster ${Swarm.Error ?? ""}`.trim();
-    return (await firstNodeProblem(cluster)) ?? findRegression(before, await servicesOf(cluster));
+    const ignored = absent.filter((id) => id !== Swarm.NodeID);
+    return (await firstNodeProblem(cluster, ignored)) ?? findRegression(before, await servicesOf(cluster));
   };
   await waitUntilNoProblem(
     cluster,

@@ -100,6 +100,8 @@ export interface Cluster extends Stored {
   DefaultAddrPool: string[];
   SubnetSize: number;
   DataPathPort: number;
+  /** The release whose features the cluster offers. It rises when the last node is upgraded. Absent: 0.7.0. */
+  ClusterVersion?: string;
 }
 
 /** The cluster with its join tokens. */

@@ -1,13 +1,15 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
-import { isVersionTooOld, tooOldError } from "@creel/shared/version";
+import { isVersionTooOld, tooOldError, VERSION } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { gatherFacts, type MachineFacts } from "../../machines/facts.ts";
 import { install, prepareSystem } from "../../machines/install.ts";
 import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
+import { sshTargetOf } from "../../machines/nodes.ts";
 import type { Package, PackageSource } from "../../machines/package.ts";
 import { packageOption, packageSource } from "../../machines/package-sources.ts";
 import { MachineLines, type Report } from "../../machines/progress.ts";
@@ -39,8 +41,12 @@ export function upgrade(command: Command, bind: Bind): void {
   packageOption(rollingOptions(command)).action(
     bind(async (context: Context, named: string[], o: UpgradeOptions) => {
       const source = await packageSource(o.package);
-      await withMachines(await rollingTargets("upgrade", named, context), (machines) =>
-        upgradeAll(context, machines, source, o),
+      const targets = await rollingTargets("upgrade", named, context);
+      const absent = named.length > 0 ? [] : (await context.client.call("GET /nodes")).filter(isAbsent);
+      await withMachines(
+        targets,
+        (machines) => upgradeAll(context, machines, source, o),
+        (target) => absent.some((node) => isDeepStrictEqual(sshTargetOf(node), target)),
       );
     }),
   );
@@ -73,15 +79,15 @@ async function upgradeAll(
       .filter((step) => step.info && !nodeOf(step))
       .map(({ machine }) => `${machine.name} is not a node of this cluster: remove it from the list`),
   );
-  requireUpgradePath(
-    nodes,
-    steps.flatMap((step) => nodeOf(step) ?? []),
-  );
-  // Machines whose creeld is not running go first.
-  const rank = (step: UpgradeStep): number => (step.info ? restartOrder(nodeOf(step)!) : -1);
-  const pending = steps.filter((step) => !isUpToDate(step)).sort((a, b) => rank(a) - rank(b));
-  for (const step of steps)
-    lines.of(step.machine.name)(pending.includes(step) ? "waiting" : `already runs ${step.package.version}`);
+  requireUpgradePath(nodes);
+  // Nodes that are down go first, since the others may have to wait for them.
+  const rank = (step: UpgradeStep): number => {
+    const node = nodeOf(step);
+    return node && node.Status.State !== "down" ? restartOrder(node) : -1;
+  };
+  const pending = steps.filter((step) => !skipReason(step)).sort((a, b) => rank(a) - rank(b));
+  for (const step of steps) lines.of(step.machine.name)(skipReason(step) ?? "waiting");
+  const absent = nodes.filter(isAbsent).map(({ ID }) => ID);
   const warnings: string[] = [];
   for (const step of pending)
     await lines.on(step.machine.name, async (report) => {
@@ -94,6 +100,7 @@ async function upgradeAll(
           machine,
           nodeId: info?.Swarm.NodeID,
           version: pack.version,
+          absent,
           report,
         },
         () => install(machine, facts, pack, report),
@@ -101,29 +108,45 @@ async function upgradeAll(
       warnings.push(...(await prepareSystem(step.machine, step.facts)));
       report(`runs ${step.package.version}`);
     });
+  const version = steps[0]?.package.version ?? VERSION;
+  warnings.push(...remainingNodes(await clusterFor().call("GET /nodes"), version));
   for (const warning of warnings) context.warn(`Warning: ${warning}`);
-  const skipped = nodes.length - steps.length;
-  context.print(
-    `\nUpgraded ${plural(pending.length, "node")}.${skipped > 0 ? ` Skipped ${plural(skipped, "node")} not listed.` : ""}`,
-  );
+  context.print(`\nUpgraded ${plural(pending.length, "node")}.`);
 }
 
-/**
- * Throws if a node with an unsupported release would run alongside an upgraded manager. Listed workers are exempt, because they
- * are upgraded first.
- */
-export function requireUpgradePath(nodes: Node[], listed: Node[]): void {
-  const blocking = nodes
-    .filter(
-      ({ Status, Description }) =>
-        Status.State === "ready" && isVersionTooOld(Description.Engine?.EngineVersion),
-    )
-    .filter((node) => node.ManagerStatus || !listed.includes(node));
+/** A worker that is down does not stop an upgrade, which restarts no container. A manager does, because of the quorum. */
+const isAbsent = ({ Status, ManagerStatus }: Node): boolean => Status.State === "down" && !ManagerStatus;
+
+/** What is left to do for each node that runs an older release than `version`. */
+export function remainingNodes(nodes: Node[], version: string): string[] {
+  return nodes.flatMap(({ Description: { Hostname, Engine }, Status }) => {
+    const running = Engine?.EngineVersion;
+    if (!running || compareNatural(running, version) >= 0) return [];
+    if (isVersionTooOld(running))
+      return `${Hostname} runs ${running}, and stays down until you install ${version} there and reboot it`;
+    const remedy =
+      Status.State === "down"
+        ? `upgrade it when it is back, or run creel node rm ${Hostname}`
+        : "upgrade it too";
+    return `${Hostname} still runs ${running}, so the features of ${version} are off: ${remedy}`;
+  });
+}
+
+/** Throws if the upgraded managers would cut off a node that works now. */
+export function requireUpgradePath(nodes: Node[]): void {
+  const blocking = nodes.filter(
+    ({ Status, Description }) =>
+      Status.State === "ready" && isVersionTooOld(Description.Engine?.EngineVersion),
+  );
   if (blocking.length > 0) throw tooOldError(blocking.map(({ Description }) => Description.Hostname));
 }
 
-const isUpToDate = ({ facts, info, package: pack }: UpgradeStep): boolean =>
-  facts.digest === pack.digest && info?.ServerVersion === pack.version;
+function skipReason({ facts, info, package: pack }: UpgradeStep): string | undefined {
+  if (isVersionTooOld(info?.ServerVersion))
+    return `skipped: an upgrade from ${info?.ServerVersion} needs a reboot`;
+  const isUpToDate = facts.digest === pack.digest && info?.ServerVersion === pack.version;
+  return isUpToDate ? `already runs ${pack.version}` : undefined;
+}
 
 async function planStep(machine: Machine, source: PackageSource, report: Report): Promise<UpgradeStep> {
   report("checking");

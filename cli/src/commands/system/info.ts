@@ -74,6 +74,7 @@ function swarmRows(swarm: Info["Swarm"]): [number, string, string | number][] {
   found.push([1, "Is Manager", String(swarm.ControlAvailable)]);
   if (swarm.ControlAvailable) {
     found.push([1, "ClusterID", swarm.Cluster?.ID ?? ""]);
+    if (swarm.Cluster?.ClusterVersion) found.push([1, "Cluster Version", swarm.Cluster.ClusterVersion]);
     found.push([1, "Managers", swarm.Managers ?? 0], [1, "Nodes", swarm.Nodes ?? 0]);
     const validity = swarm.Cluster?.Spec.CAConfig?.NodeCertExpiry;
     if (validity) found.push([1, "Node Certificate Expiry", humanDuration(validity / 1e6)]);

@@ -64,9 +64,7 @@ export function ongoingCrash(view: StoreView, service: Service | undefined, now:
       task.state === TaskState.TASK_STATE_COMPLETE ||
       (acceptsTraffic(task) && now - task.runningSince > 2 * ranFor + TOLERANCE_MS),
   );
-  return hasRecovered
-    ? undefined
-    : { error: crashed.err, code: errorCodeOf(crashed), exitCode: crashed.exitCode, ranFor };
+  return hasRecovered ? undefined : { code: errorCodeOf(crashed), exitCode: crashed.exitCode, ranFor };
 }
 
 /** Whether a task has crashed as the service did before the deployment, so that a rollback would gain nothing. */
