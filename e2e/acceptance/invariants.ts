@@ -83,7 +83,7 @@ function counted(lines: string[], total: number): string[] {
 export function lossWindows(output: string, ended: number): LossWindow[] {
   const claims = output.matchAll(/^Restoring (.+?) from .*(?:backup \w+ of|up to) (\d{4}-[\d-]+T[\d:]+Z)/gm);
   const points = [...output.matchAll(/^ +(\S+): restores to (\S+Z);/gm)];
-  // 0.4.0 prints one time for all volumes
+  // without WAL, there is one time for all volumes
   return (points.length > 0 ? points : [...claims]).flatMap(([, volumes = "", time = ""]) =>
     volumes.split(" and ").map((volume) => ({ volume, from: Date.parse(time), to: ended })),
   );

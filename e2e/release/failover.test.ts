@@ -7,13 +7,13 @@ import { nodeState, processIds } from "../src/faults/faults.ts";
 import { suspend } from "../src/faults/partial-faults.ts";
 import { startLab } from "../src/lab/temporary-lab.ts";
 import { until } from "../src/wait.ts";
-import { install, RELEASES, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, useRelease } from "./releases.ts";
 
 const NODES = ["node1", "node2", "node3"];
 const WAIT_MS = 400_000;
 
-describe("automatic failover during an upgrade from 0.5.0", function () {
-  const previous = useRelease(RELEASES["0.5.0"]);
+describe("automatic failover during an upgrade from the previous release", function () {
+  const previous = useRelease(PREVIOUS_RELEASE);
   this.timeout(1_800_000);
   let lab: Lab;
   let remove: () => Promise<void>;
@@ -43,7 +43,7 @@ describe("automatic failover during an upgrade from 0.5.0", function () {
   afterEach(() => remove());
 
   for (const isSourceUpgraded of [true, false])
-    it(`fails over ${isSourceUpgraded ? "from this release to 0.5.0" : "from 0.5.0 to this release"}`, async () => {
+    it(`fails over ${isSourceUpgraded ? "from this release to the previous release" : "from the previous release to this release"}`, async () => {
       await upgrade(isSourceUpgraded ? [home] : others);
       const cutAt = Date.now() / 1000;
       lab.cut(home);
@@ -63,7 +63,7 @@ describe("automatic failover during an upgrade from 0.5.0", function () {
       assert.deepEqual(writers(), [next]);
     });
 
-  it("keeps a container of 0.5.0 running while the new creeld and engine hang", async () => {
+  it("keeps a container of the previous release running while the new creeld and engine hang", async () => {
     await upgrade(NODES);
     const before = await processIds(lab, home);
     const repairs = [suspend(lab, home, "creeld"), suspend(lab, home, "engine")];

@@ -1,21 +1,16 @@
 // Builds earlier releases from their commits, and switches a node between releases.
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import { nodeState, type Program, pidOf } from "../src/faults/faults.ts";
 import { until } from "../src/wait.ts";
 
-/** The commits of the releases that tests run. */
-export const RELEASES = {
-  "0.3.0": "93a0e406",
-  "0.4.0": "b7a72e95",
-  "0.5.0": "a8cea428",
-  "0.6.0": "06f1bdb6",
-};
-/** The commit from which the tests with applications upgrade. */
-export const PREVIOUS_RELEASE = RELEASES["0.6.0"];
+/** The commit of the release that works beside this one. */
+export const PREVIOUS_RELEASE = "b4b4b57b";
+/** The commit of the release before that. */
+export const UNSUPPORTED_RELEASE = "06f1bdb6";
 
 const QUICK_BUILD = { CARGO_INCREMENTAL: "0", CARGO_PROFILE_DEV_DEBUG: "0" };
 
@@ -33,11 +28,6 @@ export function buildRelease(commit: string): string {
   });
   // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
   for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
-  // Releases up to 0.4.0 get their Node from an install script, which npm 12 runs only if it is allowed.
-  // Not in .npmrc: npm would export the setting to that script's own `npm install`, which refuses it.
-  const manifest = join(dir, "package.json");
-  const settings = { ...JSON.parse(readFileSync(manifest, "utf8")), allowScripts: { node: true } };
-  writeFileSync(manifest, JSON.stringify(settings, null, 2));
   execFileSync("node", ["tools/setup.mjs", "test"], {
     cwd: dir,
     env: { ...process.env, ...QUICK_BUILD },

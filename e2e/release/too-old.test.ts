@@ -1,106 +1,62 @@
-// An operator skips 0.4.0, and installs this release manually on some nodes of a 0.3.0 cluster.
+// A worker is switched off while its cluster goes through two releases.
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { VERSION } from "@creel/shared/version";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { root } from "../../tools/src/root.ts";
 import { creel, docker } from "../src/clients/cli.ts";
-import { ids, pidOf, runningTasks } from "../src/faults/faults.ts";
+import { nodeState, pidOf } from "../src/faults/faults.ts";
 import { loadTestImages } from "../src/images/images.ts";
 import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { install, RELEASES, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, UNSUPPORTED_RELEASE, useRelease } from "./releases.ts";
 
 const WAIT_MS = 120_000;
-const wayUp = (nodes: string): RegExp =>
-  new RegExp(`Creel on ${nodes} is older than 0.4.0.* client of 0.4.0`);
 
-describe("nodes of 0.3.0 beside this release", function () {
-  const previous = useRelease(RELEASES["0.3.0"]);
+describe("a worker of an unsupported release", function () {
+  const [unsupported, previous] = [useRelease(UNSUPPORTED_RELEASE), useRelease(PREVIOUS_RELEASE)];
   this.timeout(900_000);
-  const fixture = useLab({ nodes: 3, managers: 2, installation: previous });
+  const fixture = useLab({ nodes: 2, managers: 1, installation: unsupported });
   const run = (line: string, node = "node1") => docker(fixture.lab, node).ok(...line.split(" "));
-  const refusal = async (...args: string[]) => (await creel(fixture.lab).fails(...args)).stderr;
-  const containerOn = (node: string) => run("ps -q -f name=web", node);
-  const containers = () => Promise.all(fixture.lab.nodes.map(({ name }) => containerOn(name)));
-  let up: string[];
-  let original: string[];
+  const status = async () => (await creel(fixture.lab).run(["status"])).stdout;
+  const logged = (pattern: RegExp) =>
+    until(
+      `${pattern} in the worker's log`,
+      async () => pattern.test(readFileSync(join(fixture.lab.dir, "node2/creeld.log"), "utf8")),
+      WAIT_MS,
+    );
 
-  async function assertServing(): Promise<void> {
-    for (const { address } of fixture.lab.nodes)
-      for (let i = 0; i < 6; i++) await requestWhoami(address, 8080);
-  }
-
-  before(async () => {
-    await loadTestImages(fixture.lab);
+  it("gets no session, holds nothing back, is named in status, and skips a release with a reboot", async () => {
+    const { lab } = fixture;
+    await loadTestImages(lab);
     await run("service create -q --name web --mode global -p 8080:8080 whoami");
-    const file = join(fixture.lab.dir, "compose.yaml");
-    writeFileSync(file, "services: {app: {image: whoami}}");
-    up = ["up", "-d", "-p", "shop", "-f", file];
-    original = await containers();
-  });
+    await run("run --rm -v notes:/data busybox cp /etc/hostname /data/kept", "node2");
+    const container = await run("ps -q -f name=web", "node2");
+    const { stderr } = await creel(lab).fails("node", "drain", "node2");
+    assert.match(stderr, /Creel on node1 is older than .* first run creel cluster upgrade/);
 
-  async function assertClientRefuses(): Promise<void> {
-    for (const args of [up, ["service", "logs", "web"], ["service", "restart", "web"]])
-      assert.match(await refusal(...args), wayUp("node1"));
-  }
-
-  /** Either manager may win an election, so the old one is restarted until it has lost. */
-  async function assertOldManagerStops(): Promise<void> {
-    const { lab } = fixture;
-    lab.install("node1", root);
-    const restart = (node: string) => lab.exec(node, ["kill", String(pidOf(lab, node, "creeld"))]);
-    restart("node1");
-    await until(
-      "the old manager stops",
-      async () => {
-        if (/upgrade this manager/.test(readFileSync(join(lab.dir, "node2/creeld.log"), "utf8"))) return true;
-        if ((await run("node inspect -f {{.ManagerStatus.Leader}} node2")) === "true") restart("node2");
-        return false;
-      },
-      WAIT_MS,
+    lab.cut("node2");
+    await nodeState(lab, "node1", "node2", "down", WAIT_MS);
+    for (const installation of [previous, root]) await install(lab, "node1", installation, "creeld");
+    await until("the cluster's version", async () =>
+      (await creel(lab).ok("info")).includes(`Cluster Version: ${VERSION}`),
     );
-    await assertServing();
-  }
 
-  async function assertOldWorkerIsReported(): Promise<void> {
-    await install(fixture.lab, "node2", root, "creeld");
-    await until(
-      "status names the worker",
-      async () => wayUp("node3").test((await creel(fixture.lab).run(["status"])).stdout),
-      WAIT_MS,
-    );
-    assert.match(await refusal(...up), wayUp("node3"));
-    await assert.rejects(run("service update -d --force web"), wayUp("node3"));
-    await assert.rejects(run("node promote node3"), wayUp("node3"));
-    assert.deepEqual(await containers(), original);
-    await assertServing();
-  }
+    lab.heal("node2");
+    await logged(/Creel on node2 is too old for this cluster/);
+    assert.match(await status(), /node2 runs a release of Creel that is too old/);
+    assert.equal(await run("node inspect -f {{.Status.State}} node2"), "down");
+    assert.equal(await run("ps -q -f name=web", "node2"), container);
+    await run("service create -q --name other --replicas 2 whoami");
 
-  async function assertOldWorkerRestartsItsTask(): Promise<void> {
-    const running = async () => ids(await runningTasks(fixture.lab, "node1", "web"));
-    const before = await running();
-    await run(`kill ${await containerOn("node3")}`, "node3");
-    await until("a new task runs", async () => (await running()).some((id) => !before.includes(id)), WAIT_MS);
-    assert.notEqual(await containerOn("node3"), "");
-  }
-
-  async function assertUpgradeEndsRefusals(): Promise<void> {
-    const { lab } = fixture;
-    await install(lab, "node3", root, "creeld");
-    await until(
-      "status is clear",
-      async () => !wayUp("node3").test((await creel(lab).run(["status"])).stdout),
-    );
-    await assertServing();
-    await creel(lab).ok(...up);
-  }
-
-  it("are refused with the way to upgrade, and keep serving", async () => {
-    await assertClientRefuses();
-    await assertOldManagerStops();
-    await assertOldWorkerIsReported();
-    await assertOldWorkerRestartsItsTask();
-    await assertUpgradeEndsRefusals();
+    lab.install("node2", root);
+    lab.exec("node2", ["kill", String(pidOf(lab, "node2", "creeld"))]);
+    await logged(/reboot this machine/);
+    await lab.restart("node2");
+    await nodeState(lab, "node1", "node2", "ready", WAIT_MS);
+    await until("it answers", () => requestWhoami(lab.node("node2").address, 8080), WAIT_MS);
+    assert.notEqual(await run("run --rm -v notes:/data busybox cat /data/kept", "node2"), "");
+    assert.doesNotMatch(await status(), /too old/);
   });
 });

@@ -1,28 +1,24 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { OLDEST_PEER, VERSION } from "@creel/shared/version";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
-import { creel, docker } from "../src/clients/cli.ts";
+import { docker } from "../src/clients/cli.ts";
 import { steadyTraffic } from "../src/clients/steady-traffic.ts";
-import { ids, note, runningTasks } from "../src/faults/faults.ts";
+import { ids, nodeState, note, pidOf, processIds, runningTasks } from "../src/faults/faults.ts";
 import { loadTestImages } from "../src/images/images.ts";
 import { recordWire } from "../src/inspect/wire.ts";
 import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { install, RELEASES, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, useRelease } from "./releases.ts";
 
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
 
-for (const version of ["0.6.0", "0.5.0", "0.4.0"] as const)
-  describe(`a cluster of ${version}`, function () {
-    testUpgrade.call(this, RELEASES[version], version);
-  });
-
-function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
-  const previous = useRelease(commit);
+describe("a cluster of the previous release", function () {
+  const previous = useRelease(PREVIOUS_RELEASE);
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
   before("writes the package's files", () => writeTree(current));
@@ -96,7 +92,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     const stop = () => Promise.all(clients.map((end) => end()));
     try {
       for (const node of ORDER) {
-        if (node === ORDER.at(-1) && version === "0.4.0") await assertOldLeaderIsNamed();
+        if (node === ORDER.at(-1)) await downgradeAndUpgrade("node3");
         await install(lab, node, current, "creeld");
         await assertNodesInteroperate();
       }
@@ -124,31 +120,34 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     return wire.includes("PAYLOAD");
   }
 
-  /** Asserts that a setting which a 0.4.0 leader would drop is rejected before it gets there. */
-  async function assertOldLeaderIsNamed(): Promise<void> {
-    const labels = ["--label=creel.http.hosts=shop.internal", "--label=creel.http.http2=false"];
-    const { stderr } = await creel(fixture.lab, "node2").fails(
-      "service",
-      "create",
-      "-d",
-      ...labels,
-      "whoami",
-    );
-    assert.match(stderr, /http2 needs a newer release of Creel on these nodes: node1(?!,)/);
+  const clusterVersion = async () =>
+    (await fixture.lab.rest("node2").get<{ ClusterVersion: string }>("/swarm")).ClusterVersion;
+
+  async function downgradeAndUpgrade(node: string): Promise<void> {
+    assert.equal(await clusterVersion(), OLDEST_PEER);
+    for (const installation of [previous, current]) {
+      await install(fixture.lab, node, installation, "creeld");
+      await assertNodesInteroperate();
+    }
   }
 
-  async function downgradeOneNode(): Promise<void> {
-    await run("service rm vault asker");
-    await run("network rm private");
-    await run("service update -q --force --update-parallelism 0 web");
-    await install(fixture.lab, "node3", previous, "creeld");
-    await assertNodesInteroperate();
-    assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
+  async function assertDowngradeIsRefused(node: string): Promise<void> {
+    const { lab } = fixture;
+    const before = await processIds(lab, node);
+    lab.install(node, previous);
+    lab.exec(node, ["kill", String(pidOf(lab, node, "creeld"))]);
+    const log = () => readFileSync(join(lab.dir, node, "creeld.log"), "utf8");
+    await until("the refusal", async () => /state.json was written by a newer version of Creel/.test(log()));
+    lab.install(node, current);
+    await lab.ready(node);
+    await nodeState(lab, "node1", node, "ready");
+    assert.equal((await processIds(lab, node)).get("/client"), before.get("/client"));
   }
 
-  it("is upgraded under load without a failed request or lost data, and a node can then be downgraded", async function () {
+  it("is upgraded under load without a failed request or lost data, and a node can go back until the last one is upgraded", async function () {
     this.timeout(1_800_000);
     await upgradeUnderLoad();
-    await downgradeOneNode();
+    assert.equal(await clusterVersion(), VERSION);
+    for (const node of ["node4", "node3"]) await assertDowngradeIsRefused(node);
   });
-}
+});

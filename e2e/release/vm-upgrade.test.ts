@@ -6,7 +6,7 @@ import { VmCluster } from "../../tools/src/vm/machines.ts";
 import { steadyTraffic } from "../src/clients/steady-traffic.ts";
 import { note } from "../src/faults/faults.ts";
 import { eventually } from "../src/wait.ts";
-import { RELEASES, useRelease } from "./releases.ts";
+import { PREVIOUS_RELEASE, useRelease } from "./releases.ts";
 import { untilSlowly, VmWorkload } from "./vm-workload.ts";
 
 /** The first manager last. */
@@ -14,10 +14,10 @@ const ORDER = ["vm2", "vm1"];
 /** dpkg waits until creeld is ready. Each poll costs an emulated machine several seconds. */
 const INSTALL = { withinMs: 1_200_000, pollMs: 15_000 };
 
-describe("a cluster of virtual machines with the Debian package of 0.6.0", function () {
+describe("a cluster of virtual machines with the Debian package of the previous release", function () {
   this.timeout(3_600_000);
   this.slow(0);
-  const previous = useRelease(RELEASES["0.6.0"]);
+  const previous = useRelease(PREVIOUS_RELEASE);
   let dir: string;
   let current: string;
   let cluster: VmCluster;

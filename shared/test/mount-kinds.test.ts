@@ -54,7 +54,7 @@ describe("a mount's class", () => {
     assert.ok(!shares(bind("/etc/localtime"), bind("/etc/localtime")));
   });
 
-  it("protects no path that release 0.6.0 backed up", () => {
+  it("protects no path that earlier backups cover", () => {
     const system =
       /^\/(proc|sys|dev|run|var\/run|lib\/modules|var\/lib\/(docker|creel)|etc\/(localtime|timezone))(\/|$)|\.sock(et)?$|^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
     const parents = [

@@ -3,7 +3,7 @@ import { ServiceSpec } from "../src/gen/creel/cluster/v1/objects.ts";
 import { factsIn, labelsFor } from "../src/policy/facts.ts";
 
 describe("a service's facts", () => {
-  it("are stored as the labels that 0.3.0 reads", () => {
+  it("are stored as the labels that stored services have", () => {
     const facts = {
       runOf: "web",
       containerName: "www",

@@ -9,6 +9,7 @@ import {
 import { type SetLeaseRequest, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { DATA_ROOT } from "@creel/shared/places";
+import { VERSION } from "@creel/shared/version";
 import type { LeasedContainers, LeasePorts } from "@creel/worker";
 import { type Engine, TASK_LABEL, volumeFacts } from "@creel/worker";
 import type { Process, VirtualTime } from "./time.ts";
@@ -179,7 +180,7 @@ export class SimulatedEngine {
             hostname: this.#machine,
             platform: { os: "linux", architecture: "x86_64" },
             resources: { nanoCpus: 8e9, memoryBytes: 16e9 },
-            engineVersion: "0.1.0",
+            engineVersion: VERSION,
             plugins: ["Log/json-file", "Network/bridge", "Network/host", "Network/overlay", "Volume/local"],
             port: 2377,
             volumes: [...this.volumes.keys()],

@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
-import { ClonesService } from "@creel/shared/gen/cluster/v1/clones.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Machine } from "../src/machine.ts";
-import type { SimulatedServer } from "../src/rpc.ts";
 import { World } from "../src/world.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
@@ -11,7 +9,6 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
   let world: World;
   let original: Machine;
   let copy: Machine;
-  let servers: SimulatedServer[];
 
   const done = async <T>(work: Promise<T>) => (await world.waitFor(work, 30_000)) as T;
   const leader = () => world.leader() ?? assert.fail("there is no leader");
@@ -32,15 +29,9 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
     await powerOff(machine);
     await start(machine);
   }
-  /** The managers answer as those of 0.6.0 do. */
-  function removeClonesService(): void {
-    for (const server of servers) server.remove(ClonesService);
-  }
 
   beforeEach(async () => {
     world = new World(SEED, { managers: 3, workers: 1 });
-    servers = [];
-    world.rpc.onListen = (server) => servers.push(server);
     await world.setUp();
     original = world.machine("node4");
     const spec = ServiceSpec.fromPartial({
@@ -113,15 +104,6 @@ describe(`a copy of a worker's machine (seed ${SEED})`, () => {
     await world.advance(20_000);
     await powerOff(original);
     assert.deepEqual([copy.isClone, runsOn()], [true, []]);
-  });
-
-  it("stays out under managers of 0.6.0", async () => {
-    removeClonesService();
-    await start(copy);
-    await powerOff(original);
-    assert.deepEqual(runsOn(), []);
-    await start(original);
-    assert.deepEqual(runsOn(), ["node4"]);
   });
 
   it("leaves the status when it leaves the cluster", async () => {

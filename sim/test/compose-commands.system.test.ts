@@ -153,7 +153,7 @@ volumes:
       );
     });
 
-    it("keeps them for a client of 0.5.0, which does not name them", async () => {
+    it("keeps them for a request that does not name them", async () => {
       useVersion(17);
       await deploy();
       const request = { params: { name: "shop" }, body: { Volumes: true, DeclaredVolumes: ["shop_pg17"] } };

@@ -155,7 +155,7 @@ describe(`a standby copy on real disks (seed ${SEED})`, function () {
     assert.deepEqual(describeTree(restored), expected);
   });
 
-  it("follows a source that serves no blocks, as in 0.5.0", async () => {
+  it("follows a source that serves no blocks", async () => {
     start("ext4", 4);
     await nodes.refresh();
     write(table, MB, PAGE);
@@ -243,7 +243,7 @@ describe(`a standby copy on real disks (seed ${SEED})`, function () {
       await lastCopy();
     });
 
-    it("has them in a last copy after a restart of creeld, or a refresh by 0.6.0", async () => {
+    it("has them in a last copy after a restart of creeld, or a refresh without a lineage", async () => {
       fs.rmSync(join(nodes.root, "folders"), { recursive: true });
       swap();
       await lastCopy();

@@ -9,7 +9,7 @@ export function addressOf({ HostIP }: PortConfig): string {
   return HostIP.includes(":") ? `[${HostIP}]` : HostIP;
 }
 
-/** Where a port of a service's `Endpoint` is open. Undefined if the manager does not say, as before 0.7.0. */
+/** Where a port of a service's `Endpoint` is open. Undefined if the daemon does not say, as dockerd. */
 export function familiesOf({ HostIP, IPv6 }: PortConfig): AddressFamily[] | undefined {
   if (HostIP) return [HostIP.includes(":") ? "IPv6" : "IPv4"];
   if (typeof IPv6 !== "boolean") return undefined;

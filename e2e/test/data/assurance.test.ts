@@ -332,7 +332,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await ok("backup", "ls", "-q", "unsure"), good);
   });
 
-  it("files and a dump that are stored as release 0.3.0 did restore [long]", async () => {
+  it("files and a dump without sizes and a restore command are restored [long]", async () => {
     await service("elder", [
       "--label",
       "creel.backup.dump=true",

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { closeSync, constants, openSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { install, useRelease } from "../../release/releases.ts";
+import { install, PREVIOUS_RELEASE, useRelease } from "../../release/releases.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { Project } from "../../src/clients/project.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
@@ -246,9 +246,9 @@ previews: {context: lab, files: compose.yaml, stack: shop-preview, host: "{name}
   });
 });
 
-describe("a cluster whose manager is upgraded, and whose workers still have 0.4.0", function () {
+describe("a cluster whose manager is upgraded, and whose workers have the previous release", function () {
   this.timeout(1_800_000);
-  const fixture = useLab({ nodes: 3, managers: 1, installation: useRelease("b7a72e95") });
+  const fixture = useLab({ nodes: 3, managers: 1, installation: useRelease(PREVIOUS_RELEASE) });
 
   it("restores a lost database with two volumes to its last row", async () => {
     const { lab } = fixture;

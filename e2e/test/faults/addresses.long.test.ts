@@ -148,7 +148,7 @@ describe("a node whose machine gets another address", () => {
       await allIsWell();
     });
 
-    it("is followed by a node that has joined with a release before 0.4.0", async () => {
+    it("is followed by a node whose state does not say which addresses it held", async () => {
       const { lab } = fixture;
       await lab.kill("node2");
       const file = join(lab.dir, "node2/data", STATE_FILE);

@@ -53,7 +53,7 @@ function database(
 function plan(sim: Sim, request: Partial<RestoreVolumeRequest> = {}, more: Partial<Catalog> = {}): string[] {
   const catalog = { ...catalogOf(sim, SNAPSHOTS), pieces: [LOG], ...more };
   const { volumes, replay } = restoreOf(sim.view, { Volume: "data", ...request }, catalog, sim.now);
-  assert.deepEqual(replay, volumes.find((each) => each.replay)?.replay, "a leader of 0.4.0 reads only this");
+  assert.deepEqual(replay, volumes.find((each) => each.replay)?.replay);
   return volumes.map((each) => `${each.snapshot?.id} ${each.points?.reached}/${each.points?.newest}`);
 }
 

@@ -11,6 +11,7 @@ import {
 import { type NodeRole, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApplyRequest, Balancer, Peer } from "@creel/shared/gen/engine/v1/network.ts";
 import { connect, type Identity, LiveIdentity, leaderOf, nodeTlsInfo } from "@creel/shared/tls";
+import { VERSION } from "@creel/shared/version";
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 
 /** A network's endpoints as received by an agent. */
@@ -126,7 +127,7 @@ export class TestAgent {
           hostname: `host${this.#number}`,
           platform: { os: "linux", architecture: "x86_64" },
           resources: { nanoCpus: 4e9, memoryBytes: 8e9, generic: {}, named: {} },
-          engineVersion: "0.1.0",
+          engineVersion: VERSION,
           engineLabels: {},
           listeners: [],
           routedSubnets: [],

@@ -58,7 +58,7 @@ describe("visitors", () => {
   });
 });
 
-describe("a deployment that a 0.4.0 leader has partly executed", () => {
+describe("a deployment whose rollout is stored without a phase", () => {
   for (const ms of [500, 3_000, 15_000])
     it(`completes, and keeps its old tasks for the probation, after ${ms} ms`, async () => {
       const sim = new ProbedCluster(shop(1));

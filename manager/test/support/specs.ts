@@ -13,6 +13,7 @@ import {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { VERSION } from "@creel/shared/version";
 
 const GIB = 2 ** 30;
 
@@ -24,7 +25,7 @@ export function aNode(id: string, change: Partial<Node> = {}): Node {
       hostname: `host-${id}`,
       platform: { os: "linux", architecture: "x86_64" },
       resources: { nanoCpus: 4e9, memoryBytes: 8 * GIB },
-      engineVersion: "0.1.0",
+      engineVersion: VERSION,
       plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
       tunnelKey: Buffer.alloc(32, 1),
       ipv6: true,

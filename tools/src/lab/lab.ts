@@ -389,8 +389,7 @@ export class Lab {
       ["--host", `unix://${this.socket(node.name)}`],
       ["--pidfile", join(home, "creeld.pid")],
       ["--cgroup-parent", `/${this.cgroup}/${node.name}`],
-      // earlier releases lack the flag
-      existsSync(join(home, "creeld")) ? [] : ["--docker-socket", join(home, "docker.sock")],
+      ["--docker-socket", join(home, "docker.sock")],
       savedFlags,
     ].flat();
     const pid = this.#native([

@@ -17,7 +17,7 @@ import { withProgress } from "./progress.mjs";
  * @property {() => string[]} [filesRead] What the tool says it has read. A source that `inputs` does not cover fails the step.
  */
 
-/** Directories that tools fill. They are no inputs: lock files and sources determine their content. Releases up to 0.5.0 built in runtime-native. */
+/** Directories that tools fill. They are no inputs: lock files and sources determine their content. An old checkout may have a target in runtime-native. */
 const DERIVED = /(^|\/)node_modules(\/|$)|^(runtime-native\/)?target(\/|$)/;
 
 /** @type {(path: string, parent: string) => boolean} */

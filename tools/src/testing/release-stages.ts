@@ -31,11 +31,7 @@ const RELEASE_AREAS: Record<string, ReleaseArea> = {
   npm: { files: ["npm"] },
   "git-install": { files: ["install"], needs: [...LAB_NEEDS, ...quickNeeds("install")], alone: true },
   upgrades: {
-    files: [
-      ...["upgrade", "systemd", "applications", "deployers", "moves", "environments", "too-old", "clones"],
-      ...["image-repair", "policy", "mounts", "ports", "balancing", "identity", "migration", "failover"],
-      ...["lineage", "metrics"],
-    ],
+    files: ["upgrade", "systemd", "applications", "stacks", "moves", "failover", "too-old"],
     needs: [
       ...LAB_NEEDS,
       ...LONG_NEEDS,

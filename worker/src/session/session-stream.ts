@@ -100,7 +100,7 @@ export class SessionStream {
     return this.#established;
   }
 
-  /** The Raft term of the leader; undefined before the session is established, or with a leader before 0.7.0. */
+  /** The Raft term of the leader; undefined before the session is established. */
   get term(): number | undefined {
     return this.#term;
   }

@@ -117,7 +117,7 @@ export class TaskRunner {
     const isForgotten =
       (task.status?.state ?? 0) < this.#state || task.status?.checkExit !== this.#status?.checkExit;
     if (this.#status && isForgotten) this.#env.report(task.id, this.#status);
-    // a leader of an older release has dropped the listeners
+    // such managers may also have outdated listeners
     else if (!isDeepStrictEqual(task.status?.listeners, this.#status?.listeners)) this.#reportListeners();
     this.#changed();
   }

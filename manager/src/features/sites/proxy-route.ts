@@ -43,8 +43,8 @@ function callOf(view: StoreView, caller: ServiceSpec, url: ServiceUrl | undefine
 }
 
 /**
- * Forward authentication fails closed: the top-level `allow` denies everyone, and the real list is in `rules`. A proxy of an
- * older release, which ignores `rules` and may still be serving connections, therefore admits nobody.
+ * Forward authentication fails closed: the top-level `allow` denies everyone, and the real list is in `rules`. A proxy
+ * that ignores `rules` therefore admits nobody.
  */
 export function routeOf(
   { route, service }: Claim,

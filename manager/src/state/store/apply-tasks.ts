@@ -176,7 +176,7 @@ export function removeTasks(tx: Transaction, action: RemoveTasks): undefined {
 }
 
 /**
- * Ignores `errCode`, `dataUnchanged` and `listeners`, which older managers drop: all managers must agree on whether a task
+ * Ignores `errCode`, `dataUnchanged` and `listeners`, as stored logs were applied: all managers must agree on whether a task
  * changed.
  */
 function sameStatus(a: TaskRow, b: TaskRow): boolean {

@@ -27,7 +27,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "at once",
   ],
   "image-damaged": [
-    "a task lacks files because Creel 0.5.0 or earlier [unpacked its image incorrectly](storage-drivers.md#images-unpacked-by-earlier-releases)",
+    "a task lacks files because an earlier release [unpacked its image incorrectly](../cluster/upgrade.md#images-unpacked-by-earlier-releases)",
     "at once",
   ],
   "at-maximum": [
@@ -125,7 +125,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "about 30 s",
   ],
   "node-too-old": [
-    "a node runs a release [older than 0.4.0](version-compatibility.md#with-030-and-older)",
+    "a node runs a release that is older than the [cluster version](../cluster/upgrade.md#the-cluster-version)",
     "5 s",
   ],
   "wrong-clock": [

@@ -21,7 +21,7 @@ import { calleeOf } from "../../sites/callees.ts";
 import type { ProbeContext } from "./probe.ts";
 import { probedTask } from "./site-map.ts";
 
-/** A watched page's check is this and the URL. Leaders before 0.7.0 find no such check, and skip the page. */
+/** A watched page's check is this and the URL. */
 const PREFIX = "forward-auth ";
 
 export const isAuthPage = ({ check }: WatchedPage): boolean => check.startsWith(PREFIX);

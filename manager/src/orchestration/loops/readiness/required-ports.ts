@@ -59,7 +59,7 @@ export function awaitedPorts(view: StoreView, service: Service, task: TaskRecord
   return missing.isDeclared && (!missing.isPartial || isLocal) ? missing : undefined;
 }
 
-/** Nodes before 0.7.0 do not report whether the image has a check. */
+/** Until the node has reported, only the spec can tell, and not the image. */
 function hasHealthCheck({ listeners, spec }: TaskRecord): boolean {
   return listeners?.hasHealthCheck ?? (spec.container.healthcheck?.test[0] ?? "NONE") !== "NONE";
 }
