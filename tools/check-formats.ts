@@ -14,18 +14,24 @@ const BASELINE = "released.binpb";
 const RENAMED = new Map<string, string>([]);
 /** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
 const UNUSED = new Set<string>([
-  ...[
-    "Reach",
-    "ReachRequest",
-    "ReachReply",
-    "ListeningPorts",
-    "ListeningPortsRequest",
-    "ListeningPortsReply",
-  ],
-  "Resolve",
+  "NodeChecks.Reach",
+  "ReachRequest",
+  "ReachReply",
+  "NodeChecks.ListeningPorts",
+  "ListeningPortsRequest",
+  "ListeningPortsReply",
+  "NodeImages.Resolve",
+  "DockerContainer.EnvEntry",
+  "TaskListeners.OpenedAfterEntry",
 ]);
 
-const DELETED = /Previously present (?:RPC|message|enum) "([\w.]+)".* was deleted/;
+/** The name of what a line of buf's output reports as deleted, with its service if it is a method. */
+function deletedName(line: string): string {
+  const [, name, service] =
+    /present (?:RPC|message|enum) "([\w.]+)"(?: on service "(\w+)")? was deleted/.exec(line) ?? [];
+  return [service, name].filter(Boolean).join(".");
+}
+
 const BUF_FOUND_BREAKS = 100;
 
 /** Writes the baseline with the current names to a temporary file, so that renamed types are still compared field by field. */
@@ -51,7 +57,7 @@ const { status, stdout, stderr } = spawnBuf(folder, ["breaking", "--against", wr
 const breaks = stdout
   .toString()
   .split("\n")
-  .filter((line) => line !== "" && !UNUSED.has(DELETED.exec(line)?.[1] ?? ""));
+  .filter((line) => line !== "" && !UNUSED.has(deletedName(line)));
 if (breaks.length > 0 || (status !== 0 && status !== BUF_FOUND_BREAKS)) {
   console.error(
     `${breaks.map((line) => `${line}\n`).join("")}${stderr}The check against the last release failed. proto/README.md says what may change.`,

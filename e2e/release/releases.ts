@@ -1,12 +1,14 @@
 // Builds earlier releases from their commits, and switches a node between releases.
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import { nodeState, type Program, pidOf } from "../src/faults/faults.ts";
 import { until } from "../src/wait.ts";
 
+export const VERSION: string = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
+export const PREVIOUS_VERSION = "0.7.0";
 /** The commit of the release that works beside this one. */
 export const PREVIOUS_RELEASE = "b4b4b57b";
 /** The commit of the release before that. */

@@ -1,6 +1,5 @@
 // `creel cluster upgrade` from the package of the previous release, on servers with systemd and sshd.
 import assert from "node:assert/strict";
-import { OLDEST_PEER, VERSION } from "@creel/shared/version";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { debianPackage } from "../../tools/src/lab/servers/package.ts";
 import { creel } from "../src/clients/cli.ts";
@@ -10,7 +9,7 @@ import { loadTestImages } from "../src/images/images.ts";
 import { assertRulesAreReadable } from "../src/inspect/systemd.ts";
 import { useServers } from "../src/lab/servers.ts";
 import { until } from "../src/wait.ts";
-import { PREVIOUS_RELEASE, useRelease } from "./releases.ts";
+import { PREVIOUS_RELEASE, PREVIOUS_VERSION, useRelease, VERSION } from "./releases.ts";
 
 const WAIT_MS = 600_000;
 
@@ -74,7 +73,7 @@ for (const managers of [3, 1])
         await withoutRestartsOrFailures(["node1", "node2"], async () => {
           assert.match(await upgrade(), /node3 still runs .*: upgrade it when it is back/);
         });
-        assert.equal(await clusterVersion(), OLDEST_PEER);
+        assert.equal(await clusterVersion(), PREVIOUS_VERSION);
         await lab.restart("node3");
         await nodeState(lab, "node1", "node3", "ready", WAIT_MS);
         await until("it answers", () => requestWhoami(lab.node("node3").address, 8080), WAIT_MS);

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { VERSION } from "@creel/shared/version";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { root } from "../../tools/src/root.ts";
 import { creel, docker } from "../src/clients/cli.ts";
@@ -10,7 +9,7 @@ import { nodeState, pidOf } from "../src/faults/faults.ts";
 import { loadTestImages } from "../src/images/images.ts";
 import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { install, PREVIOUS_RELEASE, UNSUPPORTED_RELEASE, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, UNSUPPORTED_RELEASE, useRelease, VERSION } from "./releases.ts";
 
 const WAIT_MS = 120_000;
 

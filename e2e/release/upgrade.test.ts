@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { OLDEST_PEER, VERSION } from "@creel/shared/version";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { docker } from "../src/clients/cli.ts";
@@ -12,7 +11,7 @@ import { loadTestImages } from "../src/images/images.ts";
 import { recordWire } from "../src/inspect/wire.ts";
 import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { install, PREVIOUS_RELEASE, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, PREVIOUS_VERSION, useRelease, VERSION } from "./releases.ts";
 
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
@@ -124,7 +123,7 @@ describe("a cluster of the previous release", function () {
     (await fixture.lab.rest("node2").get<{ ClusterVersion: string }>("/swarm")).ClusterVersion;
 
   async function downgradeAndUpgrade(node: string): Promise<void> {
-    assert.equal(await clusterVersion(), OLDEST_PEER);
+    assert.equal(await clusterVersion(), PREVIOUS_VERSION);
     for (const installation of [previous, current]) {
       await install(fixture.lab, node, installation, "creeld");
       await assertNodesInteroperate();
