@@ -1,4 +1,4 @@
-import { retryOutOfSequence } from "@creel/shared";
+import { CreelError, retryOutOfSequence } from "@creel/shared";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
 import type { PlannedCluster } from "../backend/backend.ts";
@@ -23,6 +23,10 @@ export async function limitedControl(
   });
   const reply = await state.control(request);
   const after = objectClaims(scope, request, reply.id);
-  if (after.length > 0) await state.control(write(after));
+  if (after.length > 0)
+    await state.control(write(after)).catch((cause: unknown) => {
+      // the object exists already, so this must not read as a refusal
+      throw new CreelError("proposal_dropped", {}, { cause });
+    });
   return reply;
 }
