@@ -91,7 +91,11 @@ export class Locations {
     // A task that ended without a container left no data. That is certain only if its node is ready.
     const isAbandoned = ({ settled, nodeId }: VolumeCopy) =>
       !settled && isReady(view.node(nodeId)) && !tasks.some((t) => t.nodeId === nodeId && occupiesNode(t));
-    return [...copies.values()].filter((copy) => !isAbandoned(copy)).map((copy) => this.#trimUsers(copy));
+    // An ended task must not bring back the record of a volume that the user has removed.
+    const isRemoved = (copy: VolumeCopy) => !record && !this.#refresh(name, copy);
+    return [...copies.values()]
+      .filter((copy) => !isAbandoned(copy) && !isRemoved(copy))
+      .map((copy) => this.#trimUsers(copy));
   }
 
   /** Reassigns the copy if its machine left and rejoined, which gives it a new node id but the same volumes. */
