@@ -16,8 +16,8 @@ export interface Environment {
   raft: RaftTransport;
   logChecker: LogChecker;
   logger: Logger;
-  /** Receives the body of each webhook request. */
-  onWebhook(body: string): void;
+  /** Receives the body of each webhook request, and returns the error if it fails. */
+  onWebhook(body: string): string | undefined;
   /** Ends the simulation as failed. */
   fail(reason: string): void;
 }

@@ -398,8 +398,8 @@ export class Machine {
           removeTree: async () => disk.wipe(),
         },
         callWebhook: async ({ body = "" }) => {
-          this.#env.onWebhook(body);
-          return undefined;
+          const message = this.#env.onWebhook(body);
+          return message === undefined ? undefined : { message };
         },
         issueCertificate: async (_root, _csr, subject) => `the certificate of ${subject.nodeId}`,
         raftTransport: (id) => wires.transport(process, this.addr, id),

@@ -26,6 +26,8 @@ export class VolumeSteps {
   hanging: StandbyStep["action"] | undefined;
   /** The standby actions requested so far. */
   readonly standbyActions = new Set<StandbyStep["action"]>();
+  /** The size that a backup records for a content; 0 is unknown. */
+  bytesOf: (content: number) => number = () => 0;
   /** The stamp that a standby copy records when it captures a volume. */
   stampOf: (volume: string) => number = () => 0;
   /** The stamp of each content that has come from a standby copy. */
@@ -68,7 +70,8 @@ export class VolumeSteps {
     const store = (as: RepositorySnapshot | undefined): RepositorySnapshot[] => {
       const content = contents.get(`${name}/${as?.volume}`) ?? 0;
       const id = String(snapshots.length + 1).padStart(8, "0");
-      if (as) snapshots.push({ ...as, id, time: Math.round(this.#world.time.now), method: "pause", content });
+      const [time, bytes] = [Math.round(this.#world.time.now), this.bytesOf(content)];
+      if (as) snapshots.push({ ...as, id, time, method: "pause", bytes, content });
       return snapshots.slice(-1);
     };
     switch (kind?.$case) {

@@ -36,6 +36,8 @@ export class World {
   readonly machines: Machine[];
   /** What the managers have sent to webhooks. */
   readonly webhookBodies: string[] = [];
+  /** While it is set, webhooks fail. */
+  webhookError: string | undefined;
   readonly #env: Environment;
   readonly #size: Size;
   readonly #heartbeatMs: number;
@@ -60,7 +62,7 @@ export class World {
       raft: new RaftTransport(this.network),
       logChecker: this.logChecker,
       logger: pino({ level: "info", base: null, timestamp: false }, logStream),
-      onWebhook: (body) => this.webhookBodies.push(body),
+      onWebhook: (body) => this.webhookError ?? void this.webhookBodies.push(body),
       fail,
     };
     this.machines = Array.from(
@@ -195,7 +197,7 @@ export class World {
           heartbeatPeriod: this.#heartbeatMs,
         },
         rootCa: {
-          certificate: text("root"),
+          certificate: text(""),
           key: text("key"),
           workerToken: WORKER_TOKEN,
           managerToken: MANAGER_TOKEN,

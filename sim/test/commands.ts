@@ -8,7 +8,7 @@ import type { Clock } from "@creel/shared";
 import type { RestKey } from "@creel/shared/api/rest";
 import type { CallArguments, ResolvedCall } from "@creel/shared/client/calls";
 import { Command } from "commander";
-import { type ClusterBackend, createApi, type EngineBackend } from "../../api/src/mod.ts";
+import { type ApiContext, type ClusterBackend, createApi, type EngineBackend } from "../../api/src/mod.ts";
 import { apiContext, noCluster } from "../../api/test/support.ts";
 import type { DefineCommand } from "../../cli/src/command.ts";
 import type { Context } from "../../cli/src/context.ts";
@@ -27,6 +27,7 @@ const RESET_MS = 100;
 /** Stand-ins for what the simulated machines lack. */
 export interface Surroundings {
   engine?: EngineBackend;
+  stackTags?: ApiContext["stackTags"];
   findImages?: ClusterBackend["findImages"];
 }
 
@@ -83,7 +84,11 @@ export class SimulatedClient extends Client {
   }
 }
 
-async function serve(machine: Machine, clock: Clock, { engine, ...cluster }: Surroundings): Promise<Server> {
+async function serve(
+  machine: Machine,
+  clock: Clock,
+  { engine, stackTags, ...cluster }: Surroundings,
+): Promise<Server> {
   const { id, manager } = machine;
   const context = apiContext(engine, {
     ...noCluster,
@@ -96,7 +101,7 @@ async function serve(machine: Machine, clock: Clock, { engine, ...cluster }: Sur
       control: (request) => manager.control(request),
     }),
   });
-  return (await createApi({ ...context, clock })).server();
+  return (await createApi({ ...context, clock, ...(stackTags && { stackTags }) })).server();
 }
 
 /** Runs a command against a machine's manager, and adds what it prints to `lines`. */

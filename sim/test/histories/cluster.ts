@@ -1,14 +1,12 @@
-import { unary } from "@creel/shared";
 import type { Service } from "@creel/shared/api/services";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { NodeStacksService, PathList } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { errorText } from "../../../cli/src/error.ts";
 import type { Machine } from "../../src/machine.ts";
 import { VolumeSteps } from "../../src/volume-steps.ts";
 import { type Size, World } from "../../src/world.ts";
-import { runCommandLine, SimulatedClient } from "../commands.ts";
-import { engineApi } from "./engine-api.ts";
+import { runCommandLine, SimulatedClient, type Surroundings } from "../commands.ts";
+import { engineApi, serveStacks } from "./engine-api.ts";
 import { formatStep, type Step } from "./history.ts";
 import type { Observation, Outcome } from "./observation.ts";
 import { Programs } from "./programs.ts";
@@ -30,25 +28,26 @@ const ACTIVE_UPDATES = ["updating", "rollback_started"];
 export class Cluster {
   readonly world: World;
   readonly programs: Programs;
+  /** A loop of the leader undoes its own changes, so the cluster never settles. */
+  writesWithoutEnd = false;
+  readonly #images: Surroundings;
   readonly #registry = new Registry();
   readonly #repository = new Repository();
   readonly #clients = new Map<Machine, SimulatedClient>();
   /** Until then, a crash or power cut keeps the cluster busy. */
   #disturbedUntil = 0;
 
-  constructor(seed: number, size: Size) {
+  /** `images`: what the nodes have built. */
+  constructor(seed: number, size: Size, images: Omit<Surroundings, "engine"> = {}) {
+    this.#images = images;
     this.world = new World(seed, size, HEARTBEAT_MS);
     this.programs = new Programs(this.world, new VolumeSteps(this.world));
     for (const machine of this.world.machines) this.programs.runOn(machine);
     const { onListen } = this.world.rpc;
     this.world.rpc.onListen = (server) => {
       onListen(server);
-      const roles = [NodeRole.NODE_ROLE_MANAGER];
-      const handlers = {
-        findPaths: unary(async () => PathList.fromPartial({})),
-        keepImages: unary(async () => ({ missing: [] })),
-      };
-      server.add(NodeStacksService, handlers, { findPaths: roles, keepImages: roles });
+      const machine = this.world.machine(server.process.machine);
+      serveStacks(server, machine, this.#repository.homeOf(machine.name));
     };
   }
 
@@ -108,7 +107,8 @@ export class Cluster {
     } else if (verb === "power-off") {
       if (named && !isManager(named)) named.powerOff();
       this.#disturbedUntil = world.time.now + NODE_DOWN_MS;
-    } else if (verb === "power-on") named?.start();
+    } else if (verb === "empty") for (const each of world.machines) this.programs.empty(each, args[0] ?? "");
+    else if (verb === "power-on") named?.start();
     else throw new Error(`unknown step: ${verb}`);
     return 0;
   }
@@ -118,6 +118,7 @@ export class Cluster {
       machine,
       () =>
         new SimulatedClient(this.world, machine, {
+          ...this.#images,
           engine: engineApi(machine, this.#registry, this.programs),
         }),
     );
@@ -132,8 +133,8 @@ export class Cluster {
     while (world.time.now < Math.min(busyAt + quietMs(), began + SETTLE_TIMEOUT_MS) && !world.failure) {
       const entries = world.logChecker.entryCount;
       await world.advance(1_000);
-      if (world.logChecker.entryCount > entries + MAX_ENTRIES_PER_SECOND)
-        world.fail("the leader writes without end");
+      this.writesWithoutEnd = world.logChecker.entryCount > entries + MAX_ENTRIES_PER_SECOND;
+      if (this.writesWithoutEnd) break;
       if (this.#isBusy()) busyAt = world.time.now;
     }
     const observed = await world.waitFor(this.#observe(busyAt < world.time.now), 60_000);

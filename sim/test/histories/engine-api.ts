@@ -1,9 +1,13 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, unary } from "@creel/shared";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { StackResourcesService, type WantedVolumes } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { NodeStacksService, PathList } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineBackend } from "../../../api/src/mod.ts";
 import { unavailableEngine } from "../../../api/test/support.ts";
 import type { Machine } from "../../src/machine.ts";
+import type { SimulatedServer } from "../../src/rpc.ts";
 import type { Programs } from "./programs.ts";
 import type { Registry } from "./registry.ts";
 
@@ -53,4 +57,32 @@ export function engineApi(machine: Machine, registry: Registry, programs: Progra
     get: (unavailable, service: keyof EngineBackend) =>
       Object.setPrototypeOf(calls[service] ?? {}, unavailable[service]),
   });
+}
+
+/** Answers the leader's questions before a deployment. The node has no paths outside of `home`. */
+export function serveStacks(server: SimulatedServer, { engine }: Machine, home: string): void {
+  const roles = [NodeRole.NODE_ROLE_MANAGER];
+  server.add(
+    NodeStacksService,
+    {
+      findPaths: unary(async ({ paths }: PathList) =>
+        PathList.fromPartial({ paths: paths.filter((path) => path.startsWith(`${home}/`)) }),
+      ),
+      keepImages: unary(async () => ({ missing: [] })),
+    },
+    { findPaths: roles, keepImages: roles },
+  );
+  server.add(
+    StackResourcesService,
+    {
+      compareVolumes: unary(async ({ volumes }: WantedVolumes) => ({
+        volumes: volumes
+          .filter(({ name }) => engine.volumes.has(name))
+          .map(({ name }) => ({ name, otherDriver: false, otherOptions: [] })),
+      })),
+      removeOldImages: unary(async () => ({})),
+      removePreview: unary(async () => ({ removed: [] })),
+    },
+    { compareVolumes: roles, removeOldImages: roles, removePreview: roles },
+  );
 }

@@ -7,6 +7,8 @@ import { splitPair } from "./history.ts";
 
 /** How long the image `late` takes to listen. */
 const LATE_MS = 15_000;
+const DATA_BYTES = 100e6;
+const EMPTY_BYTES = 4_096;
 
 /** One start of a container. */
 export interface Replica {
@@ -20,6 +22,8 @@ export interface Replica {
   env: Record<string, string>;
   /** Its volume, with the writes that it found there and the one that it added. */
   data?: { volume: string; found: number[]; wrote: number };
+  /** It has a runtime of its own, or another container's network. */
+  isIsolated: boolean;
   isRebalanced: boolean;
   startedAt: number;
   /** Infinite if it never does. */
@@ -43,6 +47,7 @@ export class Programs {
   constructor(world: World, steps: VolumeSteps) {
     this.#world = world;
     this.#lastWrites = steps.contents;
+    steps.bytesOf = (write) => (write > 0 ? DATA_BYTES : EMPTY_BYTES);
   }
 
   runOn(machine: Machine): void {
@@ -63,9 +68,13 @@ export class Programs {
     this.filled.set(volume, this.#write(machine, volume));
   }
 
-  removeVolume({ name, engine }: Machine, volume: string): void {
-    engine.volumes.delete(volume);
+  empty({ name }: Machine, volume: string): void {
     this.#lastWrites.delete(`${name}/${volume}`);
+  }
+
+  removeVolume(machine: Machine, volume: string): void {
+    machine.engine.volumes.delete(volume);
+    this.empty(machine, volume);
   }
 
   #write(machine: Machine, volume: string): number {
@@ -90,6 +99,7 @@ export class Programs {
     let start: string | undefined;
     const replica: Replica = {
       ...{ service, number: Number(number) || 0, node: machine.name, image, digest, env },
+      isIsolated: spec.runtime !== "" || spec.networkMode.startsWith("container:"),
       isRebalanced: task?.madeBy?.kind === CauseKind.CAUSE_REBALANCE,
       startedAt: time.now,
       listensAt: works ? time.now + delay : Infinity,

@@ -23,6 +23,6 @@ export class Registry {
     if (this.isDown) throw new CreelError("registry_unavailable", { message: "connection refused" });
     if (ref.startsWith("absent")) throw new CreelError("registry_not_found", { message: "manifest unknown" });
     const [tag = "", digest = this.digestOf(tag)] = ref.split("@");
-    return ResolveReply.fromPartial({ digest, imageIds: [digest] });
+    return ResolveReply.fromPartial({ digest, imageIds: [digest], createdNanos: `${Date.UTC(2025)}000000` });
   }
 }

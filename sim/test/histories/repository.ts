@@ -52,12 +52,18 @@ export class Repository {
     return { commit, services: this.#commits[commit] ?? {}, env, origin };
   }
 
+  /** The folder with all checkouts of a user or node. */
+  homeOf(user: string): string {
+    return join(this.#root, user);
+  }
+
   /** Writes the user's checkout to a folder. A command that still runs keeps its own. */
   workstationOf(user: string): Workstation {
     const { commit, services, env, origin } = this.checkoutOf(user);
-    const folder = join(this.#root, user, String(commit), STACK);
+    const folder = join(this.homeOf(user), String(commit), STACK);
     mkdirSync(folder, { recursive: true });
     writeFileSync(join(folder, "compose.yaml"), JSON.stringify(composeFile(services)));
+    writeFileSync(join(folder, "code.txt"), `commit ${commit}`);
     const lines = Object.entries(env).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(join(folder, ".env"), lines.join(""));
     return {
@@ -74,7 +80,7 @@ export class Repository {
 }
 
 function composeFile(services: Checkout["services"]): object {
-  const volumes = Object.values(services).flatMap((keys) => keys.volumes?.split(":")[0] ?? []);
+  const volumes = Object.values(services).flatMap((keys) => /^\w+/.exec(keys.volumes ?? "") ?? []);
   return {
     services: Object.fromEntries(Object.entries(services).map(([name, keys]) => [name, nested(keys)])),
     volumes: Object.fromEntries(

@@ -57,7 +57,8 @@ export async function runHistory([first, ...steps]: Step[], until?: string): Pro
         after = await awaitRepair(cluster, violation, after);
         if (violation.isStillTrue?.(after) ?? true) report(violation);
       }
-      if (violations.some(({ check }) => check === until)) break;
+      if (cluster.writesWithoutEnd) world.fail("the leader writes without end");
+      if (world.failure || violations.some(({ check }) => check === until)) break;
       [before, known, pending] = [after, programs.replicas.length, []];
     }
   } catch (error) {

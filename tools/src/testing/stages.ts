@@ -116,8 +116,8 @@ function splitMachines(stage: Stage): Stage[] {
 function simulations(tier: Tier): Stage[] {
   // About one failover seed in seven loses a node for long enough. With 40 seeds, a product change is unlikely to
   // leave none that does.
-  const [commands, releases, failovers, snapshots] =
-    tier === "long" ? ["200", "100", "100", "500"] : ["6", "3", "40", "12"];
+  const [commands, releases, failovers, snapshots, histories] =
+    tier === "long" ? ["200", "100", "100", "500", "500"] : ["6", "3", "40", "12", "10"];
   return [
     { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
     {
@@ -137,6 +137,12 @@ function simulations(tier: Tier): Stage[] {
       area: "sim",
       rest: true,
       command: node("sim/src/main.ts", "--snapshots", "--minutes=4", "--seeds", snapshots),
+    },
+    {
+      name: "simulation of histories",
+      area: "sim",
+      rest: true,
+      command: node("sim/test/histories/main.ts", "--seeds", histories),
     },
   ];
 }

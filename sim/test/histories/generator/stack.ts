@@ -100,6 +100,13 @@ function protect(d: Draft): void {
   if (d.chance(0.3)) d.creel("stack rollback");
 }
 
+function isolate(d: Draft): void {
+  edit(d, "sandbox", `image=app:${d.serial()} ${d.pick("runtime=runsc", "network_mode=container:vpn")}`);
+  d.creel("up");
+  d.keys.delete("sandbox");
+  d.add("alice: edit sandbox runtime= network_mode=");
+}
+
 function changeValue(d: Draft): void {
   const user = d.user();
   d.add(`${user}: dotenv ${d.some(0.6, `SECRET_KEY=secret${d.serial()}`)}`, `${user}: creel up`);
@@ -149,6 +156,7 @@ export const STACK_STEPS: Weighted[] = [
   [1, queue],
   [2, protect],
   [2, changeValue],
+  [1, isolate],
   [1, deployOlderCheckout],
   [1, pushOwnImage],
   [
@@ -199,10 +207,9 @@ export const DATA_STEPS: Weighted[] = [
       if (!d.lines.some((line) => line.includes("backup init")))
         d.add("alice: creel backup init /backups --password-file=./.env");
       d.creel("backup run");
-      d.draw([
-        [1, () => {}],
-        [1, () => d.creel("service update --force shop_db")],
-      ]);
+      const next = d.int(1, 3);
+      if (next === 1) d.creel("service update --force shop_db");
+      if (next === 2) d.add("cluster: empty shop_data", "alice: creel backup run");
       d.creel(`backup restore ${d.pick("shop_data", `shop_data --node=${d.node()}`, "--lost")}`);
     },
   ],

@@ -1,8 +1,8 @@
 // Guarantee 5: a service keeps its data, and no prune removes data that it has left behind.
-import { isCommand, optionsOf } from "../history.ts";
-import type { Round } from "../observation.ts";
+import { argumentsOf, isCommand, optionsOf } from "../history.ts";
+import type { Observation, Round } from "../observation.ts";
 import type { Replica } from "../programs.ts";
-import { type Checker, isInStack, nameOf, replicasOf } from "./facts.ts";
+import { type Checker, isInStack, keyOf, nameOf, replicasOf } from "./facts.ts";
 
 export function data(): Checker {
   /** By service: the last replica that has written. */
@@ -11,10 +11,38 @@ export function data(): Checker {
   const damaged = new Set<string>();
   /** By write: the ID of the service. */
   const owners = new Map<number, string | undefined>();
+  /** The volumes that were backed up while they had data. */
+  const backedUp = new Set<string>();
   return (round, report) => {
     const { before, steps, after } = round;
+    for (const step of steps.filter(({ exitCode }) => exitCode === 0)) {
+      const hasData = (state: Observation, volume: string): boolean =>
+        state.volumes.some(({ name, writes }) => name === volume && writes.length > 0);
+      if (step.words[0] === "empty")
+        for (const [name, last] of writers) if (last.data?.volume === step.words[1]) damaged.add(name);
+      if (isCommand(step, "backup run"))
+        for (const { data } of writers.values())
+          if (data && hasData(before, data.volume)) backedUp.add(data.volume);
+      const [volume = ""] = argumentsOf(step);
+      if (isCommand(step, "backup restore") && backedUp.has(volume) && !optionsOf(step).has("snapshot")) {
+        const isEmpty = round.started.some(({ data }) => data?.volume === volume && data.found.length === 0);
+        report(
+          "5-empty-backup-restored",
+          isEmpty && `${volume} is empty, although an earlier backup has its data`,
+        );
+      }
+      if (isCommand(step, "down") && !optionsOf(step).has("all-volumes"))
+        for (const [name, { data }] of writers)
+          if (data && step.checkout.services[keyOf(name)]?.volumes?.startsWith("."))
+            report(
+              "5-down-removes-mounted-path",
+              !hasData(after, data.volume) && `${data.volume} was removed`,
+            );
+    }
     const isAccepted = steps.some(
-      (step) => isCommand(step, "backup restore", "volume adopt") || optionsOf(step).has("accept-loss"),
+      (step) =>
+        isCommand(step, "backup restore", "volume adopt") ||
+        ["accept-loss", "mount-add"].some((option) => optionsOf(step).has(option)),
     );
     for (const replica of round.started.filter(({ listensAt }) => Number.isFinite(listensAt))) {
       const { service: name, data: own } = replica;
@@ -32,7 +60,8 @@ export function data(): Checker {
         causeOf(round, replica, last),
         isLost && `${name} has started on ${replica.node} without its latest data`,
       );
-      if (isLost) damaged.add(name);
+      // after a change of volume, the service has new data to keep
+      if (isLost && (!own || own.volume === last?.data?.volume || !last)) damaged.add(name);
     }
     for (const name of writers.keys())
       if (!after.services.has(name)) for (const each of [writers, damaged]) each.delete(name);

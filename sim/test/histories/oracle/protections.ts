@@ -1,7 +1,7 @@
 // Guarantee 6: no deployment or rollback removes a site's protection or a variable's value.
 import { isCommand, optionsOf } from "../history.ts";
 import type { ObservedService, Outcome } from "../observation.ts";
-import { type Checker, isStackCommand, keyOf, lastingServices, stepsOn } from "./facts.ts";
+import { type Checker, isStackCommand, keyOf, lastingServices, scopeOf, stepsOn } from "./facts.ts";
 import { newDeployments } from "./releases.ts";
 
 const ALLOW = "creel.http.allow";
@@ -34,6 +34,13 @@ export function protections(): Checker {
         removed.length > 0 && `${step.checkout.origin} has removed ${removed}`,
       );
     }
+    if (isCommand(step, "up"))
+      for (const { service, isIsolated } of round.started) {
+        const { runtime, network_mode } = step.checkout.services[keyOf(service)] ?? {};
+        const isDeployed = step.exitCode === 0 && scopeOf(step).includes(service);
+        if (isDeployed && (runtime ?? network_mode))
+          report("6-isolation-dropped", !isIsolated && `${service} runs without ${runtime ?? network_mode}`);
+      }
     const command = isCommand(step, "up") ? "up" : "rollback";
     for (const [name, before, after] of lastingServices(round)) {
       if (stepsOn(round, name).length !== 1 || !stepsOn(round, name).includes(step)) continue;

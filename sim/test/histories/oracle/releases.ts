@@ -16,7 +16,7 @@ import {
   tagOf,
 } from "./facts.ts";
 
-const isScheduled = ({ Spec }: ObservedService): boolean => Spec.Labels?.["creel.schedule"] !== undefined;
+const isScheduled = ({ Spec }: ObservedService): boolean => Spec.Mode?.ReplicatedJob !== undefined;
 
 /** The deployments that were requested in the round. */
 export function newDeployments({ before, after }: Round): Deployment[] {
@@ -74,7 +74,7 @@ function checkCompleted(round: Round, report: Report): void {
     const hasMoved = imageOf(after) !== imageOf(before);
     if (hasData(after) && !isNamed)
       report("4-newer-image-on-data", hasMoved && `${name} runs a newer ${tag}`);
-    else if (newDeployments(round).length === 0 && tag.includes("/"))
+    else if (newDeployments(round).every(({ Changes }) => Changes.length === 0) && tag.includes("/"))
       report("4-nothing-deployed", !hasMoved && `up has succeeded, but ${name} runs an older ${tag}`);
   }
 }

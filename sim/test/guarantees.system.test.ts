@@ -1,0 +1,122 @@
+// Examples for what random histories do not reach: builds, mounted paths, and reports of health.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import { Cluster } from "./histories/cluster.ts";
+import { parseHistory } from "./histories/history.ts";
+import type { Outcome } from "./histories/observation.ts";
+
+const ONE_NODE = { managers: 1, workers: 0 };
+const IMAGE = "registry.example/team/app:1";
+
+/** Runs the steps one after the other, and returns the outcome of the last command. */
+async function run(cluster: Cluster, steps: string): Promise<Outcome> {
+  let last: Outcome | undefined;
+  for (const step of parseHistory(steps))
+    if (!(await cluster.prepare(step))) last = await cluster.world.waitFor(cluster.perform(step), 600_000);
+  return last ?? assert.fail(cluster.world.failure ?? "the command does not end");
+}
+
+async function succeed(cluster: Cluster, steps: string): Promise<void> {
+  const { exitCode, output } = await run(cluster, steps);
+  assert.equal(exitCode, 0, output);
+}
+
+const containerOf = ({ world }: Cluster) => world.view()?.serviceByName("shop_web")?.spec.task.container;
+
+/** A test of a known bug. `holds` returns whether the behaviour is right, and throws only if its set-up fails. */
+function expectedToFail(title: string, holds: () => Promise<boolean>): void {
+  it(`expected to fail: ${title}`, async () => {
+    assert.equal(await holds(), false, "it holds: make it an ordinary test");
+  });
+}
+
+describe("a complete deployment runs its release:", function () {
+  this.timeout(60_000);
+
+  expectedToFail("a service with build and image is built again, if up has built its tag", async () => {
+    const stackTags = { add: async () => {}, forget: async () => {}, has: async () => true };
+    using cluster = new Cluster(1, ONE_NODE, { stackTags });
+    await cluster.world.setUp();
+    await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up`);
+    await succeed(cluster, "alice: edit web build=. \n alice: creel up --no-build");
+    const { output } = await run(cluster, "alice: edit web \n alice: creel up");
+    return output.includes("Building web");
+  });
+
+  expectedToFail(
+    "--pull always runs the registry's image, although a node has built a newer one",
+    async () => {
+      const digest = `sha256:${"b".repeat(64)}`;
+      const image = ResolveReply.fromPartial({
+        digest,
+        imageIds: [digest],
+        createdNanos: `${Date.UTC(2026)}000000`,
+      });
+      const built = { node: "node1", image, since: 1, tagged: true, pulled: false, onWorker: false };
+      using cluster = new Cluster(1, ONE_NODE, { findImages: async () => ({ found: [built], silent: [] }) });
+      await cluster.world.setUp();
+      await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up --pull=always`);
+      return containerOf(cluster)?.image !== `${IMAGE}@${digest}`;
+    },
+  );
+
+  expectedToFail(
+    "a release from another machine does not leave the server's older code mounted",
+    async () => {
+      using cluster = new Cluster(1, ONE_NODE);
+      await cluster.world.setUp();
+      await succeed(cluster, "alice: edit web image=app:1 volumes=.:/app \n node1: creel up");
+      assert.equal(containerOf(cluster)?.mounts[0]?.type, "bind");
+      const { exitCode } = await run(cluster, "alice: edit web image=app:2 \n alice: creel up");
+      const { type, source = "" } = containerOf(cluster)?.mounts[0] ?? {};
+      return (
+        exitCode !== 0 || type !== "bind" || readFileSync(join(source, "code.txt"), "utf8") === "commit 2"
+      );
+    },
+  );
+});
+
+describe("nothing is reported as healthy from state that may be out of date:", function () {
+  this.timeout(60_000);
+
+  async function start(cluster: Cluster): Promise<void> {
+    await cluster.world.setUp();
+    await succeed(cluster, "alice: creel service create --quiet --name=web --mode=global app:1");
+    await cluster.settle();
+    assert.match((await run(cluster, "alice: creel status")).output, /All is well/);
+  }
+
+  for (const role of ["leader", "follower"])
+    it(`status on a ${role} that is cut off from the other managers`, async () => {
+      using cluster = new Cluster(1, { managers: 3, workers: 0 });
+      await start(cluster);
+      const { machines, network } = cluster.world;
+      const { name } = machines.find(({ manager }) => Boolean(manager?.leading) === (role === "leader"))!;
+      for (const other of machines) {
+        network.block(name, other.name);
+        network.block(other.name, name);
+      }
+      const { exitCode, output } = await run(cluster, `clock: wait 10s \n ${name}: creel status`);
+      assert.equal(exitCode, 1, output);
+    });
+
+  it("status on a restarted manager, about a worker that has lost power meanwhile", async () => {
+    using cluster = new Cluster(1, { managers: 1, workers: 1 });
+    await start(cluster);
+    const { world } = cluster;
+    await run(cluster, "leader: crash \n node2: power-off");
+    await world.advance(60_000, () => world.leader() !== undefined);
+    assert.doesNotMatch((await run(cluster, "alice: creel status")).output, /All is well/);
+  });
+
+  expectedToFail("alert ls, about a receiver whose only delivery has failed", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(cluster, "alice: creel alert add --name=ops http://ops.example/");
+    cluster.world.webhookError = "connection refused";
+    assert.match((await run(cluster, "alice: creel alert test")).output, /connection refused/);
+    return !/\bok\b/.test((await run(cluster, "alice: creel alert ls")).output);
+  });
+});
